@@ -1,7 +1,12 @@
 //! The asynchronous shell around the driver: one thread owns it; effects are performed as tasks, and their answers come
 //! back as commands.
 
-use std::{sync::Arc, thread, time::Instant};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    thread,
+    time::Instant,
+};
 
 use muster_core::engine::{Job, Now};
 use muster_host::{error_chain, wall_clock_ms};
@@ -67,7 +72,11 @@ pub fn start(
 ) -> Result<thread::JoinHandle<()>, std::io::Error> {
     let runtime = Handle::current();
     thread::Builder::new().name("driver".to_owned()).spawn(move || {
-        let ended = run(&mut driver, &mut commands, &master, &runtime);
+        let Ok(ended) = catch_unwind(AssertUnwindSafe(|| run(&mut driver, &mut commands, &master, &runtime)))
+        else {
+            // Else this daemon would stay the master, and never run a job again.
+            return master.fatal("the job engine has panicked; the log above says where");
+        };
         if let Err(StoreError::Commit(error)) = &ended {
             // Another one is the master; or nobody knows, and the next start finds out.
             return master.lost(error);

@@ -1,6 +1,7 @@
 //! Named places at which the daemon kills itself, to show what a crash there leaves behind.
 //!
-//! `muster-masterd --failpoints` lists them; `MUSTER_FAILPOINT=NAME[:N]` arms one for its N-th pass.
+//! `muster-masterd --failpoints` lists them; `MUSTER_FAILPOINT=NAME[:N]` arms one for its N-th pass. With `NAME:panic` the
+//! thread that passes it panics instead.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -41,6 +42,7 @@ pub struct UnknownFailpoint(String);
 #[derive(Debug, Default)]
 pub struct Failpoints {
     armed: Option<(&'static str, AtomicU32)>,
+    panics: bool,
 }
 
 impl Failpoints {
@@ -51,11 +53,13 @@ impl Failpoints {
     pub fn from_env() -> Result<Self, UnknownFailpoint> {
         let Ok(text) = std::env::var(VARIABLE) else { return Ok(Failpoints::default()) };
         let (name, count) = text.split_once(':').unwrap_or((&text, "1"));
+        let panics = count == "panic";
+        let count = if panics { "1" } else { count };
         let name = NAMES.iter().find(|known| **known == name);
         let (Some(name), Ok(count @ 1..)) = (name, count.parse::<u32>()) else {
             return Err(UnknownFailpoint(text));
         };
-        Ok(Failpoints { armed: Some((name, AtomicU32::new(count))) })
+        Ok(Failpoints { armed: Some((name, AtomicU32::new(count))), panics })
     }
 
     /// Passes a place; the process ends here when it is the armed one and its turn has come.
@@ -65,6 +69,7 @@ impl Failpoints {
             && *armed == name
             && left.fetch_sub(1, Ordering::SeqCst) == 1
         {
+            assert!(!self.panics, "failpoint {name} was reached");
             tracing::error!(failpoint = name, "killing this process");
             rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL).ok();
             std::process::abort();

@@ -17,6 +17,8 @@ use crate::types::{Contact, MemberId, Types};
 /// as the commit.
 const PUBLISH_PAUSE: Duration = Duration::from_millis(10);
 
+const PANICKED: &str = "the replication of the configuration has panicked; the log above says where";
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
     pub term: u64,
@@ -30,7 +32,7 @@ pub struct State {
     /// Number of the last entry that the store has.
     pub applied: u64,
     pub members: BTreeMap<Uuid, Member>,
-    /// Why this member can't go on: its log or its store failed.
+    /// Why this member can't go on: its log or its store failed, or the library panicked.
     pub failed: Option<String>,
 }
 
@@ -97,7 +99,14 @@ pub(crate) async fn publish(
             changed = store_failure.changed() => changed.is_err(),
         };
         if ended {
-            return;
+            break;
         }
+    }
+    // At any other end the library says why. Left as it is, the state would show a leader for ever.
+    if metrics.borrow_watched().running_state.is_ok() {
+        state.send_modify(|state| {
+            state.leads = None;
+            state.failed.get_or_insert_with(|| PANICKED.to_owned());
+        });
     }
 }

@@ -6,6 +6,7 @@
 
 use std::{
     io,
+    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -105,7 +106,9 @@ impl Store {
     fn write_waiting(&self, machine: &mut dyn Machine) -> io::Result<()> {
         self.0.any_waits.send_replace(false);
         let Waiting { entries, position, .. } = std::mem::take(&mut *lock(&self.0.waiting));
-        position.map_or(Ok(()), |position| machine.apply(&entries, &encode(&position)))
+        let Some(position) = position else { return Ok(()) };
+        let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(&entries, &encode(&position))));
+        applied.unwrap_or_else(|_| Err(io::Error::other("the store has panicked; the log above says where")))
     }
 
     fn is_gone(&self) -> io::Error {

@@ -232,3 +232,17 @@ fn a_repeated_submission_after_a_crash_is_one_job() {
     assert_eq!(cluster.job_end(first).status(), v1::JobStatus::Success);
     assert_eq!(cluster.instances().len(), 1);
 }
+
+#[test]
+fn a_master_whose_engine_panics_ends_and_the_next_one_finishes_the_job() {
+    let cluster = Cluster::up(1);
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    let mut start = cluster.devcluster_command(&["start", "master"]);
+    start.env("MUSTER_FAILPOINT", "submit.after:panic");
+    run(start).exits(0);
+    let client = cluster.begin("instance add -t diskless -n node1 -o none --no-start web1");
+    wait_for("the master has ended", || revived(&cluster));
+    assert!(cluster.log("master").contains("the job engine has panicked"));
+    wait_for("the instance is there", || cluster.gnt("instance info web1").status.success());
+    client.finish();
+}

@@ -11,6 +11,9 @@ use rusqlite::{Connection, MAIN_DB, OptionalExtension};
 
 use crate::{Machine, StoreCopy};
 
+/// An entry that makes the store panic.
+pub(super) const PANIC: &str = "panic";
+
 pub(super) struct TestStore {
     path: PathBuf,
     connection: Connection,
@@ -56,6 +59,7 @@ impl Machine for TestStore {
     }
 
     fn apply(&mut self, entries: &[Vec<u8>], position: &[u8]) -> io::Result<()> {
+        assert!(entries.iter().all(|entry| entry != PANIC.as_bytes()), "as the test wants");
         let transaction = self.connection.transaction().map_err(io::Error::other)?;
         for entry in entries {
             if entry == b"broken" {
