@@ -72,8 +72,7 @@ impl Doors {
         let present = Present::default();
         let standby = Standby { candidate: candidate.clone(), present: present.clone() };
         present.set(standby.routes(), None);
-        let (common, health) =
-            common_services().map_err(|error| system("make the reflection service", error))?;
+        let (common, health) = common_services();
         health.set_service_status("", ServingStatus::NotServing).await;
         let routes = common.add_service(candidate::server(candidate));
         let routes = Routes::from(routes.into_axum_router().fallback_service(present.clone()));

@@ -1,5 +1,7 @@
 //! A change of master that nobody asked for: the site's scripts are told of it as of one that somebody did.
 
+use std::sync::Arc;
+
 use muster_core::{
     engine::{Job, JobBrief, Now, Priority, Stage, Submission, elected},
     model::Cluster,
@@ -17,7 +19,7 @@ pub(crate) fn job(
     cluster: &Cluster,
     local: &NodeName,
     jobs: &[Job],
-    finished: &[JobBrief],
+    finished: &[Arc<JobBrief>],
     next_job: u64,
     now_ms: u64,
 ) -> Option<Job> {

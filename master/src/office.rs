@@ -2,13 +2,15 @@
 
 use std::{
     net::SocketAddr,
+    panic::resume_unwind,
     sync::{Arc, Mutex, atomic::AtomicU64},
+    thread,
 };
 
 use muster_core::model::Cluster;
 use muster_host::{Config, wall_clock_ms};
 use serde::de::DeserializeOwned;
-use tokio::task::block_in_place;
+use tokio::task::{block_in_place, spawn_blocking};
 use uuid::Uuid;
 
 use crate::{
@@ -62,8 +64,9 @@ impl Begin<'_> {
     /// When the store can't be used, or the nodes speak against it.
     pub(crate) async fn run(self, mut store: MasterStore) -> Result<Arc<Master>, StartError> {
         let records = block_in_place(|| store.load())?;
-        let cluster = cluster_from(&records)?;
-        let (mut jobs, finished) = block_in_place(|| jobs_from(&records))?;
+        let (cluster, jobs) =
+            block_in_place(|| side_by_side(|| cluster_from(&records), || jobs_from(&records)));
+        let (cluster, (mut jobs, finished)) = (cluster?, jobs?);
         let next_job = optional_record(&records, keys::NEXT_JOB)?;
         if let Some(cluster) = &cluster {
             let local = &self.config.name;
@@ -107,6 +110,8 @@ impl Begin<'_> {
                 commits::delete(&term, stale);
             }
         }
+        // To free as many takes a while.
+        spawn_blocking(move || drop(records));
         Ok(master)
     }
 
@@ -203,6 +208,13 @@ impl Begin<'_> {
         block_in_place(|| store.commit(&Batch { puts, ..Batch::default() }))?;
         Ok(epoch(generation, self.term))
     }
+}
+
+fn side_by_side<A, B: Send>(one: impl FnOnce() -> A, other: impl FnOnce() -> B + Send) -> (A, B) {
+    thread::scope(|scope| {
+        let other = scope.spawn(other);
+        (one(), other.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
 }
 
 /// A record that may be missing.

@@ -84,11 +84,15 @@ struct Jobs {
 
 impl View {
     /// What was loaded.
-    pub fn new(cluster: Option<Cluster>, jobs: impl IntoIterator<Item = Job>, finished: &[JobBrief]) -> Self {
+    pub fn new(
+        cluster: Option<Cluster>,
+        jobs: impl IntoIterator<Item = Job>,
+        finished: &[Arc<JobBrief>],
+    ) -> Self {
         let view = Self::default();
         view.publish_cluster(cluster);
         view.publish_jobs(jobs);
-        view.finish_jobs(finished.iter().cloned().map(Arc::new));
+        lock_write(&view.jobs).finished = finished.iter().map(|job| (job.id, job.clone())).collect();
         view
     }
 
@@ -149,11 +153,12 @@ impl View {
         jobs.filter(|job| !job.is_unlocked()).map(|job| job.submission.locks()).collect()
     }
 
-    /// All instances with their generations. A guest of an earlier one is of the past: a node kills it when it is greeted, also where
+    /// The instances that have ever moved, with their generations. A guest of an earlier one is of the past: a node kills it when it is greeted, also where
     /// the instance has nothing on that node any more.
     pub fn generations(&self) -> Vec<(Uuid, u64)> {
         let Some(cluster) = self.cluster() else { return Vec::new() };
-        cluster.instances.values().map(|instance| (instance.uuid, instance.generation)).collect()
+        let moved = cluster.instances.values().filter(|instance| instance.generation > 0);
+        moved.map(|instance| (instance.uuid, instance.generation)).collect()
     }
 
     /// Shows jobs that were just made durable.
@@ -235,18 +240,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_hears_of_all_instances_also_of_those_that_have_left_it() {
+    fn every_node_hears_of_the_instances_that_have_moved_and_of_no_others() {
         let view = View::default();
         assert_eq!(view.generations(), [], "before there is a cluster");
         let mut cluster = examples::cluster();
         let mail = cluster.instances.get_mut(&InstanceName::parse("mail1").unwrap()).unwrap();
         mail.generation = 4;
         let mail = (mail.uuid, 4);
-        let uuid = |name: &str| {
-            cluster.instances.values().find(|instance| instance.name.as_str() == name).unwrap().uuid
-        };
-        let (db, null, web) = ((uuid("db1"), 0), (uuid("null1"), 0), (uuid("web1"), 0));
         let view = View::new(Some(cluster.clone()), Vec::new(), &[]);
-        assert_eq!(view.generations(), [db, mail, null, web]);
+        assert_eq!(view.generations(), [mail]);
     }
 }

@@ -5,8 +5,8 @@ use std::{io, sync::Arc, time::Duration};
 use muster_host::{FileError, make_dir};
 use muster_proto::{
     transport::{
-        ReflectionError, ServeError as TransportError, SocketError, SocketPolicy, TlsState, bind_unix,
-        common_services, serve_tls, serve_unix_among,
+        ServeError as TransportError, SocketError, SocketPolicy, TlsState, bind_unix, common_services,
+        serve_tls, serve_unix_among,
     },
     v1::{agent_service_server::AgentServiceServer, node_command_service_server::NodeCommandServiceServer},
 };
@@ -36,9 +36,6 @@ pub enum ServeError {
     /// The socket can't be made.
     #[error(transparent)]
     Socket(#[from] SocketError),
-    /// The reflection service can't be made.
-    #[error(transparent)]
-    Reflection(#[from] ReflectionError),
     /// A server failed.
     #[error(transparent)]
     Server(#[from] TransportError),
@@ -50,7 +47,7 @@ pub enum ServeError {
 /// When the socket can't be made or a server fails.
 pub async fn serve(agent: Arc<Agent>) -> Result<(), ServeError> {
     clean_commands(&agent).await;
-    let (routes, _health) = common_services()?;
+    let (routes, _health) = common_services();
     let routes = routes
         .add_service(AgentServiceServer::new(AgentGrpc(Arc::clone(&agent), HeldAddress::default())))
         .add_service(NodeCommandServiceServer::new(CommandGrpc::new(Arc::clone(&agent))));

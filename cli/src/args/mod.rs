@@ -178,7 +178,22 @@ pub(crate) fn programs() -> impl Iterator<Item = Command> {
 /// Parses a command line, the program's name included.
 pub(crate) fn parse(argv: Vec<OsString>) -> Result<CommandLine, clap::Error> {
     utf8_check(&argv)?;
+    if let Some(line) = parse_in_group(&argv) {
+        return Ok(line);
+    }
     parse_utf8(&argv).map_err(|error| hints::explained(error, &argv))
+}
+
+/// A correct command line, by its own group's parser alone: to build those of all groups takes longer than most commands do.
+fn parse_in_group(argv: &[OsString]) -> Option<CommandLine> {
+    let ((_, command, parse), words) = match link_of(argv) {
+        Some(link) => (link, argv),
+        None => {
+            let group = argv.get(1)?.to_str()?;
+            (LINKS.into_iter().find(|(link, _, _)| link.strip_prefix("gnt-") == Some(group))?, &argv[1..])
+        }
+    };
+    parse(command().try_get_matches_from(words).ok()?).ok()
 }
 
 fn parse_utf8(argv: &[OsString]) -> Result<CommandLine, clap::Error> {

@@ -13,7 +13,7 @@ impl Engine {
         local: NodeName,
         cluster: Option<Cluster>,
         jobs: Vec<Job>,
-        finished: Vec<JobBrief>,
+        finished: Vec<Arc<JobBrief>>,
         paused: bool,
         alive_ms: u64,
         now: Now,
@@ -21,7 +21,7 @@ impl Engine {
         let limit_ms = cluster.as_ref().map_or(0, |cluster| cluster.resume_limit_ms);
         let mut engine = Engine::new(local, cluster);
         engine.paused = paused;
-        engine.finished = finished.into_iter().map(|brief| (brief.id, Arc::new(brief))).collect();
+        engine.finished = finished.into_iter().map(|brief| (brief.id, brief)).collect();
         engine.record_master();
         let mut holders = Vec::new();
         for mut job in jobs {

@@ -1,6 +1,6 @@
 //! The environment of hook scripts (HOOKS.md E1-E5): built once, kept with the job.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -81,10 +81,10 @@ pub enum EnvError {
     },
 }
 
-/// Variables of a hook run, their names without the `GANETI_` prefix.
+/// Variables of a hook run, their names without the `GANETI_` prefix. Copies share them: a job is copied at each of its steps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Env(BTreeMap<String, String>);
+pub struct Env(Arc<BTreeMap<String, String>>);
 
 impl Env {
     /// An environment without variables.
@@ -95,7 +95,7 @@ impl Env {
     /// Sets a variable; the name is without prefix.
     #[must_use]
     pub fn set(mut self, name: &str, value: impl Into<String>) -> Self {
-        self.0.insert(name.to_owned(), value.into());
+        Arc::make_mut(&mut self.0).insert(name.to_owned(), value.into());
         self
     }
 
@@ -130,7 +130,7 @@ impl Env {
     /// All of another environment's variables on top of these.
     #[must_use]
     pub fn with(mut self, other: Env) -> Self {
-        self.0.extend(other.0);
+        Arc::make_mut(&mut self.0).extend(Arc::unwrap_or_clone(other.0));
         self
     }
 
@@ -163,7 +163,7 @@ impl Env {
     /// When a value holds NUL or is too long, the first such being named, or when all are too long together.
     pub fn validate(&self) -> Result<(), EnvError> {
         let length = |name: &str, value: &str| VARIABLE_PREFIX.len() + name.len() + 1 + value.len();
-        for (name, value) in &self.0 {
+        for (name, value) in &*self.0 {
             let bytes = length(name, value);
             if bytes > STRING_BYTES_MAX {
                 return Err(EnvError::TooLong { name: name.clone(), bytes });

@@ -67,16 +67,24 @@ impl Deref for Instances {
 
 impl FromIterator<(InstanceName, Instance)> for Instances {
     fn from_iter<I: IntoIterator<Item = (InstanceName, Instance)>>(entries: I) -> Self {
-        let mut instances = Instances::default();
-        entries.into_iter().for_each(|(name, instance)| instances.insert(name, instance));
-        instances
+        ByName::from_iter(entries).into()
     }
 }
 
 impl From<ByName> for Instances {
     fn from(by_name: ByName) -> Self {
-        by_name.iter().map(|(name, instance)| (name.clone(), instance.clone())).collect()
+        let by_mac = index(&by_name, |instance| Some(instance.mac.clone()));
+        let by_ip = index(&by_name, |instance| instance.ip);
+        Instances { by_name, by_mac, by_ip }
     }
+}
+
+fn index<K: Ord>(by_name: &ByName, key: impl Fn(&Instance) -> Option<K>) -> SharedMap<K, InstanceName> {
+    let entries = by_name.iter().filter_map(|(name, instance)| Some((key(instance)?, name.clone())));
+    let mut entries: Vec<_> = entries.collect();
+    // In order, each entry takes the same way through the tree as the one before, which is still in the processor's cache.
+    entries.sort_unstable();
+    entries.into_iter().collect()
 }
 
 impl From<Instances> for ByName {

@@ -120,7 +120,7 @@ impl Released {
 pub struct Loaded {
     pub cluster: Option<Cluster>,
     pub jobs: Vec<Job>,
-    pub finished: Vec<JobBrief>,
+    pub finished: Vec<Arc<JobBrief>>,
     /// What an operator said of the queue.
     pub queue: QueueState,
     /// The number that the next job gets at least.

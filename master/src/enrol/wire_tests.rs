@@ -37,7 +37,7 @@ async fn serve(world: &World) -> (SocketAddr, TlsState) {
     let own = world.ca.callers(Uuid::from_u128(1), now_ms()).unwrap().remove(0);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (routes, _) = common_services().unwrap();
+    let (routes, _) = common_services();
     let routes = routes
         .add_service(enrolment_server(&world.enrolment, &Default::default()))
         .add_service(token_server(&world.enrolment));

@@ -1,6 +1,6 @@
 //! The configuration as records, one for each object, so that a commit writes only what its edits touched.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     edit::ConfigPart,
@@ -206,9 +206,9 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
 }
 
 /// The jobs that the records hold, and what lists show of those that are finished.
-pub fn jobs_from(records: &Records) -> Result<(Vec<Job>, Vec<JobBrief>), ValueError> {
+pub fn jobs_from(records: &Records) -> Result<(Vec<Job>, Vec<Arc<JobBrief>>), ValueError> {
     let jobs = with_prefix(records, keys::JOB).map(|(key, text)| decode(key, text));
-    let finished = with_prefix(records, keys::FINISHED).map(|(key, text)| decode(key, text));
+    let finished = with_prefix(records, keys::FINISHED).map(|(key, text)| decode(key, text).map(Arc::new));
     Ok((jobs.collect::<Result<_, _>>()?, finished.collect::<Result<_, _>>()?))
 }
 

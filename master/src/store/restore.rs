@@ -14,6 +14,7 @@ use std::{
     io,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use muster_core::{
@@ -68,7 +69,7 @@ pub struct Restored {
     /// Jobs that are not finished.
     pub jobs: Vec<Job>,
     /// Finished jobs that are not archived.
-    pub finished: Vec<JobBrief>,
+    pub finished: Vec<Arc<JobBrief>>,
     pub archived: u64,
     /// Where the store of before is kept; none where there was none.
     pub kept: Option<PathBuf>,
@@ -117,7 +118,7 @@ pub fn restore(
     restored
 }
 
-type Found = (Cluster, (Vec<Job>, Vec<JobBrief>));
+type Found = (Cluster, (Vec<Job>, Vec<Arc<JobBrief>>));
 
 /// What came of the cluster's history so far; a record that can't be read counts for nothing.
 fn generation(record: Option<String>) -> u64 {

@@ -130,7 +130,7 @@ async fn master() -> (Arc<Master>, String, DropGuard) {
     let token = format!("muster1:{}:{}:00ff", listener.local_addr().unwrap(), ca.digest());
     let decision = watch::Sender::new(Decision::Pending);
     let master = Arc::new(Master { ca, requests: Mutex::default(), decision });
-    let (routes, _) = common_services().unwrap();
+    let (routes, _) = common_services();
     let routes = routes.add_service(EnrolmentServiceServer::new(Service(Arc::clone(&master))));
     let stop = CancellationToken::new();
     let serving = serve_tls(listener, tls, routes, Arc::new(Nobody), Connections::default(), stop.clone());

@@ -65,7 +65,7 @@ pub use self::{
         ANONYMOUS_MAX, DRAIN_LIMIT, HANDSHAKE_LIMIT, HANDSHAKES_MAX, SERVER_PING_INTERVAL, SERVER_PING_LIMIT,
         STREAMS_MAX, ServeError, serve_tls, serve_unix, serve_unix_among,
     },
-    services::{ReflectionError, common_services},
+    services::common_services,
     single_use_channel::{
         Keepalive, NODE_PING_INTERVAL, NODE_PING_LIMIT, NODE_RECONNECT_LIMIT, connect_tls_once,
         connect_unix_once,

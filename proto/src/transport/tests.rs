@@ -107,7 +107,7 @@ impl Fixture {
         let serving = tokio::spawn(serve_tls(
             listener,
             server.clone(),
-            common_services().unwrap().0,
+            common_services().0,
             accepted.clone(),
             connections.clone(),
             shutdown.clone(),

@@ -1,6 +1,9 @@
 //! The checkers on jobs: locks, verdicts, steps, commits, results.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use muster_core::{
     edit::{ConfigPart, Edit},
@@ -267,7 +270,7 @@ impl Simulation {
     }
 
     /// What a starting master finds: nothing that was told or finished is missing.
-    pub(crate) fn see_loaded(&mut self, cluster: Option<&Cluster>, jobs: &[Job], finished: &[JobBrief]) {
+    pub(crate) fn see_loaded(&mut self, cluster: Option<&Cluster>, jobs: &[Job], finished: &[Arc<JobBrief>]) {
         if let Some(cluster) = cluster {
             self.check_configuration(cluster);
             self.see_offline(cluster);

@@ -1,5 +1,7 @@
 //! The life of the master daemon: it starts from its store, makes durable what it handled, releases it, and dies.
 
+use std::sync::Arc;
+
 use muster_core::{
     calls::AliveJobs,
     engine::{Input, Job, JobBrief, JobPhase, Stage},
@@ -129,7 +131,11 @@ impl Simulation {
         }
     }
 
-    fn mutate_jobs(&self, mut jobs: Vec<Job>, mut finished: Vec<JobBrief>) -> (Vec<Job>, Vec<JobBrief>) {
+    fn mutate_jobs(
+        &self,
+        mut jobs: Vec<Job>,
+        mut finished: Vec<Arc<JobBrief>>,
+    ) -> (Vec<Job>, Vec<Arc<JobBrief>>) {
         if self.context.mutated(Mutation::ForgetsHolder)
             && let Some(index) = jobs.iter().position(|job| !job.is_unlocked() && job.started_ms.is_some())
         {
@@ -156,7 +162,7 @@ impl Simulation {
         }
         if self.context.mutated(Mutation::ForgetsRequests) {
             jobs.iter_mut().for_each(|job| job.submission.request_id.clear());
-            finished.iter_mut().for_each(|job| job.request_id.clear());
+            finished.iter_mut().for_each(|job| Arc::make_mut(job).request_id.clear());
         }
         (jobs, finished)
     }

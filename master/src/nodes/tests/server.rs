@@ -129,7 +129,7 @@ impl TestNode {
     }
 
     fn routes(&self) -> Routes {
-        let (routes, _health) = common_services().unwrap();
+        let (routes, _health) = common_services();
         routes
             .add_service(AgentServiceServer::new(self.clone()))
             .add_service(HookServiceServer::new(self.clone()))
@@ -271,7 +271,7 @@ impl AgentService for TestNode {
         assert_eq!((request.alive_jobs, request.ending_jobs), (vec![17, 18], vec![18]));
         let guests =
             request.guests.iter().map(|guest| (guest.instance_uuid.parse().unwrap(), guest.generation));
-        let expected = [(Uuid::from_u128(101), 3), (Uuid::from_u128(102), 0)];
+        let expected = [(Uuid::from_u128(101), 3)];
         assert_eq!(guests.collect::<Vec<_>>(), expected);
         self.note("hello", "hello".to_owned(), request.context).await?;
         Ok(Response::new(v1::HelloResponse {

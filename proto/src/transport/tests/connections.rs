@@ -197,7 +197,7 @@ async fn on_unix_sockets_the_user_decides() {
         let path = folder.path().join(format!("{policy:?}"));
         let listener = bind_unix(&path, 0o660).unwrap();
         let shutdown = CancellationToken::new();
-        let (routes, _) = common_services().unwrap();
+        let (routes, _) = common_services();
         let serving = tokio::spawn(serve_unix(listener, policy, routes, shutdown.clone()));
         let channel = connect_unix(&path).await.unwrap();
         ping(&channel).await.unwrap();
