@@ -1,5 +1,5 @@
 //! A connection on which a node is not read faster than it has any need to talk: one that answers without end waits, by the connection's
-//! flow control, and leaves the master's processors to others.
+//! flow control, and leaves the master's processors to others. A message with too many list items fails before it is decoded.
 
 use std::{
     pin::Pin,
@@ -9,6 +9,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use http_body::Frame;
+use muster_proto::transport::ListItems;
 use tokio::time::{Sleep, sleep};
 use tonic::{
     Status,
@@ -44,13 +45,15 @@ impl Service<http::Request<Body>> for PacedChannel {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let bytes_per_s = self.bytes_per_s;
         let is_paced = !WITHOUT_PACE.contains(&request.uri().path());
+        let items = ListItems::of_answers(request.uri().path());
         let answer = self.channel.call(request);
         Box::pin(async move {
             let answer = answer.await?;
             if !is_paced {
                 return Ok(answer);
             }
-            let paced = |inner| PacedBody { inner, bytes_per_s, read_until: Instant::now(), pause: None };
+            let paced =
+                |inner| PacedBody { inner, items, bytes_per_s, read_until: Instant::now(), pause: None };
             Ok(answer.map(|inner| Body::new(paced(inner))))
         })
     }
@@ -58,6 +61,7 @@ impl Service<http::Request<Body>> for PacedChannel {
 
 struct PacedBody {
     inner: Body,
+    items: ListItems,
     bytes_per_s: u32,
     /// When all that came would have been read at a steady pace.
     read_until: Instant,
@@ -80,6 +84,7 @@ impl http_body::Body for PacedBody {
         if let Some(Ok(piece)) = &piece
             && let Some(data) = piece.data_ref()
         {
+            self.items.count(data)?;
             let bytes = u32::try_from(data.len()).unwrap_or(u32::MAX).saturating_add(PIECE_BYTES);
             let now = Instant::now();
             self.read_until = self.read_until.max(now) + Duration::from_secs(1) * bytes / self.bytes_per_s;

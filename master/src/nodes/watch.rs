@@ -8,7 +8,7 @@ use std::{
 use muster_proto::v1;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 use super::{
     client::NodeClient,
@@ -16,9 +16,6 @@ use super::{
     limits::words,
     link::{Link, difference, now_ms},
 };
-
-/// Guests, files and the like in a node's state: more than there is room for if each one has a name.
-const ITEMS_MAX: usize = 30_000;
 
 impl NodeClient {
     /// The last state that the node pushed, and how old it is.
@@ -149,11 +146,6 @@ impl NodeClient {
         // A daemon that ends the stream is about to end itself.
         let state =
             state.ok_or_else(|| CallError::NotReached("connection lost: the answer broke off".to_owned()))?;
-        let items = items(&state);
-        if items > ITEMS_MAX {
-            let text = format!("the node tells of {items} guests and files: that can't be right");
-            return Err(CallError::refused(Code::OutOfRange, text));
-        }
         let state = Arc::new(state);
         link.answered();
         let old = {
@@ -180,14 +172,6 @@ impl NodeClient {
             self.give_up(link, error.clone());
         }
     }
-}
-
-/// What takes more memory than it has bytes in the message.
-fn items(state: &v1::NodeState) -> usize {
-    let mirrors = state.guests.iter().map(|guest| guest.mirrors.len());
-    let texts =
-        [&state.exports, &state.unknown_files, &state.problems, &state.served_copies, &state.disk_templates];
-    state.guests.len() + state.disks.len() + mirrors.chain(texts.map(Vec::len)).sum::<usize>()
 }
 
 /// Whether a mirror does something else now, or its guest does. How far it is does not matter.

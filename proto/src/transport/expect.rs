@@ -110,7 +110,8 @@ impl ClientTls {
         Self { own: None, expect: Expect::CaDigest { digest } }
     }
 
-    pub(crate) fn config(&self) -> Arc<ClientConfig> {
+    /// For one connection.
+    pub fn config(&self) -> Arc<ClientConfig> {
         let material = self.own.as_ref().map(TlsState::material);
         let roots = material.as_ref().map(|material| material.roots.clone());
         let verifier = ServerVerifier { roots, expect: self.expect.clone() };

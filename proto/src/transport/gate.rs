@@ -19,7 +19,7 @@ use super::{
     io::Connection,
     pki::{PkiError, Validity},
     roles::{EPOCH_SEEN, Role, roles_for},
-    usage::{RequestBody, answer},
+    usage::{self, answer},
 };
 
 /// What a caller has shown. It holds the key; nothing else is known of it, and anybody can sign what it says.
@@ -286,9 +286,11 @@ where
                     None => Either::Left(self.inner.call(request)),
                     Some(call) => {
                         let call = Arc::new(call);
-                        let body = |inner| Body::new(RequestBody { inner, call: call.clone(), bytes: 0 });
-                        let answered = self.inner.call(request.map(body));
-                        Either::Right(Box::pin(async { Ok(answer(answered.await?, call).await) }))
+                        let answered = self.inner.call(usage::request(request, call.clone()));
+                        Either::Right(Box::pin(async {
+                            let answered = call.in_turn(answered).await?;
+                            Ok(answer(answered, call).await)
+                        }))
                     }
                 })
             }

@@ -6,7 +6,7 @@
 //! - [`TlsState`], [`ClientTls`], [`Expect`]: one side's certificate, and whom it expects at the other.
 //! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate finds the [`Peer`], asks the [`Admission`]
 //!   and looks into the table of [`METHODS`]. [`Connections`] closes those of a withdrawn certificate, or old ones. What one
-//!   caller can use has a limit: `places`, `usage`, `threads`.
+//!   caller can use has a limit: `places`, `usage`, `threads`, [`ListItems`].
 //! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is what they are told elsewhere.
 //!
 //! Nothing here decides whose certificate is accepted: that is what [`Admission`] and [`Pins`] are told.
@@ -21,11 +21,13 @@ mod gate;
 mod identity;
 mod io;
 mod lease;
+mod list_items;
 mod not_master;
 mod pki;
 mod places;
 mod prefixed_stream;
 mod roles;
+mod schema;
 mod serve;
 mod services;
 mod single_use_channel;
@@ -52,6 +54,7 @@ pub use self::{
     identity::{Fingerprint, FingerprintError, Identity, IdentityError, IdentityKind, MASTER_DNS_NAME},
     io::{CONNECTIONS_MAX, Connection, Connections},
     lease::{ADDRESS_TAKEOVER_LIMIT, FENCE_LIMIT, LEASE_LIMIT, LEASE_RENEWAL_INTERVAL},
+    list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
         ELECTION_LIMIT, WARNING, is_not_the_master, names_another_master, no_master, not_a_candidate,
         not_the_master,

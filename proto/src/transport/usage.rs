@@ -1,35 +1,47 @@
-//! What the calls of one caller hold in a server's memory, and its limit: who reaches it harms nobody else.
+//! What the calls of one caller hold in a server's memory, and how many are worked on at a time. Who reaches a limit harms nobody else.
 use std::{
     future::poll_fn,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use http::HeaderMap;
 use http_body::{Body as _, Frame};
+use tokio::{sync::Semaphore, time::timeout};
 use tonic::{Status, body::Body, codegen::Bytes};
 
+use super::list_items::ListItems;
+
+/// What an item of a request's list takes once it is decoded, roughly.
+const ITEM_BYTES: usize = 128;
 /// What a call needs besides its messages, roughly.
 const CALL_BYTES: usize = 16 * 1024;
 /// A server reads no longer message, but of master candidates; once a handler has one, it reads the next.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// An answer goes to HTTP/2 in pieces, which then hold no more than this of it for a caller that reads nothing.
 const PIECE_BYTES: usize = 16 * 1024;
+/// Calls of one caller that are worked on at a time. Their handlers ask the job engine and the nodes, where other people's jobs would
+/// wait behind thousands of them.
+const TURNS: usize = 8;
+/// A call that takes longer gives up its turn and goes on: it may be waiting for a dead node, and a gateway calls for many people.
+const TURN_LIMIT: Duration = Duration::from_millis(50);
 
-/// What one caller uses of the memory.
+/// What one caller uses.
 #[derive(Debug)]
 pub(super) struct Usage {
     bytes: AtomicUsize,
     bytes_max: usize,
+    turns: Semaphore,
 }
 
 impl Usage {
     pub(super) fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { bytes: AtomicUsize::new(0), bytes_max })
+        Arc::new(Self { bytes: AtomicUsize::new(0), bytes_max, turns: Semaphore::new(TURNS) })
     }
 
     /// Begins a call, if there is room for one.
@@ -48,9 +60,21 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// Runs its handler when its turn has come.
+    pub(super) async fn in_turn<T>(&self, handler: impl Future<Output = T>) -> T {
+        let mut handler = pin!(handler);
+        let turn = self.usage.turns.acquire().await;
+        let early = timeout(TURN_LIMIT, &mut handler).await;
+        drop(turn);
+        match early {
+            Ok(answer) => answer,
+            Err(_) => handler.await,
+        }
+    }
+
     /// Counts more bytes. A single message may go beyond the limit, or no long list could ever be answered.
     fn hold(&self, bytes: usize) -> Result<(), Status> {
-        let Usage { bytes: used, bytes_max } = &*self.usage;
+        let Usage { bytes: used, bytes_max, .. } = &*self.usage;
         if used.fetch_add(bytes, Ordering::Relaxed) >= *bytes_max {
             used.fetch_sub(bytes, Ordering::Relaxed);
             return Err(Status::resource_exhausted(format!(
@@ -74,12 +98,18 @@ impl Drop for Call {
     }
 }
 
-/// A request whose bytes count until its call has ended.
-pub(super) struct RequestBody {
-    pub(super) inner: Body,
-    pub(super) call: Arc<Call>,
-    /// How many count.
-    pub(super) bytes: usize,
+/// A request whose bytes and list items count until its call has ended.
+struct RequestBody {
+    inner: Body,
+    call: Arc<Call>,
+    items: ListItems,
+    arrived: usize,
+    held: usize,
+}
+
+pub(super) fn request(request: http::Request<Body>, call: Arc<Call>) -> http::Request<Body> {
+    let items = ListItems::of_requests(request.uri().path());
+    request.map(|inner| Body::new(RequestBody { inner, call, items, arrived: 0, held: 0 }))
 }
 
 impl http_body::Body for RequestBody {
@@ -94,9 +124,10 @@ impl http_body::Body for RequestBody {
         if let Some(Ok(frame)) = &frame
             && let Some(data) = frame.data_ref()
         {
-            let more = data.len().min(MESSAGE_BYTES_MAX - self.bytes);
-            self.call.hold(more)?;
-            self.bytes += more;
+            self.arrived = MESSAGE_BYTES_MAX.min(self.arrived + data.len());
+            let needed = self.items.count(data)? * ITEM_BYTES + self.arrived;
+            self.call.hold(needed - self.held)?;
+            self.held = needed;
         }
         Poll::Ready(frame)
     }
@@ -232,6 +263,21 @@ mod tests {
         usage.begin().unwrap_err();
         drop(call);
         assert_eq!(usage.bytes.load(Ordering::Relaxed), 0);
+    }
+
+    #[tokio::test]
+    async fn calls_begin_a_few_at_a_time_and_slow_ones_keep_nobody_out() {
+        let (usage, begun) = (Usage::new(usize::MAX), AtomicUsize::new(0));
+        let all_have_begun = tokio::sync::Barrier::new(3 * TURNS);
+        let handler = async || {
+            begun.fetch_add(1, Ordering::Relaxed);
+            all_have_begun.wait().await;
+        };
+        let calls = (0..3 * TURNS).map(async |_| usage.begin().unwrap().in_turn(handler()).await);
+        let mut calls = pin!(futures::future::join_all(calls));
+        assert!(futures::poll!(&mut calls).is_pending());
+        assert_eq!(begun.load(Ordering::Relaxed), TURNS);
+        timeout(Duration::from_secs(60), calls).await.unwrap();
     }
 
     #[tokio::test]

@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::StreamExt;
 use futures::stream::{self, FuturesUnordered};
 use muster_core::engine::RUNNING_ON_NODE_MAX;
-use muster_proto::transport::{CONNECTIONS_MAX, ClientRole, HANDSHAKES_MAX, TlsState};
+use muster_proto::transport::{CONNECTIONS_MAX, ClientRole, HANDSHAKES_MAX, LIST_ITEMS_MAX, TlsState};
+use muster_proto::v1::ListInstancesRequest;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
-use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use tonic_prost::ProstCodec;
 
 use super::doors::{Door, Doors, HEALTH, Shown};
@@ -23,7 +23,7 @@ use crate::cluster::{Cluster, wait_for};
 /// Just below what a server reads.
 const MESSAGE_BYTES: usize = 4_000_000;
 /// Messages that are sent at once, and of which only some find room.
-const MESSAGES: usize = 20;
+const MESSAGES: usize = 24;
 /// The others are more than one caller's calls may hold.
 const MESSAGES_REFUSED: usize = 3;
 /// How much a master's memory may grow for one caller: what its calls may hold, and as much again for what is made of it.
@@ -58,14 +58,15 @@ async fn say_nothing(address: SocketAddr, made: Arc<AtomicUsize>) {
     }
 }
 
-/// Sends a long message, and never says that it was the only one: the server waits for more.
-async fn unfinished(channel: Channel) -> Result<(), Status> {
+/// Sends a list of names, and never says that it was the only one: the server waits for more.
+async fn unfinished(channel: Channel, names: Vec<String>) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-    let long = HealthCheckRequest { service: "x".repeat(MESSAGE_BYTES) };
+    let long = ListInstancesRequest { names, live: false };
     let messages = stream::iter([long]).chain(stream::pending());
-    let codec = ProstCodec::<HealthCheckRequest, HealthCheckResponse>::default();
-    client.client_streaming(Request::new(messages), HEALTH.parse().unwrap(), codec).await.map(drop)
+    let codec = ProstCodec::<ListInstancesRequest, ()>::default();
+    let method = "/muster.v1.QueryService/ListInstances".parse().unwrap();
+    client.client_streaming(Request::new(messages), method, codec).await.map(drop)
 }
 
 fn memory_kib(cluster: &Cluster) -> u64 {
@@ -75,13 +76,14 @@ fn memory_kib(cluster: &Cluster) -> u64 {
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-fn fill_memory(doors: &Doors<'_>, own: &TlsState) {
+fn fill_memory(doors: &Doors<'_>, own: &TlsState, names: &[String], expected: Code) {
     let before = memory_kib(doors.cluster);
     let channel = doors.connect(Door::Master, own).unwrap();
-    let mut calls: FuturesUnordered<_> = (0..MESSAGES).map(|_| unfinished(channel.clone())).collect();
+    let mut calls: FuturesUnordered<_> =
+        (0..MESSAGES).map(|_| unfinished(channel.clone(), names.to_vec())).collect();
     for _ in 0..MESSAGES_REFUSED {
         let refused = doors.wait(calls.next()).unwrap().unwrap_err();
-        assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
+        assert_eq!(refused.code(), expected, "{refused}");
     }
     let growth = memory_kib(doors.cluster).saturating_sub(before);
     assert!(growth < GROWTH_KIB_MAX, "the master's memory grew by {growth} KiB");
@@ -132,7 +134,14 @@ fn who_takes_all_there_is_harms_only_itself() {
     drop(open);
     wait_for("there is room again", || doors.connect(Door::Master, &greedy).is_ok());
 
-    fill_memory(&doors, &greedy);
+    fill_memory(&doors, &greedy, &["x".repeat(MESSAGE_BYTES)], Code::ResourceExhausted);
+    // Short on the wire, and long in memory. A reader for each, whose share is unused.
+    for (items, expected) in
+        [(LIST_ITEMS_MAX, Code::ResourceExhausted), (LIST_ITEMS_MAX + 1, Code::OutOfRange)]
+    {
+        let reader = doors.client(&format!("items{items}"), ClientRole::Reader);
+        fill_memory(&doors, &reader, &vec![String::new(); items], expected);
+    }
     assert_eq!(doors.outcome(Door::Master, &other, HEALTH), "answered");
     cluster.ok("node list");
     hang(&cluster);

@@ -92,6 +92,13 @@ impl Client {
         Ok(Duration::from_millis(timings.pre_ms.ok_or("the job has no pre phase")?))
     }
 
+    /// The same for the scripts after it.
+    pub(crate) async fn post_phase(&self, operation: Operation) -> Result<Duration, Failure> {
+        let id = self.submit(operation, false).await?;
+        let timings = self.follow(id).await?.timings.unwrap_or_default();
+        Ok(Duration::from_millis(timings.post_ms.ok_or("the job has no post phase")?))
+    }
+
     /// Runs operations of which only the end counts.
     pub(crate) async fn jobs(&self, operations: impl Iterator<Item = Operation>) -> Result<(), Failure> {
         let mut operations = operations.peekable();

@@ -44,11 +44,13 @@ pub(crate) fn commands(layout: &Layout, rounds: u32, figures: &mut Figures) -> R
 
 /// The end of a job after its commit: no script is there.
 pub(crate) async fn after_commit(client: &Client, rounds: u32, figures: &mut Figures) -> Result<(), Failure> {
-    let (mut changed, mut dry) = (Times::default(), Times::default());
+    let (mut changed, mut dry, mut post) = (Times::default(), Times::default(), Times::default());
     for round in 0..rounds {
         changed.add(client.job(modify(0, round)).await?);
         dry.add(client.dry_run(modify(0, round + 1)).await?);
+        post.add(client.post_phase(modify(0, round + 2)).await?);
     }
+    figures.times("post phase without scripts", &post, None)?;
     figures.times(
         "a job that changes something",
         &changed,

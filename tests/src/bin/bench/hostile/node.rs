@@ -16,7 +16,10 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use muster_devcluster::Layout;
 use muster_proto::{
-    transport::{Admission, Certificate, Connections, NotAdmitted, Role, TlsState, connect_tls, serve_tls},
+    transport::{
+        Admission, Certificate, Connections, LIST_ITEMS_MAX, NotAdmitted, Role, TlsState, connect_tls,
+        serve_tls,
+    },
     v1::{self, execute_event, run_hooks_event},
 };
 use tokio::{net::TcpListener, time::sleep};
@@ -151,11 +154,11 @@ fn message(method: &str, is_long: bool) -> Vec<u8> {
             let event = execute_event::Event::Progress(v1::Progress { text, percent: None });
             v1::ExecuteEvent { event: Some(event) }.encode_to_vec()
         }
-        // As many guests as there is room for; of each one nothing is said, which takes two bytes.
+        // As many guests as a message may have; of each one nothing is said, which takes two bytes.
         _ => {
             let guests = vec![v1::GuestState::default()];
             let one = v1::NodeState { guests, ..v1::NodeState::default() }.encode_to_vec();
-            one.repeat(if is_long { MESSAGE_BYTES / one.len() } else { 1 })
+            one.repeat(if is_long { LIST_ITEMS_MAX } else { 1 })
         }
     }
 }

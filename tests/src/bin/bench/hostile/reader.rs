@@ -5,7 +5,9 @@ use std::{net::SocketAddr, time::Duration};
 use futures::{StreamExt, future::join_all, stream};
 use muster_devcluster::Layout;
 use muster_proto::{
-    transport::{CONNECTIONS_MAX, ClientTls, Expect, METHODS, Role, STREAMS_MAX, TlsState, connect_tls},
+    transport::{
+        CONNECTIONS_MAX, ClientTls, Expect, LIST_ITEMS_MAX, METHODS, Role, STREAMS_MAX, TlsState, connect_tls,
+    },
     v1,
 };
 use tokio::time::{sleep, timeout};
@@ -88,11 +90,11 @@ async fn ask(channel: Channel, method: &'static str) -> Result<(), Status> {
     Ok(())
 }
 
-/// Sends a request of two million empty names, and never says that it was the only one.
+/// Sends a request with as many names as one may have, and never says that it was the only one.
 async fn say(channel: Channel) -> Result<(), Status> {
     let mut client = Grpc::new(channel);
     client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let names = vec![String::new(); MESSAGE_BYTES / 2];
+    let names = vec!["x".repeat(MESSAGE_BYTES / LIST_ITEMS_MAX); LIST_ITEMS_MAX];
     let long = v1::ListInstancesRequest { names, ..v1::ListInstancesRequest::default() };
     let messages = Request::new(stream::iter([long]).chain(stream::pending()));
     let codec = ProstCodec::<v1::ListInstancesRequest, Empty>::new();
