@@ -121,6 +121,6 @@ if [ "$purpose" = tests ]; then
         rm -rf "$venv"
         mkdir -p tests/.cache
         python3 -m venv "$venv"
-        "$venv/bin/pip" install --quiet --disable-pip-version-check -r tests/python/requirements.txt
+        "$venv/bin/pip" install --quiet --no-compile --disable-pip-version-check -r tests/python/requirements.txt
     fi
 fi
