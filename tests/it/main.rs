@@ -17,7 +17,6 @@ mod examples;
 mod failover;
 mod failpoints;
 mod freeze;
-mod fuzz;
 mod groups_networks_tags;
 mod guests;
 mod hook_points;

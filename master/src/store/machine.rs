@@ -57,7 +57,7 @@ impl StoreMachine {
 const EXPANSION_MAX: usize = 256;
 
 /// A batch as it stands in the log, compressed: each entry is written twice on each member, and sent to the others.
-pub(super) fn entry_of(batch: &Batch) -> Vec<u8> {
+pub fn entry_of(batch: &Batch) -> Vec<u8> {
     lz4_flex::compress_prepend_size(&postcard::to_stdvec(batch).expect("plain data can be encoded"))
 }
 

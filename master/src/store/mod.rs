@@ -50,7 +50,7 @@ pub use self::{
     cluster::{ClusterRecordError, cluster_from, jobs_from, records_of},
     format::FORMAT_VERSION,
     history::ArchivedJobs,
-    machine::StoreMachine,
+    machine::{StoreMachine, entry_of},
     master::{Founder, MasterStore},
     memory::MemoryStore,
     reader::Reader,

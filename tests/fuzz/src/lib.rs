@@ -1,25 +1,35 @@
 //! What reads bytes that others wrote, each as a function that a fuzzer can call. It must neither panic nor hang, nor take much more
 //! memory than it was given; what is read has to come back from the store as it was.
 //!
-//! The test `fuzz::what_others_write_is_no_danger` gives each target its seeds and what `corpus/` has for it; `tests/fuzz/run`
+//! The test `replay::what_others_write_is_no_danger` gives each target its seeds and what `corpus/` has for it; `tests/fuzz/run`
 //! searches for more.
 
 mod answers;
 mod drive;
 mod enrolment;
+mod frames;
+mod group;
 mod journal;
+mod master;
 mod node_requests;
 mod qmp;
 mod records;
+#[cfg(test)]
+mod replay;
+mod requests;
 mod scripts;
 mod submit;
 
-use std::sync::LazyLock;
+use std::{sync::LazyLock, time::Duration};
 
 use muster_core::{
     model::Cluster,
     ops::{Op, SubmitContext, all_examples},
 };
+use tokio::runtime::{Builder, Runtime};
+
+/// What takes longer hangs, however busy the machine is.
+const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
 /// Something that reads what others wrote.
 pub struct Target {
@@ -31,13 +41,16 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 8] = [
+pub const TARGETS: [Target; 11] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
+    Target { name: "frames", read: frames::read, seeds: frames::seeds },
+    Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "qmp", read: qmp::read, seeds: qmp::seeds },
     Target { name: "records", read: records::read, seeds: records::seeds },
+    Target { name: "requests", read: requests::read, seeds: requests::seeds },
     Target { name: "scripts", read: scripts::read, seeds: scripts::seeds },
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
 ];
@@ -56,4 +69,11 @@ fn example(data: &[u8]) -> Option<(&'static Example, &[u8])> {
 /// All examples, each with the bytes that choose it.
 fn examples() -> impl Iterator<Item = ([u8; 2], &'static Example)> {
     (0_u16..).map(u16::to_le_bytes).zip(EXAMPLES.iter())
+}
+
+/// Waits for something that must not hang.
+fn run<T>(work: impl Future<Output = T>) -> T {
+    static RUNTIME: LazyLock<Runtime> =
+        LazyLock::new(|| Builder::new_current_thread().enable_all().build().expect("files can be opened"));
+    RUNTIME.block_on(async { tokio::time::timeout(ANSWER_LIMIT, work).await.expect("nothing hangs") })
 }

@@ -7,14 +7,10 @@ use serde_json::Value;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::UnixListener,
-    runtime::{Builder, Runtime},
 };
 
 /// The greeting, and the answer to the first command of each connection.
 const BEGIN: &[u8] = b"{\"QMP\":{\"capabilities\":[\"oob\"]}}\n{\"return\":{},\"id\":1}\n";
-
-static RUNTIME: LazyLock<Runtime> =
-    LazyLock::new(|| Builder::new_current_thread().enable_all().build().expect("a runtime can be made"));
 
 /// A name of the kernel's own, so that no file is left behind.
 static SOCKET: LazyLock<(PathBuf, UnixListener)> = LazyLock::new(|| {
@@ -25,7 +21,7 @@ static SOCKET: LazyLock<(PathBuf, UnixListener)> = LazyLock::new(|| {
 
 pub(crate) fn read(data: &[u8]) {
     let [greets, lines @ ..] = data else { return };
-    RUNTIME.block_on(async { tokio::join!(ask(), tell(greets % 2 == 0, lines)) });
+    crate::run(async { tokio::join!(ask(), tell(greets % 2 == 0, lines)) });
 }
 
 async fn ask() {

@@ -21,8 +21,8 @@ const USES: [(&str, &[&str]); 16] = [
     ("web", &["host", "proto", "client"]),
     ("tests/devcluster", &["host", "proto"]),
     ("tests/sim", &["core", "host", "node", "master"]),
-    ("tests/fuzz", &["core", "proto", "node", "hooksrv", "noded", "master"]),
-    ("tests", &["core", "host", "proto", "devcluster", "fuzz", "sim"]),
+    ("tests/fuzz", &["core", "host", "proto", "replica", "node", "hooksrv", "noded", "master", "devcluster"]),
+    ("tests", &["core", "host", "proto", "devcluster", "sim"]),
 ];
 
 /// These take the place of somebody else's crate, and are called like it.
