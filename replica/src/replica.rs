@@ -138,6 +138,8 @@ impl Replica {
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
         let voters: Vec<MemberId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+        // Else it would look like a member of no group until the task below has run.
+        sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
         let writing = tokio::spawn(store.clone().keep_written());
         let (metrics, store_failure) = (raft.metrics(), store.failure());
         let inner = Arc::new(Inner { id, raft, state, change: Mutex::default(), wire, log, store, copies });

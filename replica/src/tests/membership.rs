@@ -261,3 +261,11 @@ async fn a_broken_store_ends_the_member_and_is_named() {
     assert_eq!(state.leads, None);
     assert!(matches!(group["a"].commit(term, b"more".into()).await, Err(CommitError::Failed(_))));
 }
+
+#[tokio::test]
+async fn a_member_knows_its_group_as_soon_as_it_is_open() {
+    let mut group = Group::of(&["a", "b"]).await;
+    group.stop("b").await;
+    group.start("b").await.unwrap();
+    assert_eq!(group["b"].state().members.len(), 2);
+}
