@@ -11,8 +11,10 @@ mod hook_store;
 mod lock;
 mod logging;
 mod memory;
+mod pace;
 mod processes;
 mod program;
+mod refusals;
 mod spawn;
 mod unexecutable;
 
@@ -29,6 +31,7 @@ pub use self::{
     lock::{FileLock, lock, lock_read, lock_write, take_lock},
     logging::{LogFormat, LoggingError, init_logging},
     memory::return_memory_regularly,
+    pace::Pace,
     processes::{
         GRACE, ProcessId, Status, StillThere, adopt_orphans, adopts_orphans, await_without_argument,
         end_remains, end_session, has_living_children, left_behind,
@@ -36,6 +39,7 @@ pub use self::{
     program::{
         Command, End, Leftovers, Limits, OpenFiles, end_writers, find_program, output_of, spawn_detached,
     },
+    refusals::log_refusal,
     spawn::{Exit, Fork, PreparedProcess, Process, Program, exited, fork, prepare_process, spawn},
     unexecutable::reason as why_not_executable,
 };

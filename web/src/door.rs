@@ -11,7 +11,7 @@ use std::{
 use http::StatusCode;
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use muster_host::lock;
+use muster_host::{lock, log_refusal};
 use rustls::ServerConfig;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -100,7 +100,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: S
         let acceptor = acceptor.clone();
         tokio::spawn(async move {
             if timeout(limit, serve_one(stream, address, &acceptor, site)).await.is_err() {
-                tracing::info!(%address, ?limit, "a connection took too long");
+                log_refusal(|| tracing::info!(%address, ?limit, "a connection took too long"));
             }
             drop((place, permit));
         });

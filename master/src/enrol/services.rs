@@ -4,6 +4,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::Stream;
 use muster_core::names::NodeName;
+use muster_host::log_refusal;
 use muster_proto::{
     transport::Peer,
     v1::{
@@ -57,7 +58,7 @@ impl EnrolmentService for HostServices {
         let said = events::said(&request);
         let enrolled = self.enrolment.enrol(request, source.ip()).await;
         let (host, cluster) = enrolled.map_err(|error| {
-            tracing::warn!(%source, %error, "a host was not enrolled");
+            log_refusal(|| tracing::warn!(%source, %error, "a host was not enrolled"));
             let status = status(&error);
             self.events.push(events::failed(said, source.ip(), status.message()));
             status

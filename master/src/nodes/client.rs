@@ -14,7 +14,7 @@ use std::{
 
 use futures::{FutureExt, future::BoxFuture};
 use muster_core::names::NodeName;
-use muster_host::lock;
+use muster_host::{Pace, lock};
 use muster_proto::{transport::FirstByte, v1};
 use tokio::{
     sync::watch,
@@ -27,6 +27,7 @@ use super::{
     hookset::{SetAttempt, UsedSet},
     limits::words,
     link::{Link, NodeInfo, Target, dial},
+    paced_channel::node_pace,
     shared::Shared,
 };
 
@@ -36,6 +37,9 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// that fails at each would be tried for ever.
 const GOOD_CONNECTION: Duration = Duration::from_secs(20);
 const SHORT_CONNECTIONS_MAX: u32 = 5;
+/// A node that breaks each connection gets twenty at once, and then one after each such pause. Shorter than [`super::Limits::again`].
+const CONNECTION_COST: Duration = Duration::from_millis(500);
+const CONNECTIONS_BURST: Duration = CONNECTION_COST.saturating_mul(20);
 /// No facts are known to be on the node.
 pub(super) const FACTS_UNKNOWN: u64 = u64::MAX;
 
@@ -51,6 +55,8 @@ pub(super) struct Inner {
     pub(super) target: Target,
     pub(super) shared: Arc<Shared>,
     connection: Mutex<Connection>,
+    connections_pace: Pace,
+    answers_pace: Arc<Pace>,
     /// Counts connections made.
     pub(super) ups: watch::Sender<u64>,
     /// Counts resets.
@@ -149,6 +155,8 @@ impl NodeClient {
             target,
             shared,
             connection: Mutex::new(Connection { generation: 0, state: State::Down { lost: None } }),
+            connections_pace: Pace::new(CONNECTIONS_BURST, CONNECTION_COST),
+            answers_pace: node_pace(),
             ups: watch::Sender::new(0),
             resets: watch::Sender::new(0),
             seen: Mutex::default(),
@@ -205,7 +213,7 @@ impl NodeClient {
                 }
             };
             match dialling.await {
-                // CheckInput up by a reset: the next one says how it is.
+                // Given up by a reset: the next one says how it is.
                 Err(_) if self.connection().generation != generation => {}
                 ended => return ended,
             }
@@ -225,7 +233,14 @@ impl NodeClient {
     fn begin_dial(&self, generation: u64, heard: FirstByte) -> (Dialling, AbortHandle) {
         let client = self.clone();
         let task = self.spawn(async move {
-            let dialled = dial(&client.inner.shared, client.name(), &client.inner.target, &heard).await;
+            let Inner { shared, name, target, connections_pace, answers_pace, .. } = &*client.inner;
+            if let Some(wait) = connections_pace.wait() {
+                sleep(wait).await;
+            }
+            let dialled = dial(shared, name, target, answers_pace, &heard).await;
+            if dialled.is_ok() {
+                connections_pace.charge(CONNECTION_COST);
+            }
             client.dialled(generation, dialled)
         });
         let handle = task.abort_handle();

@@ -5,14 +5,14 @@ use std::{
     net::SocketAddr,
     path::PathBuf,
     sync::{
-        Mutex,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use muster_core::names::NodeName;
-use muster_host::lock;
+use muster_host::{Pace, lock};
 use muster_proto::{
     transport::{
         CONNECT_LIMIT, ClientTls, Expect, FirstByte, PingError, Pins, TlsState, connect_tls_once,
@@ -155,10 +155,11 @@ pub(super) async fn dial(
     shared: &Shared,
     name: &NodeName,
     target: &Target,
+    pace: &Arc<Pace>,
     heard: &FirstByte,
 ) -> Result<Link, CallError> {
     let shown = shared.tls.load_full();
-    let greeted = |own| greeted(shared, name, target, own, heard);
+    let greeted = |own| greeted(shared, name, target, pace, own, heard);
     let refused = match greeted(shown.first()).await {
         Ok(link) => return Ok(link),
         Err(refused) => refused,
@@ -179,6 +180,7 @@ async fn greeted(
     shared: &Shared,
     name: &NodeName,
     target: &Target,
+    pace: &Arc<Pace>,
     own: Option<&TlsState>,
     heard: &FirstByte,
 ) -> Result<Link, NotGreeted> {
@@ -191,7 +193,8 @@ async fn greeted(
         connect(shared, target, own, heard).await?
     };
     let since = Instant::now();
-    let channel = PacedChannel { channel, bytes_per_s: shared.limits().answer_bytes_per_s };
+    let channel =
+        PacedChannel { channel, bytes_per_s: shared.limits().answer_bytes_per_s, node: pace.clone() };
     let info = greet(shared, name, &channel).await?;
     let answered = Mutex::new(Instant::now());
     Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0) })

@@ -3,12 +3,14 @@
 
 use std::{
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures::future::BoxFuture;
 use http_body::Frame;
+use muster_host::Pace;
 use muster_proto::transport::ListItems;
 use tokio::time::{Sleep, sleep};
 use tonic::{
@@ -18,9 +20,11 @@ use tonic::{
     transport::{Channel, Error},
 };
 
-/// So much of an answer is read without a pause, in seconds of [`super::Limits::answer_bytes_per_s`]: more than all scripts of a
+/// So much of all of a node's answers is read without a pause, in seconds of [`super::Limits::answer_bytes_per_s`]: more than all scripts of a
 /// directory together have to say.
 const BURST: Duration = Duration::from_secs(16);
+/// So much of each answer is read without a pause in any case: short ones never wait for what others have used.
+const FREE_BYTES: u32 = 32 * 1024;
 /// What a piece costs besides its length. Healthy nodes send pieces of 16 KiB, or a message at a time.
 const PIECE_BYTES: u32 = 1024;
 /// Calls whose answers are read as they come: one is as long as a disk, which the configuration knows, and the other one has a piece for
@@ -31,6 +35,12 @@ const WITHOUT_PACE: [&str; 2] = ["/muster.v1.NodeService/ReadImage", "/muster.v1
 pub(super) struct PacedChannel {
     pub(super) channel: Channel,
     pub(super) bytes_per_s: u32,
+    pub(super) node: Arc<Pace>,
+}
+
+/// For all connections to one node: neither a new call nor a new connection brings a new burst.
+pub(super) fn node_pace() -> Arc<Pace> {
+    Arc::new(Pace::new(BURST, BURST))
 }
 
 impl Service<http::Request<Body>> for PacedChannel {
@@ -43,7 +53,7 @@ impl Service<http::Request<Body>> for PacedChannel {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let bytes_per_s = self.bytes_per_s;
+        let (bytes_per_s, node) = (self.bytes_per_s, self.node.clone());
         let is_paced = !WITHOUT_PACE.contains(&request.uri().path());
         let items = ListItems::of_answers(request.uri().path());
         let answer = self.channel.call(request);
@@ -52,8 +62,8 @@ impl Service<http::Request<Body>> for PacedChannel {
             if !is_paced {
                 return Ok(answer);
             }
-            let paced =
-                |inner| PacedBody { inner, items, bytes_per_s, read_until: Instant::now(), pause: None };
+            let own = Pace::new(Duration::from_secs(1) * FREE_BYTES / bytes_per_s, BURST);
+            let paced = |inner| PacedBody { inner, items, bytes_per_s, own, node, pause: None };
             Ok(answer.map(|inner| Body::new(paced(inner))))
         })
     }
@@ -63,8 +73,8 @@ struct PacedBody {
     inner: Body,
     items: ListItems,
     bytes_per_s: u32,
-    /// When all that came would have been read at a steady pace.
-    read_until: Instant,
+    own: Pace,
+    node: Arc<Pace>,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
@@ -86,10 +96,10 @@ impl http_body::Body for PacedBody {
         {
             self.items.count(data)?;
             let bytes = u32::try_from(data.len()).unwrap_or(u32::MAX).saturating_add(PIECE_BYTES);
-            let now = Instant::now();
-            self.read_until = self.read_until.max(now) + Duration::from_secs(1) * bytes / self.bytes_per_s;
-            let ahead = self.read_until.duration_since(now);
-            self.pause = ahead.checked_sub(BURST).map(|pause| Box::pin(sleep(pause)));
+            let cost = Duration::from_secs(1) * bytes / self.bytes_per_s;
+            self.own.charge(cost);
+            self.node.charge(cost);
+            self.pause = self.own.wait().min(self.node.wait()).map(|pause| Box::pin(sleep(pause)));
         }
         Poll::Ready(piece)
     }

@@ -12,12 +12,12 @@ use muster_core::{
     history::{HistoryFilter, HookRun, hook_runs},
     names::{NodeName, nearest},
 };
-use muster_host::error_chain;
-use muster_proto::{convert::hook_runs::history_filter, v1};
-use tokio::sync::Semaphore;
+use muster_host::{Pace, error_chain};
+use muster_proto::{convert::hook_runs::history_filter, transport::Role, v1};
+use tokio::{sync::Semaphore, time::sleep};
 use tonic::Status;
 
-use super::{hook_runs::blocking, waiting::turn};
+use super::{hook_runs::blocking, waiting::in_turn};
 use crate::{
     cluster_handle::ClusterHandle,
     store::{ArchivedJobs, StoreError},
@@ -33,10 +33,35 @@ const JOBS_MAX: usize = 50_000;
 const TIME_MAX: Duration = Duration::from_secs(5);
 /// Longest remark of a row, in characters; the whole is in the job.
 const DETAIL_CHARS_MAX: usize = 300;
-/// Searches at once; others wait.
-static SEARCHES: Semaphore = Semaphore::const_new(2);
+/// One search at a time for admins, and one for everybody else.
+static ADMINS: Semaphore = Semaphore::const_new(1);
+static OTHERS: Semaphore = Semaphore::const_new(1);
+/// In the long run, the others search for a quarter of the time.
+const COST_FACTOR: u32 = 4;
+static OTHERS_PACE: Pace =
+    Pace::new(TIME_MAX.saturating_mul(COST_FACTOR), TIME_MAX.saturating_mul(COST_FACTOR));
 
 pub(super) async fn search(
+    handle: ClusterHandle,
+    store: PathBuf,
+    role: Role,
+    request: v1::ListHookRunsRequest,
+) -> Result<v1::ListHookRunsResponse, Status> {
+    let search = async move { search_now(&handle, store, request).await };
+    if role.is_admin() {
+        return in_turn(&ADMINS, search).await?;
+    }
+    let paced = async {
+        sleep(OTHERS_PACE.wait().unwrap_or_default()).await;
+        let began = Instant::now();
+        let found = search.await;
+        OTHERS_PACE.charge(began.elapsed() * COST_FACTOR);
+        found
+    };
+    in_turn(&OTHERS, paced).await?
+}
+
+async fn search_now(
     handle: &ClusterHandle,
     store: PathBuf,
     request: v1::ListHookRunsRequest,
@@ -56,7 +81,6 @@ pub(super) async fn search(
         limit => limit,
     };
     let node = filter.node.clone();
-    let _turn = turn(&SEARCHES).await?;
     handle.store_is_written().await?;
     let mut live: Vec<Arc<Job>> = handle.view.jobs().into_iter().map(|view| view.job).collect();
     if !store.exists() {

@@ -16,7 +16,7 @@ use muster_proto::{convert::fields, v1};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-use super::{hook_runs::blocking, waiting::turn};
+use super::{hook_runs::blocking, waiting::in_turn};
 use crate::store::ArchivedJobs;
 
 /// A part ends when it has so many bytes, or took so long: it uses a processor that the master may need.
@@ -62,15 +62,14 @@ pub(super) async fn list(
         (None, Some(job)) => job.saturating_add(1),
         (None, None) => u64::MAX,
     };
-    let _turn = turn(&READERS).await?;
-    blocking(move || {
+    let read = blocking(move || {
         let mut part = part(store, below, &filter)?;
         if part.next_before_job.is_none() {
             part.data = facts(&data_dir);
         }
         Ok(part)
-    })
-    .await
+    });
+    in_turn(&READERS, read).await?
 }
 
 /// What scripts find in their data directory, as this host's node has it.

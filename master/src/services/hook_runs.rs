@@ -89,7 +89,9 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<v1::ListHookRunsRequest>,
     ) -> Result<Response<v1::ListHookRunsResponse>, Status> {
-        let answer = history::search(&self.handle, self.store.clone(), request.into_inner()).await?;
+        let role = Peer::of(&request)?.role();
+        let answer =
+            history::search(self.handle.clone(), self.store.clone(), role, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 

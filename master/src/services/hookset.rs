@@ -15,7 +15,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{caller, query::nodes_named, waiting::turn};
+use super::{caller, query::nodes_named, waiting::in_turn};
 use crate::hookset::{Changes, HookSets, SyncFailure, Wish, diff, sync};
 
 /// The caller hears of a sync at least this often.
@@ -81,8 +81,8 @@ impl HookSetService for HookSetsGrpc {
     ) -> Result<Response<v1::DiffHookSetsResponse>, Status> {
         let cluster = self.0.handle.cluster()?;
         let named = node_names(&cluster, &request.into_inner().nodes)?;
-        let _turn = turn(&DIFFS).await?;
-        Ok(Response::new(diff(&self.0, &cluster, &named).await))
+        let sets = self.0.clone();
+        in_turn(&DIFFS, async move { diff(&sets, &cluster, &named).await }).await.map(Response::new)
     }
 }
 

@@ -11,12 +11,21 @@ use tonic::Status;
 /// A caller waits no longer for others.
 const TURN_LIMIT: Duration = Duration::from_secs(10);
 
-/// Waits for one of the places that there are for work of a kind.
+/// Does work in one of the places that there are for its kind. Once begun it keeps the place to its end, also if its caller leaves:
+/// a thread that it has started would go on anyway.
 ///
 /// # Errors
 /// RESOURCE_EXHAUSTED where none becomes free in time.
-pub(super) async fn turn(places: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
-    turn_within(places, TURN_LIMIT).await
+pub(super) async fn in_turn<T: Send + 'static>(
+    places: &'static Semaphore,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Result<T, Status> {
+    let turn = turn_within(places, TURN_LIMIT).await?;
+    let done = tokio::spawn(async move {
+        let _turn = turn;
+        work.await
+    });
+    done.await.map_err(|error| Status::internal(error.to_string()))
 }
 
 async fn turn_within(places: &Semaphore, limit: Duration) -> Result<SemaphorePermit<'_>, Status> {
@@ -31,12 +40,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_waits_for_others_waits_for_a_time() {
-        let places = Semaphore::new(1);
-        let held = turn(&places).await.unwrap();
-        let late = turn_within(&places, Duration::from_millis(1)).await;
+    async fn work_keeps_its_place_when_its_caller_leaves_and_others_wait_for_a_time() {
+        static PLACES: Semaphore = Semaphore::const_new(1);
+        let (end, ended) = tokio::sync::oneshot::channel::<()>();
+        timeout(Duration::from_millis(1), in_turn(&PLACES, ended)).await.unwrap_err();
+        let late = turn_within(&PLACES, Duration::from_millis(1)).await;
         assert_eq!(late.unwrap_err().code(), tonic::Code::ResourceExhausted);
-        drop(held);
-        drop(turn(&places).await.unwrap());
+        drop(end);
+        in_turn(&PLACES, async {}).await.unwrap();
     }
 }

@@ -9,6 +9,7 @@ use std::{
 
 use futures::future::{BoxFuture, Either};
 use http::HeaderValue;
+use muster_host::log_refusal;
 use time::OffsetDateTime;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
@@ -274,9 +275,9 @@ where
         let caller = request.extensions().get::<(Caller, Connection)>();
         let caller = caller.ok_or_else(|| Status::internal("a connection without a caller"));
         let checked = caller.and_then(|caller| {
+            let call = caller.1.usage.as_ref().map(|usage| usage.begin()).transpose()?;
             let forwarded = request.headers().get(FORWARDED);
             let peer = check(caller, request.uri().path(), forwarded, &*self.admission)?;
-            let call = caller.1.usage.as_ref().map(|usage| usage.begin()).transpose()?;
             Ok((peer, call))
         });
         match checked {
@@ -296,12 +297,14 @@ where
             }
             Err(status) => {
                 let caller = request.extensions().get::<(Caller, Connection)>().map(|(caller, _)| caller);
-                tracing::info!(
-                    path = request.uri().path(),
-                    ?caller,
-                    reason = status.message(),
-                    "request refused"
-                );
+                log_refusal(|| {
+                    tracing::info!(
+                        path = request.uri().path(),
+                        ?caller,
+                        reason = status.message(),
+                        "request refused"
+                    )
+                });
                 Either::Left(ready(Ok(status.into_http())))
             }
         }

@@ -5,13 +5,16 @@ use std::{
     io,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
-use muster_host::{boot_clock, lock};
+use muster_host::{boot_clock, lock, log_refusal};
 use rustix::process::{Resource, getrlimit};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::{Sleep, sleep},
+};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
 
@@ -194,6 +197,8 @@ pub(crate) struct ServerIo<T> {
     closing: CancellationToken,
     closed: Pin<Box<WaitForCancellationFutureOwned>>,
     registered: Registered,
+    /// Its caller sends too much.
+    pause: Option<Pin<Box<Sleep>>>,
     /// A stranger's.
     _place: Option<Place>,
 }
@@ -215,11 +220,11 @@ impl<T> ServerIo<T> {
         };
         let registered = connections.register(Holder::of(&caller, place.as_ref()), fingerprint, &closing);
         let Some(registered) = registered else {
-            tracing::warn!(?caller, "a connection is closed, since its caller has too many");
+            log_refusal(|| tracing::warn!(?caller, "a connection is closed, since its caller has too many"));
             return None;
         };
         let closed = Box::pin(closing.clone().cancelled_owned());
-        Some(Self { inner, caller, closing, closed, registered, _place: place })
+        Some(Self { inner, caller, closing, closed, registered, pause: None, _place: place })
     }
 
     /// Whether there is a limit on what its caller uses.
@@ -252,7 +257,15 @@ impl<T: AsyncRead + Unpin> AsyncRead for ServerIo<T> {
         if self.closed.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(withdrawn()));
         }
-        Pin::new(&mut self.inner).poll_read(context, buffer)
+        let Self { inner, registered, pause, .. } = &mut *self;
+        let Some(usage) = &registered.usage else { return Pin::new(inner).poll_read(context, buffer) };
+        while let Some(wait) = usage.pause() {
+            ready!(pause.insert(Box::pin(sleep(wait))).as_mut().poll(context));
+        }
+        let room = buffer.remaining();
+        ready!(Pin::new(inner).poll_read(context, buffer))?;
+        usage.has_sent(room - buffer.remaining());
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -295,5 +308,29 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for ServerIo<T> {
 
     fn is_write_vectored(&self) -> bool {
         self.inner.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::{io::AsyncReadExt, task::coop::unconstrained};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_caller_that_sends_without_end_is_not_read_on_any_connection_and_others_are() {
+        let (connections, open) = (Connections::default(), CancellationToken::new());
+        let connect = |uid| {
+            let caller = Caller::Unix { uid, gid: uid, pid: None, role: Role::Reader, is_gateway: false };
+            ServerIo::new(tokio::io::repeat(0), caller, None, &open, &connections).unwrap()
+        };
+        let is_read = |connection: &mut ServerIo<_>, bytes| {
+            unconstrained(connection.read(&mut vec![0; bytes])).now_or_never().is_some()
+        };
+        let mut first = connect(1000);
+        assert!(is_read(&mut first, 2 * CALLER_BYTES_MAX));
+        assert!(!is_read(&mut connect(1000), 1));
+        assert!(is_read(&mut connect(1001), 1));
     }
 }

@@ -6,7 +6,7 @@
 //! - [`TlsState`], [`ClientTls`], [`Expect`]: one side's certificate, and whom it expects at the other.
 //! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate finds the [`Peer`], asks the [`Admission`]
 //!   and looks into the table of [`METHODS`]. [`Connections`] closes those of a withdrawn certificate, or old ones. What one
-//!   caller can use has a limit: `places`, `usage`, `threads`, [`ListItems`].
+//!   caller can use has a limit: `places`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
 //! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is what they are told elsewhere.
 //!
 //! Nothing here decides whose certificate is accepted: that is what [`Admission`] and [`Pins`] are told.
@@ -18,6 +18,7 @@ mod expect;
 mod first_byte;
 mod forwarded;
 mod gate;
+mod handshake_pace;
 mod identity;
 mod io;
 mod lease;

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use muster_host::log_refusal;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream, UnixListener, UnixStream, unix},
@@ -25,6 +26,7 @@ use tonic::{service::Routes, transport::Server};
 
 use super::{
     gate::{Admission, Caller, Certificate, GateLayer, NotAdmitted, admit},
+    handshake_pace::HandshakePace,
     io::{Connections, ServerIo, descriptors_for_callers},
     places::{Place, Places, Source},
     roles::Role,
@@ -85,6 +87,7 @@ pub async fn serve_tls(
         connections,
         open: open.clone(),
         admission: admission.clone(),
+        pace: Arc::default(),
         unfinished: Places::new(HANDSHAKES_MAX.min(descriptors_for_callers() / 2)),
         strangers: Places::new(ANONYMOUS_MAX.min(descriptors_for_callers() / 4)),
     };
@@ -279,6 +282,7 @@ struct Handshakes {
     connections: Connections,
     open: CancellationToken,
     admission: Arc<dyn Admission>,
+    pace: Arc<HandshakePace>,
     unfinished: Places,
     strangers: Places,
 }
@@ -294,15 +298,17 @@ impl Handshakes {
         let place = self.unfinished.take(source, closing.clone());
         let stream = tokio::select! {
             () = closing.cancelled() => {
-                tracing::info!(%address, "TLS handshake given up: others need its place");
+                log_refusal(|| tracing::info!(%address, "TLS handshake given up: others need its place"));
                 return None;
             }
-            stream = self.shake_hands(stream, address, &place) => Box::new(stream?),
+            stream = self.shake_hands(stream, address, source, &place) => Box::new(stream?),
         };
         drop(place);
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let shown = shown.map(|certificate| Certificate::read(certificate)).transpose();
-        let shown = shown.inspect_err(|error| tracing::warn!(%address, %error, "caller refused")).ok()?;
+        let shown = shown
+            .inspect_err(|error| log_refusal(|| tracing::warn!(%address, %error, "caller refused")))
+            .ok()?;
         // Anybody can make a certificate: one that is not accepted counts as none. Its holder is told so at each request.
         let is_accepted = shown.as_ref().is_some_and(|shown| admit(&*self.admission, shown).is_ok());
         let place = (!is_accepted).then(|| self.strangers.take(source, closing.clone()));
@@ -317,6 +323,7 @@ impl Handshakes {
         &self,
         stream: TcpStream,
         address: SocketAddr,
+        source: Source,
         place: &Place,
     ) -> Option<TlsStream<TcpStream>> {
         if let Err(error) = prepare_tcp(&stream) {
@@ -326,17 +333,22 @@ impl Handshakes {
         let finished = async {
             stream.readable().await?;
             place.speaks();
+            if let Some(wait) = self.pace.begin(source) {
+                sleep(wait).await;
+            }
             acceptor.accept(stream).await
         };
         match timeout(HANDSHAKE_LIMIT, finished).await {
             Ok(Ok(stream)) => Some(stream),
             Ok(Err(error)) => {
                 let reason = tls_reason_in(&error).unwrap_or_else(|| error.to_string());
-                tracing::info!(%address, reason, "TLS handshake failed");
+                log_refusal(|| tracing::info!(%address, reason, "TLS handshake failed"));
                 None
             }
             Err(_) => {
-                tracing::info!(%address, limit = ?HANDSHAKE_LIMIT, "TLS handshake took too long");
+                log_refusal(
+                    || tracing::info!(%address, limit = ?HANDSHAKE_LIMIT, "TLS handshake took too long"),
+                );
                 None
             }
         }

@@ -1,4 +1,5 @@
-//! What the calls of one caller hold in a server's memory, and how many are worked on at a time. Who reaches a limit harms nobody else.
+//! What the calls of one caller hold in a server's memory, how many are worked on at a time, and how fast they are read.
+//! Who reaches a limit harms nobody else.
 use std::{
     future::poll_fn,
     pin::{Pin, pin},
@@ -12,6 +13,7 @@ use std::{
 
 use http::HeaderMap;
 use http_body::{Body as _, Frame};
+use muster_host::Pace;
 use tokio::{sync::Semaphore, time::timeout};
 use tonic::{Status, body::Body, codegen::Bytes};
 
@@ -30,6 +32,13 @@ const PIECE_BYTES: usize = 16 * 1024;
 const TURNS: usize = 8;
 /// A call that takes longer gives up its turn and goes on: it may be waiting for a dead node, and a gateway calls for many people.
 const TURN_LIMIT: Duration = Duration::from_millis(50);
+/// In the long run a caller is read at 8 MB or 2,000 calls a second, refused ones included.
+const BYTE_COST: Duration = Duration::from_nanos(125);
+const CALL_COST: Duration = Duration::from_micros(500);
+/// It may be so far ahead of that: enough to fill its share of the memory.
+const BURST: Duration = Duration::from_secs(8);
+/// Less than a client waits for the answer to a ping.
+const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// What one caller uses.
 #[derive(Debug)]
@@ -37,15 +46,32 @@ pub(super) struct Usage {
     bytes: AtomicUsize,
     bytes_max: usize,
     turns: Semaphore,
+    pace: Pace,
 }
 
 impl Usage {
     pub(super) fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { bytes: AtomicUsize::new(0), bytes_max, turns: Semaphore::new(TURNS) })
+        Arc::new(Self {
+            bytes: AtomicUsize::new(0),
+            bytes_max,
+            turns: Semaphore::new(TURNS),
+            pace: Pace::new(BURST, WAIT_MAX),
+        })
+    }
+
+    /// Counts bytes that were read from one of the caller's connections.
+    pub(super) fn has_sent(&self, bytes: usize) {
+        self.pace.charge(BYTE_COST * u32::try_from(bytes).unwrap_or(u32::MAX));
+    }
+
+    /// For how long none of them is to be read.
+    pub(super) fn pause(&self) -> Option<Duration> {
+        self.pace.wait()
     }
 
     /// Begins a call, if there is room for one.
     pub(super) fn begin(self: &Arc<Self>) -> Result<Call, Status> {
+        self.pace.charge(CALL_COST);
         let call = Call { usage: self.clone(), bytes: AtomicUsize::new(0) };
         call.hold(CALL_BYTES)?;
         Ok(call)

@@ -57,6 +57,25 @@ async fn what_a_node_says_beyond_a_bound_is_read_slowly() {
     assert_eq!(slow.state(&name("node1")).unwrap().0.version, "first");
 }
 
+#[tokio::test]
+async fn a_new_connection_brings_no_new_burst() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("node.sock");
+    let node = TestNode::new();
+    let _serving = node.serve(&socket);
+    // A burst has room for one answer, which names the script twice, and not for two.
+    let slow = registry(&socket, Limits { answer_bytes_per_s: 16 * 1024, ..patient() });
+    let usual = registry(&socket, patient());
+    node.script(&"x".repeat(110 * 1024), 0);
+    node.finish();
+    let hooks = async |registry: &NodeRegistry| {
+        registry.local().reset();
+        answered(&registry.run_hooks(&name("node1"), &pre("17/pre/1"), None).await);
+    };
+    within(hooks(&slow)).await;
+    is_later(hooks(&slow), async || hooks(&usual).await).await;
+}
+
 /// Whether one thing goes on while another one is done some times.
 async fn is_later(slow: impl Future<Output = ()>, usual: impl AsyncFn()) {
     let several = async {
