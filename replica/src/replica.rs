@@ -137,6 +137,8 @@ impl Replica {
         let network = Network { wire: wire.clone(), copies: copies.clone(), state: state.clone() };
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
+        // The metrics are empty until the library's task has begun: it has when it answers.
+        raft.with_raft_state(|_| ()).await.map_err(refused("start the member"))?;
         let voters: Vec<MemberId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
         // Else it would look like a member of no group until the task below has run.
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
