@@ -32,7 +32,7 @@ use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 use tower::Service;
 
 use super::{
-    describe::{describe, dial_error},
+    describe::{chain, describe, dial_error},
     expect::ClientTls,
     first_byte::FirstByte,
     prefixed_stream::{Duplex, PrefixedStream},
@@ -168,9 +168,17 @@ pub fn channel_unix(path: &Path) -> Channel {
 
 async fn connect(dialer: Dialer) -> Result<Channel, DialError> {
     let target = dialer.target();
-    endpoint().connect_with_connector(dialer).await.map_err(|error| {
-        let other = || DialCause::Other { stage: Stage::Http2, reason: describe(&error) };
-        dial_error(&error).unwrap_or_else(|| DialError { target, cause: other() })
+    endpoint().connect_with_connector(dialer).await.map_err(|error| not_made(target, &error))
+}
+
+/// Why a channel's first connection was not made. The library writes to it after the dialer is done, which can fail too.
+pub(super) fn not_made(target: String, error: &tonic::transport::Error) -> DialError {
+    dial_error(error).unwrap_or_else(|| {
+        let cause = match chain(error).find_map(|error| error.downcast_ref::<io::Error>()) {
+            Some(error) => cause(Stage::Http2, error),
+            None => DialCause::Other { stage: Stage::Http2, reason: describe(error) },
+        };
+        DialError { target, cause }
     })
 }
 

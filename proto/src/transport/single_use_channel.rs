@@ -13,8 +13,7 @@ use tonic::transport::{Channel, Uri};
 use tower::Service;
 
 use super::{
-    connect::{Connection, DialCause, DialError, Dialer, Stage, endpoint},
-    describe::{describe, dial_error},
+    connect::{Connection, DialCause, DialError, Dialer, endpoint, not_made},
     expect::ClientTls,
     first_byte::FirstByte,
 };
@@ -66,10 +65,10 @@ async fn connect(dialer: Dialer, keepalive: Keepalive) -> Result<Channel, DialEr
     let target = dialer.target();
     let endpoint =
         endpoint().http2_keep_alive_interval(keepalive.interval).keep_alive_timeout(keepalive.limit);
-    endpoint.connect_with_connector(Once { dialer, dialled: false }).await.map_err(|error| {
-        let other = || DialCause::Other { stage: Stage::Http2, reason: describe(&error) };
-        dial_error(&error).unwrap_or_else(|| DialError { target, cause: other() })
-    })
+    endpoint
+        .connect_with_connector(Once { dialer, dialled: false })
+        .await
+        .map_err(|error| not_made(target, &error))
 }
 
 struct Once {

@@ -88,5 +88,8 @@ fn ganetis_tools_balance_the_cluster() {
     let mut commands = Command::new("sh");
     commands.arg(&script).env("PATH", path).env("MUSTER_SOCKET", cluster.socket());
     run(commands).exits(0);
-    run(tool(&ganeti, "hbal", &web)).exits(0).says(&["No solution found"]);
+    // The nodes report this machine's free memory and disk space, which change by themselves: tiny gains don't count.
+    let mut again = tool(&ganeti, "hbal", &web);
+    again.args(["--min-gain=0.1", "--min-gain-limit=100"]);
+    run(again).exits(0).says(&["No solution found"]);
 }

@@ -251,6 +251,20 @@ async fn silent_connections_keep_nobody_out() {
 }
 
 #[tokio::test]
+async fn a_server_that_ends_right_after_its_settings_has_closed_the_connection() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("socket");
+    let listener = tokio::net::UnixListener::bind(&path).unwrap();
+    let server = async {
+        let mut stream = listener.accept().await.unwrap().0.into_std().unwrap();
+        let empty_settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+        std::io::Write::write_all(&mut stream, &empty_settings).unwrap();
+    };
+    let (connected, ()) = tokio::join!(connect_unix(&path), server);
+    assert_eq!(connected.unwrap_err().cause, DialCause::Closed { stage: Stage::Http2 });
+}
+
+#[tokio::test]
 async fn a_certificate_has_its_share_of_connections_and_no_more() {
     let fixture = Fixture::start().await;
     let (greedy, other) = (fixture.member(&operator()), fixture.member(&operator()));
