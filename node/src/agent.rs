@@ -320,10 +320,12 @@ impl Agent {
                 return Err(Status::unauthenticated("the caller has no certificate"));
             }
         };
-        let agent = Arc::clone(self);
-        let admitted =
-            tokio::task::spawn_blocking(move || agent.members.admit(&context, is_local, access)).await;
-        admitted.map_err(|error| Status::internal(error.to_string()))??;
+        if !self.members.admits_as_it_is(&context, access) {
+            let agent = Arc::clone(self);
+            let admitted =
+                tokio::task::spawn_blocking(move || agent.members.admit(&context, is_local, access)).await;
+            admitted.map_err(|error| Status::internal(error.to_string()))??;
+        }
         if self.membership().is_none() {
             self.forget_previous_cluster(context.cluster).await?;
         }

@@ -7,13 +7,15 @@
 //! brings it to the disk some seconds later.
 
 use std::{
+    fs::File,
+    os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::Mutex,
 };
 
 use muster_core::names::NodeName;
 use muster_host::{
-    FileError, MODE_PRIVATE, error_chain, lock, read_if_there, remove_file_durably, write_atomic, write_whole,
+    FileError, MODE_PRIVATE, error_chain, failed, lock, read_if_there, remove_file_durably, write_atomic,
 };
 use muster_proto::{
     transport::{EPOCH_SEEN, Fingerprint},
@@ -328,6 +330,13 @@ impl Memberships {
         lock(&self.known).membership.clone()
     }
 
+    /// Whether [`Memberships::admit`] would take a call and have nothing to write. Does not block.
+    pub(crate) fn admits_as_it_is(&self, context: &MasterContext, access: Access) -> bool {
+        let known = lock(&self.known);
+        let is_unchanged = |now| check(now, context, access).as_ref() == Ok(now);
+        known.number_written >= known.number && known.membership.as_ref().is_some_and(is_unchanged)
+    }
+
     /// Takes or refuses a call. What it raises is on disk when this returns; blocks for that.
     ///
     /// A node that is in no cluster takes every call from its own host: the cluster that is being made there must leave
@@ -468,8 +477,11 @@ fn write(path: &Path, membership: &Membership, old: Option<&Membership>) -> Resu
         write_atomic(path, &text, MODE_PRIVATE)?;
     }
     let seen = SerialSeen { epoch: serial_epoch, serial: serial_seen };
-    let text = serde_json::to_vec(&seen).expect("plain data has a JSON form");
-    Ok(write_whole(&serial_path(path), &text, MODE_PRIVATE)?)
+    let line = serde_json::to_string(&seen).expect("plain data has a JSON form") + "\n";
+    // This happens at every commit, so the file is written over and not replaced. Only its first line counts.
+    let path = serial_path(path);
+    let file = File::options().write(true).create(true).truncate(false).mode(MODE_PRIVATE).open(&path);
+    Ok(file.and_then(|file| file.write_all_at(line.as_bytes(), 0)).map_err(failed("write", &path))?)
 }
 
 fn read(path: &Path) -> Result<Option<Membership>, MembershipError> {
@@ -480,7 +492,8 @@ fn read(path: &Path) -> Result<Option<Membership>, MembershipError> {
         return Err(MembershipError::Newer { path: path.to_owned(), version: membership.version });
     }
     // Missing or damaged after a loss of power: then nothing is known of it.
-    let seen = read_if_there(&serial_path(path))?.and_then(|text| serde_json::from_slice(&text).ok());
+    let seen = read_if_there(&serial_path(path))?
+        .and_then(|text| serde_json::from_slice(text.split(|byte| *byte == b'\n').next()?).ok());
     let SerialSeen { epoch, serial } = seen.unwrap_or_default();
     (membership.serial_epoch, membership.serial_seen) = (epoch, serial);
     Ok(Some(membership))

@@ -138,6 +138,7 @@ fn a_call_goes_on_only_when_what_it_raised_is_on_disk() {
             scope.spawn(move || {
                 for serial in (thread..400).step_by(8) {
                     members.admit(&call(1, serial), true, Access::Write).unwrap();
+                    let _not_being_written = lock(&members.file);
                     let kept = read(path).unwrap().unwrap();
                     assert!(kept.serial_seen >= serial, "{} on disk, {serial} acted on", kept.serial_seen);
                 }
@@ -157,10 +158,24 @@ fn a_disk_that_fails_holds_the_call_and_the_next_one() {
     for _ in 0..2 {
         let held = members.admit(&call(2, 0), true, Access::Greet);
         assert!(matches!(held, Err(AdmitError::Keep(_))), "{held:?}");
+        assert!(!members.admits_as_it_is(&call(2, 0), Access::Greet));
     }
     fs::rename(folder.path().join("away"), &inner).unwrap();
     members.admit(&call(2, 0), true, Access::Greet).unwrap();
     assert_eq!(read(&inner.join("node.json")).unwrap().unwrap().epoch_seen, 2);
+    assert!(members.admits_as_it_is(&call(2, 0), Access::Read));
+    assert!(!members.admits_as_it_is(&call(1, 0), Access::Read));
+    assert!(!members.admits_as_it_is(&call(2, 1), Access::Write));
+}
+
+#[test]
+fn a_short_serial_replaces_a_long_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("node.json");
+    let members = Memberships::open(path.clone()).unwrap();
+    members.enter(member(2, 1, u64::MAX)).unwrap();
+    members.admit(&call(2, 7), true, Access::Write).unwrap();
+    assert_eq!(read(&path).unwrap(), Some(member(2, 2, 7)));
 }
 
 #[test]
