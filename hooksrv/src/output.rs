@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
+use std::num::NonZeroU32;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -18,6 +19,8 @@ use serde::{Deserialize, Serialize};
 
 /// Bytes of each end of a stream that go to the master (X4).
 const CAPTURE_BYTES_MAX: usize = 32 * 1024;
+/// What a file or a directory counts at least: scripts that print nothing must not use up the inodes.
+const ENTRY_BYTES_MIN: u64 = 4096;
 /// The files are looked over at least this often while runs end, for those that grew old.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -33,11 +36,16 @@ pub struct Retention {
 impl Retention {
     /// Everything is kept: for a process that leaves the looking over to another.
     pub(crate) const ALL: Retention = Retention { age_max: Duration::MAX, bytes_max: u64::MAX };
+
+    pub(crate) fn new(days: Option<NonZeroU32>, mib: Option<NonZeroU32>) -> Self {
+        let or = |given: Option<NonZeroU32>, default| u64::from(given.map_or(default, NonZeroU32::get));
+        Retention { age_max: Duration::from_secs(or(days, 30) * 24 * 3600), bytes_max: or(mib, 1024) << 20 }
+    }
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        Retention { age_max: Duration::from_secs(30 * 24 * 3600), bytes_max: 1 << 30 }
+        Retention::new(None, None)
     }
 }
 
@@ -47,6 +55,8 @@ pub(crate) struct OutputStore {
     root: PathBuf,
     retention: Retention,
     state: Mutex<StoreState>,
+    /// Held by the one run that prunes at its end.
+    pruning: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +70,7 @@ struct StoreState {
 
 impl OutputStore {
     pub(crate) fn new(root: PathBuf, retention: Retention) -> Arc<Self> {
-        Arc::new(OutputStore { root, retention, state: Mutex::default() })
+        Arc::new(OutputStore { root, retention, state: Mutex::default(), pruning: Mutex::default() })
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -106,6 +116,7 @@ impl OutputStore {
 
     /// Deletes what is too old, then the oldest beyond the bound; output of running calls stays.
     pub(crate) fn prune(&self, now: SystemTime) -> Result<(), FileError> {
+        let counted = self.lock().bytes;
         let mut kept = match kept_directories(&self.root) {
             Ok(kept) => kept,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -113,9 +124,12 @@ impl OutputStore {
         };
         kept.sort_by_key(|directory| directory.changed);
         let mut bytes: u64 = kept.iter().map(|directory| directory.bytes).sum();
+        // Well below the bound, or all files would be looked over again after the next run.
+        let bound = self.retention.bytes_max;
+        let goal = if bytes > bound { bound - bound / 10 } else { bound };
         for directory in kept {
             let age = now.duration_since(directory.changed).unwrap_or_default();
-            if age <= self.retention.age_max && bytes <= self.retention.bytes_max {
+            if age <= self.retention.age_max && bytes <= goal {
                 continue;
             }
             // Held while deleting, so that no call takes this directory meanwhile.
@@ -126,7 +140,8 @@ impl OutputStore {
             }
         }
         let mut state = self.lock();
-        state.bytes = bytes;
+        // Runs that ended meanwhile may count twice until the next time.
+        state.bytes = bytes + state.bytes.saturating_sub(counted);
         state.pruned = Some(Instant::now());
         Ok(())
     }
@@ -172,11 +187,15 @@ fn measured(path: &Path) -> io::Result<Option<OutputDir>> {
     if !metadata.is_dir() {
         return Ok(None);
     }
-    let mut kept = OutputDir { path: path.to_owned(), changed: metadata.modified()?, bytes: 0 };
+    let mut kept = OutputDir { path: path.to_owned(), changed: metadata.modified()?, bytes: ENTRY_BYTES_MIN };
     for file in fs::read_dir(path)? {
-        let metadata = file?.metadata()?;
+        let metadata = match file?.metadata() {
+            // The report of a run that has just ended.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            metadata => metadata?,
+        };
         kept.changed = kept.changed.max(metadata.modified()?);
-        kept.bytes += metadata.size();
+        kept.bytes += metadata.size().max(ENTRY_BYTES_MIN);
     }
     Ok(Some(kept))
 }
@@ -208,7 +227,8 @@ impl CallOutput {
         let bytes = measured(&self.path).ok().flatten().map_or(0, |directory| directory.bytes);
         drop(self);
         store.lock().bytes += bytes;
-        if store.is_prune_due()
+        if let Ok(_alone) = store.pruning.try_lock()
+            && store.is_prune_due()
             && let Err(error) = store.prune(SystemTime::now())
         {
             tracing::warn!(error = error_chain(&error), "old hook output stays");
@@ -349,10 +369,10 @@ mod tests {
     fn x4_the_oldest_output_goes_beyond_the_bound_but_never_that_of_a_running_call() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("out");
-        let store = OutputStore::new(root.clone(), Retention { bytes_max: 250, ..Retention::default() });
-        let running = write(&store, "1/pre/1", 100);
+        let store = OutputStore::new(root.clone(), Retention { bytes_max: 250_000, ..Retention::default() });
+        let running = write(&store, "1/pre/1", 100_000);
         for (id, age_s) in [("2/pre/1", 30), ("3/pre/1", 20), ("4/pre/1", 10)] {
-            let output = write(&store, id, 100);
+            let output = write(&store, id, 100_000);
             let then = SystemTime::now() - Duration::from_secs(age_s);
             File::open(output.path.join("01.stdout")).unwrap().set_modified(then).unwrap();
             File::open(output.path.join("01.stderr")).unwrap().set_modified(then).unwrap();
@@ -365,6 +385,17 @@ mod tests {
         drop(running);
         store.prune(SystemTime::now() + Duration::from_secs(31 * 24 * 3600)).unwrap();
         assert!(ids(&root).is_empty());
+    }
+
+    #[test]
+    fn x4_empty_output_counts_and_room_is_made_for_more_than_one_run() {
+        let dir = tempfile::tempdir().unwrap();
+        let bytes_max = 100 * 3 * ENTRY_BYTES_MIN;
+        let store = OutputStore::new(dir.path().to_owned(), Retention { bytes_max, ..Retention::default() });
+        for job in 1..=101 {
+            write(&store, &format!("{job}/pre/1"), 0).close();
+        }
+        assert_eq!(ids(dir.path()).len(), 90);
     }
 
     #[test]

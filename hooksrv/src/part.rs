@@ -10,7 +10,7 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
-    HookCalls, HookKeepers, HookRunner, KeeperProgram, RunnerConfig,
+    HookCalls, HookKeepers, HookRunner, KeeperProgram, Retention, RunnerConfig,
     hookset::{HookSets, prune_at_start},
     service::{HookGrpc, rehearsal_dir, run_own},
 };
@@ -29,6 +29,7 @@ async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodeP
     let folder = config.node_dir();
     remove_dir(&rehearsal_dir(&folder))?;
     let mut runner = RunnerConfig::new(config.hooks_dir.clone(), folder.join("runs"));
+    runner.retention = Retention::new(config.hook_output_days, config.hook_output_mib);
     runner.sets_dir = Some(config.hook_sets_dir());
     let runner = Arc::new(HookRunner::new(process, runner)?);
     let keepers = HookKeepers::new(runner, KeeperProgram::own());

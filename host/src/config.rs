@@ -6,6 +6,7 @@
 use std::{
     fs, io,
     net::{IpAddr, SocketAddr},
+    num::NonZeroU32,
     ops::RangeInclusive,
     path::{Path, PathBuf},
 };
@@ -81,6 +82,8 @@ struct Written {
     hooks_dir: Option<String>,
     hooks_source: Option<String>,
     hooks_on_change: Option<bool>,
+    hook_output_days: Option<NonZeroU32>,
+    hook_output_mib: Option<NonZeroU32>,
     storage_dir: Option<String>,
     shared_storage_dir: Option<String>,
     os_dir: Option<String>,
@@ -137,6 +140,10 @@ pub struct Config {
     pub hooks_source: Option<PathBuf>,
     /// Whether that is done by itself when something in it has changed.
     pub hooks_on_change: bool,
+    /// For how long the node keeps the output of scripts, if not for the default time (HOOKS.md X4).
+    pub hook_output_days: Option<NonZeroU32>,
+    /// How much of it the node keeps, if not the default amount.
+    pub hook_output_mib: Option<NonZeroU32>,
     /// Disks.
     pub storage_dir: PathBuf,
     /// Disks that all nodes see, where there is such a directory.
@@ -202,6 +209,8 @@ impl Config {
             hooks_dir: directory("hooks_dir", &written.hooks_dir, "/etc/ganeti/hooks")?,
             hooks_source: optional("hooks_source", &written.hooks_source)?,
             hooks_on_change: written.hooks_on_change.unwrap_or(false),
+            hook_output_days: written.hook_output_days,
+            hook_output_mib: written.hook_output_mib,
             storage_dir: directory("storage_dir", &written.storage_dir, "/srv/muster/storage")?,
             shared_storage_dir: optional("shared_storage_dir", &written.shared_storage_dir)?,
             os_dir: directory("os_dir", &written.os_dir, "/srv/muster/os")?,

@@ -139,6 +139,21 @@ fn x4_a_cut_output_is_never_shown_as_whole() {
 }
 
 #[test]
+fn x4_a_node_keeps_as_much_output_as_it_is_told_to() {
+    let cluster = Cluster::up(1);
+    let file = cluster.node_dir(1).join("noded.toml");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + "hook_output_mib = 1\n").unwrap();
+    cluster.devcluster(&["kill", "node1"]).exits(0);
+    cluster.devcluster(&["start", "node1"]).exits(0);
+    cluster.script(1, "instance-add-pre.d", "10-talk", "yes | head -c 700000");
+    for name in ["web1", "web2"] {
+        cluster.ok(&format!("instance add -t diskless -n node1 -m 64M -o none --no-start {name}"));
+    }
+    let runs = cluster.node_dir(1).join("state/node/runs");
+    wait_for("the older output is gone", || std::fs::read_dir(&runs).unwrap().count() == 1);
+}
+
+#[test]
 fn r3_a_silent_node_is_waited_for_once_and_named_once() {
     let cluster = Cluster::up(3);
     cluster.ok("instance add -t mirror -n node2:node3 -s 1M -o none --no-start web1");

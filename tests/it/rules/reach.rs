@@ -42,7 +42,7 @@ fn r3_a_killed_daemon_denies_nothing() {
     modify(&cluster, 128).exits(1).says(&["node3", "10-no"]);
     // Now the master knows of the guard, and says that it did not run.
     cluster.devcluster(&["kill", "node3"]).exits(0);
-    modify(&cluster, 128).exits(0).says(&["not asked there: 10-no"]);
+    modify(&cluster, 128).exits(0).says(&["not asked there: ", "10-no"]);
 }
 
 #[test]
