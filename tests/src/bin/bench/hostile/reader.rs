@@ -1,8 +1,10 @@
 //! A reader that takes all its connections and calls, and reads nothing.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::LazyLock, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
+use http_body::Frame;
+use http_body_util::StreamBody;
 use muster_devcluster::Layout;
 use muster_proto::{
     transport::{
@@ -10,9 +12,20 @@ use muster_proto::{
     },
     v1,
 };
+use prost::Message;
 use tokio::time::{sleep, timeout};
-use tonic::{Request, Status, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
+use tonic::{
+    Request, Status,
+    body::Body,
+    client::Grpc,
+    codegen::{
+        Bytes,
+        http::{self, uri::PathAndQuery},
+    },
+    transport::Channel,
+};
 use tonic_prost::ProstCodec;
+use tower::ServiceExt;
 
 use super::{READER, reader_directory};
 use crate::{Failure, beside::begun, client::Client};
@@ -90,13 +103,19 @@ async fn ask(channel: Channel, method: &'static str) -> Result<(), Status> {
     Ok(())
 }
 
-/// Sends a request with as many names as one may have, and never says that it was the only one.
-async fn say(channel: Channel) -> Result<(), Status> {
-    let mut client = Grpc::new(channel);
-    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
+/// A request with as many names as one may have, as it is sent. All calls share it: a copy for each would take gigabytes.
+static LONG: LazyLock<Bytes> = LazyLock::new(|| {
     let names = vec!["x".repeat(MESSAGE_BYTES / LIST_ITEMS_MAX); LIST_ITEMS_MAX];
-    let long = v1::ListInstancesRequest { names, ..v1::ListInstancesRequest::default() };
-    let messages = Request::new(stream::iter([long]).chain(stream::pending()));
-    let codec = ProstCodec::<v1::ListInstancesRequest, Empty>::new();
-    client.client_streaming(messages, PathAndQuery::from_static(LIST), codec).await.map(drop)
+    let message = v1::ListInstancesRequest { names, ..v1::ListInstancesRequest::default() }.encode_to_vec();
+    let length = u32::try_from(message.len()).expect("it has about 4 MB");
+    [&[0][..], &length.to_be_bytes(), &message].concat().into()
+});
+
+/// Sends the long request, and never says that it was the only one.
+async fn say(channel: Channel) -> Result<(), Failure> {
+    let frames = stream::iter([Ok::<_, Status>(Frame::data(LONG.clone()))]).chain(stream::pending());
+    let request =
+        http::Request::post(LIST).header("content-type", "application/grpc").header("te", "trailers");
+    channel.oneshot(request.body(Body::new(StreamBody::new(frames)))?).await?;
+    Ok(())
 }
