@@ -81,15 +81,18 @@ fn ganetis_tools_balance_the_cluster() {
         run(command).says(&[word]);
     }
     let script = cluster.dir().join("balance.sh");
-    let mut balance = tool(&ganeti, "hbal", &web);
+    // The nodes report this machine's free memory and disk space, which change by themselves: tiny gains don't count.
+    let hbal = || {
+        let mut command = tool(&ganeti, "hbal", &web);
+        command.args(["--min-gain=0.1", "--min-gain-limit=100"]);
+        command
+    };
+    let mut balance = hbal();
     balance.arg(format!("-C{}", script.display()));
-    run(balance).exits(0).says(&["Solution length"]);
+    run(balance).exits(0).says(&["Cluster score improved"]);
     let path = format!("{}:/usr/bin:/bin", cluster.dir().join("bin").display());
     let mut commands = Command::new("sh");
     commands.arg(&script).env("PATH", path).env("MUSTER_SOCKET", cluster.socket());
     run(commands).exits(0);
-    // The nodes report this machine's free memory and disk space, which change by themselves: tiny gains don't count.
-    let mut again = tool(&ganeti, "hbal", &web);
-    again.args(["--min-gain=0.1", "--min-gain-limit=100"]);
-    run(again).exits(0).says(&["No solution found"]);
+    run(hbal()).exits(0).says(&["No solution found"]);
 }
