@@ -92,7 +92,7 @@ impl Page {
 
 fn page(program: &Command) -> io::Result<String> {
     let name = program.get_name();
-    let version = program.get_version().unwrap_or_default();
+    let version = env!("CARGO_PKG_VERSION");
     let man = Man::new(program.clone()).section(SECTION).manual("Muster").source(format!("Muster {version}"));
     let mut head = Vec::new();
     man.render_title(&mut head)?;

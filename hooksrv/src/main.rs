@@ -12,5 +12,5 @@ fn main() -> ExitCode {
         return ended;
     }
     let about = "Runs a cluster's hook scripts on a host without instances";
-    muster_node::main(process, "muster-hooksrv", about, &[HOOKS])
+    muster_node::main(process, "muster-hooksrv", env!("MUSTER_LONG_VERSION"), about, &[HOOKS])
 }

@@ -15,12 +15,21 @@ use std::{
 };
 
 use muster_core::hooks::{Digest, HookSet, SET_BYTES_MAX};
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::{FileError, MODE_PRIVATE, failed, lock, make_private_dir, write_whole};
+use crate::{FileError, FormatError, JsonFormat, MODE_PRIVATE, failed, lock, make_private_dir, write_whole};
 
 /// A list has a line for each of 10,000 entries, of two paths at most.
 const LIST_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// Version 1 is the bare array of entries.
+const LIST_FORMAT: JsonFormat = JsonFormat { version: 2 };
+
+#[derive(Serialize, Deserialize)]
+struct ListFile<T> {
+    entries: T,
+}
 
 /// Why a set can't be kept or read.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +37,9 @@ pub enum HookStoreError {
     /// A file or directory.
     #[error(transparent)]
     File(#[from] FileError),
+    /// A list is of a newer release.
+    #[error(transparent)]
+    Format(FormatError),
     /// A content or a list is not here, or is damaged.
     #[error("{what} {digest} is not here, or damaged")]
     Missing {
@@ -150,9 +162,9 @@ impl HookStore {
     pub fn insert_list(&self, set: &HookSet) -> Result<Digest, HookStoreError> {
         make_private_dir(&self.lists())?;
         let digest = set_digest(set);
-        let text = serde_json::to_vec(set).expect("a list of paths and numbers has a JSON form");
+        let text = LIST_FORMAT.encode(&ListFile { entries: set });
         let _alone = lock(&self.writing);
-        write_whole(&self.lists().join(digest.to_string()), &text, MODE_PRIVATE)?;
+        write_whole(&self.lists().join(digest.to_string()), text.as_bytes(), MODE_PRIVATE)?;
         Ok(digest)
     }
 
@@ -169,7 +181,15 @@ impl HookStore {
                 opened.and_then(|file| read_up_to(file, LIST_BYTES_MAX)).map_err(failed("read", &path))?
             }
         };
-        let set: HookSet = serde_json::from_slice(&text).map_err(|_| missing())?;
+        let set: HookSet = if text.starts_with(b"[") {
+            serde_json::from_slice(&text).map_err(|_| missing())?
+        } else {
+            match LIST_FORMAT.decode(path.display(), &text) {
+                Ok(ListFile { entries }) => entries,
+                Err(error) if error.is_damage() => return Err(missing()),
+                Err(error) => return Err(HookStoreError::Format(error)),
+            }
+        };
         if set_digest(&set) == *digest { Ok(set) } else { Err(missing()) }
     }
 
@@ -264,6 +284,21 @@ mod tests {
         let wanted = digest_of(b"good");
         assert!(matches!(store.put(&wanted, b"evil"), Err(HookStoreError::Other { .. })));
         assert!(store.read(&wanted).is_err());
+    }
+
+    #[test]
+    fn a_list_of_an_older_release_is_read_and_a_newer_one_is_not_missing() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = HookStore::new(folder.path().to_owned());
+        let set = set(&[("lib/a", b"a")]);
+        let (content, digest) = (store.insert(b"a").unwrap(), store.insert_list(&set).unwrap());
+        let path = store.lists().join(digest.to_string());
+        fs::write(&path, serde_json::to_vec(&set).unwrap()).unwrap();
+        assert_eq!(store.list(&digest).unwrap(), set);
+        fs::write(&path, r#"{"version":3}"#).unwrap();
+        let error = store.keep_only(&[digest].into()).unwrap_err().to_string();
+        assert!(error.contains("has format version 3") && error.contains("up to 2"), "{error}");
+        assert!(store.read(&content).is_ok(), "its files stay");
     }
 
     #[test]

@@ -11,12 +11,15 @@ mod hook_store;
 mod lock;
 mod logging;
 mod memory;
+mod old_state;
 mod pace;
 mod processes;
 mod program;
 mod refusals;
 mod spawn;
 mod unexecutable;
+mod version;
+mod versioned;
 
 pub use self::{
     clock::{boot_clock, wall_clock_ms},
@@ -31,6 +34,7 @@ pub use self::{
     lock::{FileLock, lock, lock_read, lock_write, take_lock},
     logging::{LogFormat, LoggingError, init_logging},
     memory::return_memory_regularly,
+    old_state::{keep_old_state, remove_old_state},
     pace::Pace,
     processes::{
         GRACE, ProcessId, Status, StillThere, adopt_orphans, adopts_orphans, await_without_argument,
@@ -42,4 +46,6 @@ pub use self::{
     refusals::log_refusal,
     spawn::{Exit, Fork, PreparedProcess, Process, Program, exited, fork, prepare_process, spawn},
     unexecutable::reason as why_not_executable,
+    version::{VERSION, is_older_release},
+    versioned::{FormatError, JsonFormat, MEMBER_FILE, NODE_FILE, NewerFormat, decode_whole},
 };

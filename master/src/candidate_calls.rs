@@ -3,7 +3,8 @@
 use std::{net::IpAddr, time::Duration};
 
 use muster_core::{calls::Output, names::NodeName};
-use muster_host::error_chain;
+use muster_host::{VERSION, error_chain, is_older_release};
+use muster_proto::convert::releases::daemon_releases;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -48,6 +49,14 @@ async fn daemon_on(term: &Term, node: &NodeName) -> Result<MasterDaemon, String>
         let state = term.handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node);
         let state =
             state.ok_or("it is not a node of this cluster")?.map_err(|error| format!("{node}: {error}"))?;
+        // It would refuse the copy, and be waited for in vain.
+        if let Some((daemon, release)) =
+            daemon_releases(&state, true).find(|(_, release)| is_older_release(release, VERSION))
+        {
+            return Err(format!(
+                "{daemon} on {node} runs version {release}: upgrade the host to {VERSION} first"
+            ));
+        }
         if let Some(daemon) = state.master_daemon.as_ref().and_then(MasterDaemon::parse) {
             return Ok(daemon);
         }

@@ -12,7 +12,7 @@
 //! - `office`, `elected`: how a daemon begins to be the master.
 //! - [`services`]: what clients call. `background`: what the master does by itself. [`serve`]: the daemon's life.
 //!
-//! Beside them [`restore`] makes a backup the store of a master that does not run.
+//! Beside them [`restore`] makes a backup the store of a master that does not run, and `upgrade` migrates an older release's directory.
 
 pub mod accepted_certificates;
 mod address;
@@ -55,8 +55,6 @@ mod start_error;
 pub mod store;
 mod tcp_port;
 mod term;
+mod upgrade;
 mod users;
 pub mod view;
-
-/// The program's version, exchanged with nodes.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use muster_host::Config;
+use muster_host::{Config, FormatError, MEMBER_FILE, NODE_FILE, read_if_there};
 use muster_proto::transport::Fingerprint;
 use uuid::Uuid;
 
@@ -14,6 +14,19 @@ struct Membership {
     master_key: Option<Fingerprint>,
     #[serde(default)]
     epoch_seen: u64,
+}
+
+/// Refuses the files that this daemon shares with the node daemon if a newer release wrote them.
+pub(crate) fn check_format(state_dir: &Path) -> Result<(), FormatError> {
+    for (name, format) in [("node/node.json", NODE_FILE), ("master/member.json", MEMBER_FILE)] {
+        let path = state_dir.join(name);
+        // The node daemon reports damage to its file, and this daemon writes its own anew.
+        let Ok(Some(text)) = read_if_there(&path) else { continue };
+        if let Err(error @ FormatError::Newer(_)) = format.check(path.display(), &text) {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// A file that can't be read counts as a membership of which nothing is known.

@@ -22,7 +22,7 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_millis(200);
 
 /// The master daemon of a Muster cluster.
 #[derive(Parser)]
-#[command(version)]
+#[command(name = "muster-masterd", version = env!("MUSTER_LONG_VERSION"))]
 struct Arguments {
     /// Configuration file; default /etc/muster/masterd.toml
     #[arg(long)]
@@ -40,6 +40,12 @@ struct Arguments {
     /// With --restore: the cluster's keys, as `gnt-cluster export-keys` saved them
     #[arg(long, value_name = "FILE", requires = "restore")]
     keys: Option<PathBuf>,
+    /// No effect: a daemon that is not the master always waits as a standby
+    #[arg(long)]
+    standby: bool,
+    /// No effect: the master candidates elect a master by themselves
+    #[arg(long)]
+    resume: bool,
     /// List the places at which MUSTER_FAILPOINT can make the daemon kill itself, and exit
     #[arg(long)]
     failpoints: bool,

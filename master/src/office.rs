@@ -9,7 +9,7 @@ use std::{
 
 use muster_core::model::Cluster;
 use muster_host::{Config, wall_clock_ms};
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::{block_in_place, spawn_blocking};
 use uuid::Uuid;
 
@@ -218,7 +218,10 @@ fn side_by_side<A, B: Send>(one: impl FnOnce() -> A, other: impl FnOnce() -> B +
 }
 
 /// A record that may be missing.
-fn optional_record<T: DeserializeOwned + Default>(records: &Records, key: &str) -> Result<T, ValueError> {
+fn optional_record<T: Serialize + DeserializeOwned + Default>(
+    records: &Records,
+    key: &str,
+) -> Result<T, ValueError> {
     records.get(key).map_or_else(|| Ok(T::default()), |text| decode(key, text))
 }
 

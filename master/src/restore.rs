@@ -7,7 +7,7 @@ use muster_core::{
     engine::Job,
     model::{Cluster, Node},
 };
-use muster_host::{Config, FileError, error_chain, make_dir, read_text, wall_clock_ms};
+use muster_host::{Config, FileError, FormatError, error_chain, make_dir, read_text, wall_clock_ms};
 use muster_proto::transport::Fingerprint;
 use uuid::Uuid;
 
@@ -17,6 +17,7 @@ use crate::{
     epoch::generation_above,
     lost,
     store::{self, RestoreError, Restored, StoreError, encode},
+    upgrade::{check_records, keys_from_ca_files},
 };
 
 /// Why nothing, or not all, was restored.
@@ -29,6 +30,9 @@ pub enum RestoreFailure {
     /// The state directory can't be made, or the file with the cluster's keys can't be read.
     #[error(transparent)]
     File(#[from] FileError),
+    /// This host's node has the state of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// The backup, or the disk.
     #[error(transparent)]
     Restore(RestoreError),
@@ -56,44 +60,66 @@ impl From<RestoreError> for RestoreFailure {
 /// When a master runs on the directory, or the backup or the file with the keys can't be used.
 pub fn run(config: &Config, file: &Path, key_file: Option<&Path>) -> Result<String, RestoreFailure> {
     make_dir(&config.state_dir, 0o755)?;
+    lost::check_format(&config.state_dir)?;
     let given = key_file.map(|path| Ok::<_, FileError>((path, read_text(path)?))).transpose()?;
     let node = lost::node_cluster(&config.state_dir);
     let obeyed = lost::node_master_key(&config.state_dir);
     let mut untold = None;
     let seen = generation_above(lost::node_epoch(&config.state_dir)) - 1;
-    let restored =
-        store::restore(&config.store(), file, &store::moment(wall_clock_ms()), seen, |cluster, known| {
-            let of_other = |node: &String| node.parse::<Uuid>().is_ok_and(|node| node != cluster.uuid);
-            if let Some(node) = node.filter(of_other) {
-                return Err(format!(
-                    "it is of cluster {} ({}), and this host's node belongs to cluster {node}",
-                    cluster.name, cluster.uuid
-                ));
+    let moment = store::moment(wall_clock_ms());
+    let restored = store::restore(&config.store(), file, &moment, seen, |cluster, records, known| {
+        let of_other = |node: &String| node.parse::<Uuid>().is_ok_and(|node| node != cluster.uuid);
+        if let Some(node) = node.filter(of_other) {
+            return Err(format!(
+                "it is of cluster {} ({}), and this host's node belongs to cluster {node}",
+                cluster.name, cluster.uuid
+            ));
+        }
+        check_records(records).map_err(|error| error_chain(&error))?;
+        let keys = match given {
+            Some((path, text)) => Some(
+                read_keys(cluster, &text)?
+                    .ok_or_else(|| format!("{} holds no keys of cluster {}", path.display(), cluster.name))?,
+            ),
+            None => {
+                find_keys(cluster, &known(), obeyed, [&config.master_dir(), file.parent().unwrap_or(file)])?
             }
-            let given = given.map(|(path, text)| {
-                let keys = read_keys(cluster, &text);
-                keys.ok_or_else(|| format!("{} holds no keys of cluster {}", path.display(), cluster.name))
-            });
-            let keys = match given.transpose()? {
-                Some(keys) => Some(keys),
-                None => newest(known().iter().filter_map(|text| read_keys(cluster, text)).collect(), obeyed),
-            };
-            let is_new = keys.is_none();
-            let made = keys.map_or_else(|| ClusterKeys::create(cluster.uuid, wall_clock_ms()), Ok);
-            let keys = made.map_err(|error| error_chain(&error))?;
-            let key = keys.master_key().map_err(|error| error_chain(&error))?;
-            untold = Some(key).filter(|key| is_new || obeyed.is_some_and(|obeyed| obeyed != *key));
-            Ok(encode(&keys))
-        })?;
+        };
+        let is_new = keys.is_none();
+        let made = keys.map_or_else(|| ClusterKeys::create(cluster.uuid, wall_clock_ms()), Ok);
+        let keys = made.map_err(|error| error_chain(&error))?;
+        let key = keys.master_key().map_err(|error| error_chain(&error))?;
+        untold = Some(key).filter(|_| is_new || obeyed.is_some_and(|obeyed| !keys.holds(obeyed)));
+        Ok(encode(&keys))
+    })?;
     let runtime = tokio::runtime::Runtime::new().map_err(RestoreFailure::Runtime)?;
     let found = runtime.block_on(Candidate::recover(config));
     found.map_err(|error| RestoreFailure::Found(Box::new(error)))?;
     Ok(summary(config, file, &restored, untold))
 }
 
-/// The keys in a text, if they are this cluster's.
-fn read_keys(cluster: &Cluster, text: &str) -> Option<ClusterKeys> {
-    ClusterKeys::read(text).ok().filter(|keys| keys.cluster == cluster.uuid)
+/// Returns the keys in a text, if they are this cluster's. Those of a newer release are an error: new keys would lock out all nodes.
+fn read_keys(cluster: &Cluster, text: &str) -> Result<Option<ClusterKeys>, String> {
+    match ClusterKeys::read(text) {
+        Ok(keys) => Ok(Some(keys).filter(|keys| keys.cluster == cluster.uuid)),
+        Err(error) if error.is_damage() => Ok(None),
+        Err(error) => Err(error_chain(&error)),
+    }
+}
+
+/// Looks for the cluster's keys in this host's stores, then for the CA files of release 5759b74 in the directories.
+fn find_keys(
+    cluster: &Cluster,
+    stored: &[String],
+    obeyed: Option<Fingerprint>,
+    directories: [&Path; 2],
+) -> Result<Option<ClusterKeys>, String> {
+    let stored = stored.iter().filter_map(|text| read_keys(cluster, text).transpose());
+    if let Some(keys) = newest(stored.collect::<Result<_, _>>()?, obeyed) {
+        return Ok(Some(keys));
+    }
+    let found = directories.iter().find_map(|directory| keys_from_ca_files(directory, cluster).transpose());
+    found.transpose().map_err(|error| error_chain(&error))
 }
 
 /// Of several the one whose master key this host's node obeys, else the first.

@@ -9,7 +9,7 @@
 use std::{os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use muster_host::{Config, error_chain, lock, make_dir};
-use tokio::signal::unix;
+use tokio::{signal::unix, task::block_in_place};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -26,6 +26,7 @@ use crate::{
     start_error::{StartError, system},
     store::{MasterStore, Store, keys},
     term::Term,
+    upgrade::{self, UpgradeError},
 };
 
 /// Why a daemon ends that did not fail.
@@ -51,6 +52,8 @@ pub async fn run(
 ) -> Result<Option<LocalSocket>, StartError> {
     make_dir(&config.state_dir, 0o755)?;
     make_dir(&config.run_dir, 0o755)?;
+    lost::check_format(&config.state_dir).map_err(UpgradeError::from)?;
+    block_in_place(|| upgrade::run(&config))?;
     let stop = CancellationToken::new();
     let candidate = Candidate::open(&config).await?;
     let socket = LocalSocket::open(&config, left)?;
@@ -144,7 +147,7 @@ impl Daemon<'_> {
         let trouble = master.term.handle.no_majority.clone();
         self.doors.become_master(&master.term.accepted, services::routes(&master), trouble);
         self.doors.ready().await;
-        tracing::info!(version = crate::VERSION, node = %self.config.name, epoch = master.term.epoch(), "this is the master");
+        tracing::info!(version = muster_host::VERSION, node = %self.config.name, epoch = master.term.epoch(), "this is the master");
         let end = tokio::select! {
             () = self.stop.cancelled() => End::Stopped,
             () = self.candidate.deposed() => End::BeginsAnew,

@@ -9,6 +9,7 @@ use crate::{
     newer_master::StaleStore,
     store::{ClusterRecordError, StoreError, ValueError},
     tcp_port::ListenError,
+    upgrade::UpgradeError,
 };
 
 /// Why a daemon can't serve.
@@ -17,6 +18,8 @@ use crate::{
 pub enum StartError {
     #[error(transparent)]
     Store(#[from] StoreError),
+    #[error(transparent)]
+    Upgrade(#[from] UpgradeError),
     /// A record of the store.
     #[error("the store has a record that can't be used")]
     Cluster(#[from] ClusterRecordError),

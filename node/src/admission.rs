@@ -2,7 +2,8 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use muster_proto::transport::{Admission, Certificate, IdentityKind, NotAdmitted, Role};
+use muster_host::VERSION;
+use muster_proto::transport::{Admission, Certificate, IdentityKind, NotAdmitted, Role, incompatible};
 
 use crate::Agent;
 
@@ -21,6 +22,11 @@ impl Admission for NodeAdmission {
             return Err(format!("cluster: this node belongs to cluster {}", member.cluster).into());
         }
         match certificate.identity.kind {
+            IdentityKind::Master { .. } if certificate.is_before_raft => Err(incompatible(format!(
+                "{} runs Muster {VERSION}, which cannot work with a master of release 5759b74: upgrade the master",
+                member.name
+            ))
+            .into()),
             IdentityKind::Master { .. } if certificate.key == member.master_key => Ok(Role::Master),
             IdentityKind::Master { .. } => Err(NotAdmitted::from(format!(
                 "this node knows another master key, {}. If the caller is the right master, run there, as root: \

@@ -18,74 +18,19 @@ use muster_proto::{
     transport::{Connections, Fingerprint, Peer, Role},
     v1,
 };
-use tokio::{
-    sync::{RwLock, RwLockReadGuard, watch},
-    task::JoinError,
-};
+use tokio::sync::{RwLock, RwLockReadGuard, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use uuid::Uuid;
 
 use crate::{
-    Access, CallError, CallId, CredentialError, Credentials, Enrolment, EnrolmentError, FactStore, Facts,
-    JobCalls, Keys, MasterContext, Membership, MembershipError, Memberships, NodeLock, NodePart, PartError,
-    PartOpener, Requests, Signed, Subject, Trust, call_status, freeze::FreezeWatch, host_watch::HostWatch,
-    leases::Leases,
+    Access, AgentError, CallId, Credentials, Enrolment, FactStore, Facts, JobCalls, Keys, MasterContext,
+    Membership, Memberships, NodeLock, NodePart, PartError, PartOpener, Requests, Signed, Subject, Trust,
+    call_status, freeze::FreezeWatch, host_watch::HostWatch, leases::Leases,
 };
 
 /// The file, in the node's directory, that says whose calls are journaled.
 const CALLS_CLUSTER: &str = "calls/cluster";
-
-/// Why the agent can't begin or do something.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum AgentError {
-    /// A file or directory can't be used.
-    #[error(transparent)]
-    File(#[from] FileError),
-    /// Another node daemon runs on this state.
-    #[error("{} is in use: another node daemon runs on this host", .0.display())]
-    InUse(PathBuf),
-    /// The membership.
-    #[error(transparent)]
-    Membership(#[from] MembershipError),
-    /// Key and certificate.
-    #[error(transparent)]
-    Credentials(#[from] CredentialError),
-    /// The request to join.
-    #[error(transparent)]
-    Enrolment(#[from] EnrolmentError),
-    /// The calls' journal.
-    #[error("the journal of calls can't be used")]
-    Calls(#[from] CallError),
-    /// A part of the daemon.
-    #[error(transparent)]
-    Part(#[from] PartError),
-    /// A thread died.
-    #[error("a task was given up")]
-    Task(#[from] JoinError),
-}
-
-impl From<AgentError> for Status {
-    fn from(error: AgentError) -> Status {
-        let text = error_chain(&error);
-        match error {
-            AgentError::Credentials(
-                CredentialError::Tls(_)
-                | CredentialError::OtherIdentity { .. }
-                | CredentialError::DataNotAsked,
-            ) => Status::invalid_argument(text),
-            AgentError::InUse(_)
-            | AgentError::Membership(_)
-            | AgentError::Credentials(_)
-            | AgentError::Enrolment(_)
-            | AgentError::Calls(_)
-            | AgentError::File(_)
-            | AgentError::Part(_)
-            | AgentError::Task(_) => Status::internal(text),
-        }
-    }
-}
 
 /// The state of a node daemon.
 pub struct Agent {
@@ -144,14 +89,15 @@ impl Agent {
         openers: &[PartOpener],
         stopping: CancellationToken,
     ) -> Result<Self, AgentError> {
+        let folder = config.node_dir();
+        // First: the state of a newer release stays untouched, and that of an older one is copied before it changes.
+        let members = Memberships::open_upgraded(folder.join("node.json"))?;
         let changes = watch::Sender::new(());
         let mut parts = Vec::new();
         for opener in openers {
             parts.push((opener.open)(process, &config, changes.clone()).await?);
         }
         let runs_guests = openers.iter().any(|opener| opener.runs_guests);
-        let folder = config.node_dir();
-        let members = Memberships::open(folder.join("node.json"))?;
         let credentials = Credentials::new(folder.clone());
         let facts = FactStore::open(config.data_dir(), folder.join("facts.json"), config.master_socket())?;
         if members.get().is_some() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use muster_core::{calls::AliveJobs, names::NodeName};
 use muster_host::{error_chain, wall_clock_ms};
 use muster_proto::{
-    transport::{FENCE_LIMIT, LEASE_LIMIT, Peer},
+    transport::{FENCE_LIMIT, LEASE_LIMIT, PROTOCOLS, Peer, check_protocols, incompatible},
     v1::{self, agent_service_server::AgentService},
 };
 use tokio::time::timeout;
@@ -45,6 +45,8 @@ impl AgentService for AgentGrpc {
         let request = request.into_inner();
         let context = MasterContext::parse(request.context)?;
         let name = node_name(&request.node_name)?;
+        check_protocols(name.as_str(), ("the master", &request.version), request.protocols)
+            .map_err(incompatible)?;
         let guests = request.guests.iter().map(present).collect::<Result<Vec<_>, _>>()?;
         let alive = AliveJobs {
             all: request.alive_jobs.into_iter().collect(),
@@ -56,7 +58,8 @@ impl AgentService for AgentGrpc {
         tracing::info!(%peer, epoch = context.epoch, version = request.version, ended, "a master has connected");
         let member = self.0.membership();
         Ok(Response::new(v1::HelloResponse {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: muster_host::VERSION.to_owned(),
+            protocols: Some(PROTOCOLS),
             now_ms: wall_clock_ms(),
             serial_seen: member.as_ref().map_or(0, |member| member.serial_seen),
             epoch_seen: member.as_ref().map_or(0, |member| member.epoch_seen),

@@ -1,5 +1,7 @@
 //! Where the call journal keeps its calls: a trait, and one small file for each call in one directory.
 
+mod upgrade;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -96,15 +98,22 @@ impl FileStore {
 
 impl CallStore for FileStore {
     fn calls(&self) -> Result<Vec<StoredCall>, StoreError> {
+        let entries = fs::read_dir(&self.dir).map_err(failed("read", &self.dir))?;
+        // Listed before any file is replaced, so that none is met twice.
+        let paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>();
+        let paths = paths.map_err(failed("read", &self.dir))?;
         let mut calls = Vec::new();
-        for entry in fs::read_dir(&self.dir).map_err(failed("read", &self.dir))? {
-            let name = entry.map_err(failed("read", &self.dir))?.file_name();
-            let id = name.to_str().and_then(|name| name.strip_suffix(SUFFIX)).map(CallId::from_file_name);
-            let Some(Ok(id)) = id else { continue };
-            let path = self.dir.join(name);
-            let (record, answer_bytes) = read_head(&path).map_err(failed("read", &path))?;
+        for path in &paths {
+            let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(SUFFIX));
+            let Some(Ok(id)) = name.map(CallId::from_file_name) else { continue };
+            let mut head = read_head(path).map_err(failed("read", path))?;
+            if upgrade::upgrade(path, &head.0)? {
+                head = read_head(path).map_err(failed("read", path))?;
+            }
+            let (record, answer_bytes) = head;
             calls.push(StoredCall { id, record, answer_bytes });
         }
+        upgrade::remove_leftovers(paths.iter().map(PathBuf::as_path))?;
         Ok(calls)
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -39,6 +39,9 @@ pub enum CallError {
     /// The journal failed: nothing was started.
     #[error("the call was not started")]
     Journal(#[source] JournalError),
+    /// The journal could not be read at the start.
+    #[error("cannot open {}", .0.display())]
+    Open(PathBuf, #[source] JournalError),
     /// A thread died.
     #[error("a task of the call registry was given up")]
     Task(#[source] tokio::task::JoinError),
@@ -54,7 +57,9 @@ impl From<JournalError> for CallError {
     fn from(error: JournalError) -> Self {
         match error {
             JournalError::OtherContent { id } => CallError::OtherContent(id),
-            JournalError::Store(_) | JournalError::NotBegun { .. } => CallError::Journal(error),
+            JournalError::Store(_) | JournalError::Format(_) | JournalError::NotBegun { .. } => {
+                CallError::Journal(error)
+            }
         }
     }
 }
@@ -144,8 +149,8 @@ where
     ) -> Result<Self, CallError> {
         let dir = dir.to_owned();
         let opened = blocking(move || {
-            let store = FileStore::open(&dir).map_err(JournalError::from)?;
-            Ok::<_, CallError>(Journal::open(store)?)
+            let opened = FileStore::open(&dir).map_err(JournalError::from).and_then(Journal::open);
+            opened.map_err(|error| CallError::Open(dir, error))
         });
         let journal = opened.await??;
         let lost = journal.lost();

@@ -1,13 +1,9 @@
 //! The wish to join: what `join` leaves in `enrolment.json` for the daemon, which waits for the decision.
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
 use muster_core::names::NodeName;
-use muster_host::{FileError, MODE_PRIVATE, error_chain, read_if_there, remove_file_durably, write_atomic};
+use muster_host::{FileError, FormatError, JsonFormat, error_chain, remove_file_durably};
 use muster_proto::{
     transport::{ClientTls, DialError, Fingerprint, PrivateKeyPem, connect_tls, describe, key_fingerprint},
     v1::{self, collect_event::Event, enrolment_service_client::EnrolmentServiceClient},
@@ -18,8 +14,7 @@ use uuid::Uuid;
 
 use crate::{Agent, AgentError, Keys, Signed, Token, Trust};
 
-/// The format of the file.
-const VERSION: u32 = 1;
+const FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// The file is looked for this often while the node is in no cluster.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// The master says every 10 s that nothing is decided; after this long without a word it is dialled again.
@@ -31,7 +26,6 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A request to join that the master has taken.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrolment {
-    version: u32,
     /// The master's address.
     pub master: SocketAddr,
     /// SHA-256 of the CA's certificate.
@@ -66,15 +60,9 @@ pub enum EnrolmentError {
     /// The file can't be used.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The file does not say what it must.
-    #[error("{} is damaged", .path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        #[source]
-        source: serde_json::Error,
-    },
+    /// The file is damaged, or of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
 }
 
 impl Enrolment {
@@ -87,7 +75,6 @@ impl Enrolment {
         cluster: Uuid,
     ) -> Self {
         Enrolment {
-            version: VERSION,
             master: token.master,
             ca_digest: token.ca_digest,
             enrolment_uuid: answer.enrolment_uuid,
@@ -104,8 +91,7 @@ impl Enrolment {
     /// # Errors
     /// When the disk fails.
     pub fn save(&self, path: &Path) -> Result<(), EnrolmentError> {
-        let text = serde_json::to_vec_pretty(self).expect("plain data has a JSON form");
-        Ok(write_atomic(path, &text, MODE_PRIVATE)?)
+        Ok(FORMAT.write(path, self)?)
     }
 
     /// Reads the request, if there is one. Blocks.
@@ -113,9 +99,7 @@ impl Enrolment {
     /// # Errors
     /// When it can't be read or is damaged.
     pub fn load(path: &Path) -> Result<Option<Self>, EnrolmentError> {
-        let Some(text) = read_if_there(path)? else { return Ok(None) };
-        let damaged = |source| EnrolmentError::Damaged { path: path.to_owned(), source };
-        serde_json::from_slice(&text).map(Some).map_err(damaged)
+        Ok(FORMAT.read(path)?)
     }
 
     /// Forgets the request. Blocks.

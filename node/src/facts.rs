@@ -16,8 +16,8 @@ use muster_core::{
     names::{ClusterName, InstanceName, NodeName},
 };
 use muster_host::{
-    FileError, MODE_PRIVATE, MODE_PUBLIC, failed, lock, make_dir, read_if_there, remove_file,
-    remove_file_durably, write_whole,
+    FileError, FormatError, JsonFormat, MODE_PRIVATE, MODE_PUBLIC, error_chain, failed, lock, make_dir,
+    remove_file, remove_file_durably, write_whole,
 };
 use muster_proto::{
     convert::hooks::version_from_wire,
@@ -122,6 +122,8 @@ impl Facts {
     }
 }
 
+const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
+
 /// What is known of the facts on disk, as `facts.json` keeps it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct FactsRecord {
@@ -164,16 +166,16 @@ impl FactStore {
     /// Opens the facts in `data_dir`, which is made where it is missing; `record` keeps what belongs to them.
     ///
     /// # Errors
-    /// When the directory can't be made or the record can't be read.
-    pub fn open(data_dir: PathBuf, record: PathBuf, master_socket: PathBuf) -> Result<Self, FileError> {
+    /// When the directory can't be made or the record can't be read or is of a newer release.
+    pub fn open(data_dir: PathBuf, record: PathBuf, master_socket: PathBuf) -> Result<Self, FormatError> {
         make_dir(&data_dir, DATA_DIR_MODE)?;
-        let kept = match read_if_there(&record)? {
+        let kept = match RECORD_FORMAT.read::<FactsRecord>(&record) {
             // Damage costs nothing: the master sends facts again when it hears that they are old.
-            Some(text) => FactsRecord::checked(serde_json::from_slice(&text).unwrap_or_else(|error| {
-                tracing::warn!(path = %record.display(), %error, "the record of facts is damaged; forgotten");
+            Err(error) if error.is_damage() => {
+                tracing::warn!(error = error_chain(&error), "the master will send the cluster's facts again");
                 FactsRecord::default()
-            })),
-            None => FactsRecord::default(),
+            }
+            read => read?.map(FactsRecord::checked).unwrap_or_default(),
         };
         let store =
             FactStore { data_dir, record, master_socket, writing: Mutex::default(), kept: Mutex::new(kept) };
@@ -237,8 +239,7 @@ impl FactStore {
             members: facts.nodes.iter().flat_map(|node| [node.1, node.2]).collect(),
             boot: boot(),
         };
-        let text = serde_json::to_vec_pretty(&next).expect("plain data has a JSON form");
-        write_whole(&self.record, &text, MODE_PRIVATE)?;
+        write_whole(&self.record, RECORD_FORMAT.encode(&next).as_bytes(), MODE_PRIVATE)?;
         *self.kept() = next;
         Ok(facts.serial)
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_core::names::NodeName;
-use muster_host::{Config, FileError, make_private_dir, read_text, remove_file_durably};
+use muster_host::{Config, FileError, FormatError, make_private_dir, read_text, remove_file_durably};
 use muster_proto::{
     transport::{
         ClientTls, DialError, Fingerprint, PkiError, PrivateKeyPem, connect_tls, connect_unix, csr_of,
@@ -71,9 +71,12 @@ pub async fn join(config: &Config, token: &Token, runs_guests: bool) -> Result<E
     }
     make_private_dir(&folder)?;
     let (path, asking) = (folder.join("enrolment.json"), folder.join("join.key"));
-    // Another request of this host is known to be its own by the key, also where the answer to the first one was lost. What
-    // can't be read is replaced.
-    let earlier = Enrolment::load(&path).ok().flatten().map(|request| request.keys().own);
+    // Another request of this host is known to be its own by the key, also where the answer to the first one was lost. A
+    // damaged request is replaced.
+    let earlier = match Enrolment::load(&path) {
+        Err(EnrolmentError::Format(error)) if error.is_damage() => None,
+        loaded => loaded?.map(|request| request.keys().own),
+    };
     let earlier = earlier.or_else(|| read_text(&asking).ok().map(PrivateKeyPem::new));
     let (own, csr_der) = match earlier.map(|key| csr_of(&key).map(|csr| (key, csr))) {
         Some(Ok(known)) => known,
@@ -92,7 +95,7 @@ pub async fn join(config: &Config, token: &Token, runs_guests: bool) -> Result<E
         data_csr_der,
         advertise_ip: config.advertised_ip().map(|ip| ip.to_string()),
         port: u32::from(config.listen.port()),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: muster_host::VERSION.to_owned(),
         hooks_only: !runs_guests,
         facts: host::facts().into_iter().collect(),
         host: host_watch::look_once(config.host_root.clone(), runs_guests).await,
@@ -129,6 +132,9 @@ pub enum MemberError {
     /// The facts can't be removed.
     #[error(transparent)]
     Facts(#[from] FileError),
+    /// The facts are of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// The request to join can't be removed.
     #[error(transparent)]
     Enrolment(#[from] EnrolmentError),
@@ -200,6 +206,6 @@ pub async fn trust_master(config: &Config, key: Fingerprint) -> Result<NodeName,
         };
     }
     let _lock = NodeLock::acquire(config)?;
-    members.trust(key)?;
+    Memberships::open_upgraded(config.node_dir().join("node.json"))?.trust(key)?;
     Ok(member.name)
 }

@@ -17,13 +17,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use muster_host::{FormatError, JsonFormat, error_chain};
 use serde::{Deserialize, Serialize};
 
 use crate::call_id::{CallId, RequestDigest};
 use crate::call_store::{CallStore, StoreError, StoredCall};
 
-/// Format of the records.
-const RECORD_VERSION: u32 = 1;
+/// The version of a record also covers the answer, which is in the same file.
+const FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// Ended calls are forgotten after this: no master asks for one so late.
 const ENDED_AGE_MS_MAX: u64 = 7 * 24 * 3_600_000;
 /// Beyond this many ended calls the oldest are forgotten; as many as a master can have queued.
@@ -97,6 +98,9 @@ pub enum JournalError {
     /// The storage failed.
     #[error("could not use the call journal")]
     Store(#[from] StoreError),
+    /// A record is of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// There is nothing to answer.
     #[error("call {id} is not begun")]
     NotBegun { id: CallId },
@@ -105,7 +109,6 @@ pub enum JournalError {
 /// What is written of a call when it is begun or withdrawn. Its answer is added to it.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
-    version: u32,
     at_ms: u64,
     job: u64,
     /// None where the id was never seen with content.
@@ -150,16 +153,19 @@ impl<S: CallStore> Journal<S> {
     /// Opens the journal; calls that are begun in it are lost, since their process is gone.
     ///
     /// # Errors
-    /// When the storage can't be read. A damaged record makes its call a lost one.
+    /// When the storage can't be read, or a record is of a newer release. A damaged record makes its call a lost one.
     pub fn open(store: S) -> Result<Self, JournalError> {
         let mut entries = BTreeMap::new();
         for call in store.calls()? {
-            let id = call.id.clone();
-            let entry = entry_of(&call).unwrap_or_else(|why| {
-                tracing::warn!(call = %id, %why, "a damaged record in the call journal: the call counts as lost");
-                Entry { digest: None, job: 0, at_ms: 0, output_dir: None, state: EntryState::Lost }
-            });
-            entries.insert(id, entry);
+            let entry = match entry_of(&call) {
+                // One changed byte can make an unknown field, and must not keep the daemon from starting.
+                Err(error @ (FormatError::Damaged { .. } | FormatError::UnknownField { .. })) => {
+                    tracing::warn!(error = error_chain(&error), "the call counts as lost");
+                    Entry { digest: None, job: 0, at_ms: 0, output_dir: None, state: EntryState::Lost }
+                }
+                read => read?,
+            };
+            entries.insert(call.id, entry);
         }
         Ok(Journal { store, entries, ended_since_prune: 0 })
     }
@@ -369,15 +375,13 @@ impl<S: CallStore> Journal<S> {
 
     fn write(&mut self, id: &CallId, entry: Entry, survives: Survives) -> Result<(), JournalError> {
         let record = Record {
-            version: RECORD_VERSION,
             at_ms: entry.at_ms,
             job: entry.job,
             digest: entry.digest.clone(),
             output_dir: entry.output_dir.clone(),
             is_withdrawn: entry.state == EntryState::Withdrawn,
         };
-        let text = serde_json::to_string(&record).map_err(StoreError::Encode)?;
-        self.store.write_record(id, &text)?;
+        self.store.write_record(id, &FORMAT.encode(&record))?;
         match survives {
             Survives::Daemon => {}
             Survives::PowerLoss => self.store.sync(id)?,
@@ -388,11 +392,9 @@ impl<S: CallStore> Journal<S> {
 }
 
 /// The entry of a call that an earlier process journaled.
-fn entry_of(call: &StoredCall) -> Result<Entry, String> {
-    let record: Record = serde_json::from_str(&call.record).map_err(|error| error.to_string())?;
-    if record.version != RECORD_VERSION {
-        return Err(format!("version {} is not known", record.version));
-    }
+fn entry_of(call: &StoredCall) -> Result<Entry, FormatError> {
+    let record: Record =
+        FORMAT.decode(format_args!("the record of call {}", call.id), call.record.as_bytes())?;
     Ok(Entry {
         digest: record.digest,
         job: record.job,
@@ -407,193 +409,4 @@ fn entry_of(call: &StoredCall) -> Result<Entry, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::call_store::FileStore;
-
-    struct Node {
-        dir: tempfile::TempDir,
-    }
-
-    impl Node {
-        fn new() -> Self {
-            Node { dir: tempfile::tempdir().unwrap() }
-        }
-
-        /// The journal as a daemon finds it that starts now, whatever happened to the one before.
-        fn open(&self) -> Journal<FileStore> {
-            Journal::open(FileStore::open(self.dir.path()).unwrap()).unwrap()
-        }
-
-        fn files(&self) -> Vec<String> {
-            let entries = std::fs::read_dir(self.dir.path()).unwrap();
-            let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
-            names.sort();
-            names
-        }
-    }
-
-    fn id(text: &str) -> CallId {
-        CallId::parse(text).unwrap()
-    }
-
-    fn call(text: &str, content: &str) -> Call {
-        let digest = RequestDigest::of(content.as_bytes());
-        Call { id: id(text), digest, job: 17, output_dir: None, on_lost: OnLost::Tell }
-    }
-
-    #[test]
-    fn a_repeat_gets_the_first_answer_also_after_a_restart() {
-        let node = Node::new();
-        let call = call("17/pre/1", "x");
-        let mut journal = node.open();
-        assert_eq!(journal.begin(&call, 1).unwrap(), Begin::New);
-        assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
-        journal.answer(&call.id, "\"first\"", 3).unwrap();
-        let answered = Begin::Repeated(CallState::Answered("\"first\"".to_owned()));
-        assert_eq!(journal.begin(&call, 4).unwrap(), answered);
-        assert_eq!(node.open().begin(&call, 5).unwrap(), answered);
-        assert!(matches!(journal.answer(&call.id, "second", 6), Err(JournalError::NotBegun { .. })));
-    }
-
-    #[test]
-    fn the_same_id_with_other_content_is_refused_in_every_state() {
-        let node = Node::new();
-        let mut journal = node.open();
-        let refused = |journal: &mut Journal<FileStore>| {
-            let refusal = journal.begin(&call("17/pre/1", "y"), 9);
-            assert!(matches!(refusal, Err(JournalError::OtherContent { .. })), "{refusal:?}");
-        };
-        journal.begin(&call("17/pre/1", "x"), 1).unwrap();
-        refused(&mut journal);
-        refused(&mut node.open());
-        journal.answer(&id("17/pre/1"), "1", 2).unwrap();
-        refused(&mut journal);
-        refused(&mut node.open());
-    }
-
-    #[test]
-    fn a_begun_call_is_lost_after_a_restart_and_only_told_so() {
-        let node = Node::new();
-        let call = Call { output_dir: Some("/out/17.pre.1".into()), ..call("17/pre/1", "x") };
-        node.open().begin(&call, 1).unwrap();
-        let mut journal = node.open();
-        let lost = LostCall { id: call.id.clone(), output_dir: call.output_dir.clone(), job: Some(17) };
-        assert_eq!(journal.lost(), [lost]);
-        assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
-        assert_eq!(journal.ask(&call.id, 2).unwrap(), CallState::Lost);
-        assert!(matches!(journal.answer(&call.id, "1", 3), Err(JournalError::NotBegun { .. })));
-    }
-
-    #[test]
-    fn a_lost_call_whose_work_goes_on_is_begun_again_and_answered() {
-        let node = Node::new();
-        let call = call("17/pre/1", "x");
-        node.open().begin(&call, 1).unwrap();
-        let mut journal = node.open();
-        assert!(journal.resume(&call.id));
-        assert!(!journal.resume(&call.id), "it is not lost any more");
-        assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
-        assert_eq!(journal.lost(), []);
-        journal.answer(&call.id, "1", 3).unwrap();
-        assert_eq!(
-            node.open().begin(&call, 4).unwrap(),
-            Begin::Repeated(CallState::Answered("1".to_owned()))
-        );
-        assert!(!node.open().resume(&call.id));
-    }
-
-    #[test]
-    fn a_lost_call_that_may_come_twice_is_done_again() {
-        let node = Node::new();
-        let call = Call { on_lost: OnLost::Repeat, ..call("17/3/1", "x") };
-        node.open().begin(&call, 1).unwrap();
-        let mut journal = node.open();
-        assert_eq!(journal.begin(&call, 2).unwrap(), Begin::New);
-        journal.answer(&call.id, "1", 3).unwrap();
-        assert_eq!(journal.begin(&call, 4).unwrap(), Begin::Repeated(CallState::Answered("1".to_owned())));
-    }
-
-    #[test]
-    fn an_id_said_to_be_unknown_never_starts() {
-        let node = Node::new();
-        let call = call("17/pre/1", "x");
-        let mut journal = node.open();
-        assert_eq!(journal.ask(&call.id, 1).unwrap(), CallState::Withdrawn);
-        assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Withdrawn));
-        assert_eq!(node.open().begin(&call, 3).unwrap(), Begin::Repeated(CallState::Withdrawn));
-    }
-
-    #[test]
-    fn a_lost_call_that_is_withdrawn_is_not_done_again() {
-        let node = Node::new();
-        let lost = Call { on_lost: OnLost::Repeat, ..call("17/0/1", "x") };
-        let answered = call("17/1/1", "x");
-        let mut journal = node.open();
-        journal.begin(&lost, 1).unwrap();
-        journal.begin(&answered, 1).unwrap();
-        journal.answer(&answered.id, "1", 1).unwrap();
-        assert_eq!(journal.withdraw(&lost.id, 2).unwrap(), CallState::Begun, "it goes on");
-        let mut journal = node.open();
-        assert_eq!(journal.withdraw(&lost.id, 3).unwrap(), CallState::Withdrawn);
-        assert_eq!(journal.withdraw(&answered.id, 3).unwrap(), CallState::Answered("1".to_owned()));
-        assert_eq!(journal.withdraw(&id("17/2/1"), 3).unwrap(), CallState::Withdrawn);
-        for mut journal in [journal, node.open()] {
-            assert_eq!(journal.begin(&lost, 4).unwrap(), Begin::Repeated(CallState::Withdrawn));
-        }
-    }
-
-    #[test]
-    fn a_damaged_record_counts_as_lost() {
-        for damage in ["", "{", "{\"version\":1}", "null"] {
-            let node = Node::new();
-            let call = call("17/pre/1", "x");
-            node.open().begin(&call, 1).unwrap();
-            std::fs::write(node.dir.path().join("17.pre.1.call"), damage).unwrap();
-            assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost), "{damage:?}");
-            assert!(!node.open().resume(&call.id), "{damage:?}");
-            assert_eq!(node.open().lost()[0].job, None, "{damage:?}");
-        }
-    }
-
-    #[test]
-    fn an_answer_that_is_not_whole_is_none() {
-        // The disk was full, or the power failed.
-        let node = Node::new();
-        let call = call("17/pre/1", "x");
-        node.open().begin(&call, 1).unwrap();
-        let path = node.dir.path().join("17.pre.1.call");
-        let begun = std::fs::read_to_string(&path).unwrap();
-        std::fs::write(&path, format!("{begun}\"half")).unwrap();
-        assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
-        std::fs::write(&path, format!("{begun}\"whole\"\n")).unwrap();
-        let answered = Begin::Repeated(CallState::Answered("\"whole\"".to_owned()));
-        assert_eq!(node.open().begin(&call, 2).unwrap(), answered);
-    }
-
-    #[test]
-    fn old_calls_are_forgotten_and_begun_ones_never() {
-        let node = Node::new();
-        let mut journal = node.open();
-        journal.begin(&call("1/pre/1", "x"), 0).unwrap();
-        journal.answer(&id("1/pre/1"), "1", 0).unwrap();
-        journal.begin(&call("2/pre/1", "x"), 0).unwrap();
-        journal.ask(&id("3/pre/1"), 0).unwrap();
-        journal.begin(&call("4/pre/1", "x"), 0).unwrap();
-        journal.answer(&id("4/pre/1"), "1", 1).unwrap();
-        journal.prune(ENDED_AGE_MS_MAX + 1).unwrap();
-        assert_eq!(node.files(), ["2.pre.1.call", "4.pre.1.call"]);
-    }
-
-    #[test]
-    fn clearing_forgets_all_but_what_runs() {
-        let node = Node::new();
-        let mut journal = node.open();
-        journal.begin(&call("1/pre/1", "x"), 0).unwrap();
-        journal.answer(&id("1/pre/1"), "1", 0).unwrap();
-        journal.begin(&call("2/pre/1", "x"), 0).unwrap();
-        journal.clear().unwrap();
-        assert_eq!(journal.begin(&call("1/pre/1", "other"), 1).unwrap(), Begin::New);
-        assert_eq!(journal.begin(&call("2/pre/1", "x"), 1).unwrap(), Begin::Repeated(CallState::Begun));
-    }
-}
+mod tests;

@@ -15,6 +15,7 @@
 
 mod admission;
 mod agent;
+mod agent_error;
 mod agent_service;
 mod call_id;
 mod call_store;
@@ -53,7 +54,8 @@ mod trust;
 #[cfg(test)]
 mod tests;
 
-pub use agent::{Agent, AgentError};
+pub use agent::Agent;
+pub use agent_error::AgentError;
 pub use call_id::{CallId, CallIdError, RequestDigest};
 pub use call_store::{CallStore, FileStore, StoreError, StoredCall};
 pub use call_stream::{CallItem, CallStream};

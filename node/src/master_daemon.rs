@@ -2,38 +2,30 @@
 
 use std::path::Path;
 
-use muster_host::{error_chain, read_if_there};
+use muster_host::{FormatError, MEMBER_FILE};
 use muster_proto::{transport::Fingerprint, v1};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What stands in the file.
-#[derive(Debug, Deserialize)]
+/// The content of `member.json`.
+#[derive(Debug, Serialize, Deserialize)]
 struct MemberFile {
     id: Uuid,
-    key: String,
+    key: Fingerprint,
     port: u16,
+    /// Release 0.1.0 did not write it.
+    release: Option<String>,
 }
 
 /// Reads what the master daemon has written in its directory. Blocks.
-pub(crate) fn master_daemon(master_dir: &Path) -> Option<v1::MasterDaemon> {
-    let path = master_dir.join("member.json");
-    let text = match read_if_there(&path) {
-        Ok(text) => text?,
-        Err(error) => {
-            tracing::warn!(error = error_chain(&error), "the master daemon on this host is not known");
-            return None;
-        }
-    };
-    match serde_json::from_slice::<MemberFile>(&text) {
-        Ok(MemberFile { id, key, port }) if key.parse::<Fingerprint>().is_ok() => {
-            Some(v1::MasterDaemon { member: id.to_string(), key, port: u32::from(port) })
-        }
-        Ok(_) | Err(_) => {
-            tracing::warn!(path = %path.display(), "the master daemon on this host is not known: its file is damaged");
-            None
-        }
-    }
+pub(crate) fn master_daemon(master_dir: &Path) -> Result<Option<v1::MasterDaemon>, FormatError> {
+    let member = MEMBER_FILE.read(&master_dir.join("member.json"))?;
+    Ok(member.map(|MemberFile { id, key, port, release }| v1::MasterDaemon {
+        member: id.to_string(),
+        key: key.to_string(),
+        port: u32::from(port),
+        version: release.unwrap_or_else(|| "0.1.0".to_owned()),
+    }))
 }
 
 #[cfg(test)]
@@ -43,11 +35,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_master_daemon_is_known_by_its_file_and_damage_is_no_daemon() {
+    fn a_master_daemon_is_known_by_its_file_and_damage_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         let (member, key) = ("00000000-0000-0000-0000-0000000000aa", "ab".repeat(32));
         let whole = format!(r#"{{"id": "{member}", "key": "{key}", "port": 1810}}"#);
-        assert_eq!(master_daemon(folder.path()), None);
+        assert_eq!(master_daemon(folder.path()).unwrap(), None);
         for (text, is_known) in [
             (whole.clone(), true),
             (whole.replace("ab", "xy"), false),
@@ -60,8 +52,9 @@ mod tests {
                 member: member.to_owned(),
                 key: key.clone(),
                 port: 1810,
+                version: "0.1.0".to_owned(),
             });
-            assert_eq!(master_daemon(folder.path()), expected, "{text}");
+            assert_eq!(master_daemon(folder.path()).ok(), expected.map(Some), "{text}");
         }
     }
 }

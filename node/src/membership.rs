@@ -6,34 +6,26 @@
 //! that is older than what this node has carried out, is written before the call goes on and survives the daemon; the system
 //! brings it to the disk some seconds later.
 
-use std::{
-    fs::File,
-    os::unix::fs::{FileExt, OpenOptionsExt},
-    path::{Path, PathBuf},
-    sync::Mutex,
-};
+mod file;
+
+use std::{path::PathBuf, sync::Mutex};
 
 use muster_core::names::NodeName;
-use muster_host::{
-    FileError, MODE_PRIVATE, error_chain, failed, lock, read_if_there, remove_file_durably, write_atomic,
-};
+use muster_host::{FileError, FormatError, error_chain, lock};
 use muster_proto::{
-    transport::{EPOCH_SEEN, Fingerprint},
+    transport::{EPOCH_SEEN, Fingerprint, PkiError},
     v1,
 };
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 use uuid::Uuid;
 
-/// The format of `node.json`.
-const VERSION: u32 = 1;
 /// The lowest epoch of a master.
 const EPOCH_FIRST: u64 = 1;
 
-/// The node's place in its cluster, as `node.json` keeps it; the serial is in a file beside it, [`SerialSeen`].
+/// The node's place in its cluster, as `node.json` keeps it; the serial is in a file beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    version: u32,
     /// The cluster.
     pub cluster: Uuid,
     /// The node.
@@ -55,13 +47,6 @@ pub struct Membership {
     pub serial_seen: u64,
 }
 
-/// The serial by itself: it changes with every commit, and no call waits for the disk because of it.
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct SerialSeen {
-    epoch: u64,
-    serial: u64,
-}
-
 impl Membership {
     /// A new member, by its certificate; `context` is of the call that made it one.
     pub fn new(
@@ -74,17 +59,7 @@ impl Membership {
         let (epoch, serial) = context.map_or((0, 0), |context| (context.epoch, context.serial));
         let (epoch_seen, serial_epoch, serial_seen) = (epoch, epoch, serial);
         let master_seen = context.and_then(|context| context.master);
-        Membership {
-            version: VERSION,
-            cluster,
-            node,
-            name,
-            master_key,
-            epoch_seen,
-            master_seen,
-            serial_epoch,
-            serial_seen,
-        }
+        Membership { cluster, node, name, master_key, epoch_seen, master_seen, serial_epoch, serial_seen }
     }
 
     /// The master of the caller's epoch and the caller, where these are two.
@@ -250,22 +225,17 @@ pub enum MembershipError {
     /// The file can't be used.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The file does not say what it must.
-    #[error("{} is damaged", .path.display())]
-    Damaged {
-        /// The file.
+    /// The file is damaged, or of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// A node of release 5759b74 gets its first master key from the CA's certificate.
+    #[error("cannot migrate the node's state: {} is not a certificate", .path.display())]
+    Ca {
+        /// The CA's file.
         path: PathBuf,
         /// The cause.
         #[source]
-        source: serde_json::Error,
-    },
-    /// The file was written by a newer version.
-    #[error("{} has version {version}, which is newer than this program", .path.display())]
-    Newer {
-        /// The file.
-        path: PathBuf,
-        /// Its version.
-        version: u32,
+        source: PkiError,
     },
 }
 
@@ -315,7 +285,7 @@ impl Memberships {
     /// # Errors
     /// When it can't be read or is damaged.
     pub fn open(path: PathBuf) -> Result<Self, MembershipError> {
-        let membership = read(&path)?;
+        let membership = file::read(&path)?;
         let known = Mutex::new(CachedMembership {
             durable: membership.clone(),
             membership,
@@ -323,6 +293,15 @@ impl Memberships {
             number_written: 0,
         });
         Ok(Memberships { path, known, file: Mutex::new(()) })
+    }
+
+    /// Like [`Memberships::open`], but first migrates the file of an older release. The caller holds the node's lock.
+    ///
+    /// # Errors
+    /// When the file can't be read or written, is damaged, or is of a newer release.
+    pub fn open_upgraded(path: PathBuf) -> Result<Self, MembershipError> {
+        file::upgrade(&path)?;
+        Self::open(path)
     }
 
     /// The membership, if the node is in a cluster.
@@ -417,7 +396,7 @@ impl Memberships {
     /// When the disk fails; the node is none then.
     pub fn enter(&self, membership: Membership) -> Result<(), MembershipError> {
         let _file = lock(&self.file);
-        write(&self.path, &membership, None)?;
+        file::write(&self.path, &membership, None)?;
         self.know(Some(membership));
         Ok(())
     }
@@ -428,8 +407,7 @@ impl Memberships {
     /// When the disk fails; the node still is one then.
     pub fn leave(&self) -> Result<(), MembershipError> {
         let _file = lock(&self.file);
-        remove_file_durably(&self.path)?;
-        remove_file_durably(&serial_path(&self.path))?;
+        file::remove(&self.path)?;
         self.know(None);
         Ok(())
     }
@@ -457,46 +435,12 @@ impl Memberships {
             (known.membership.clone(), known.number, known.durable.clone())
         };
         if let Some(membership) = &membership {
-            write(&self.path, membership, durable.as_ref())?;
+            file::write(&self.path, membership, durable.as_ref())?;
         }
         let mut known = lock(&self.known);
         (known.number_written, known.durable) = (newest, membership);
         Ok(())
     }
-}
-
-fn serial_path(path: &Path) -> PathBuf {
-    path.with_extension("serial")
-}
-
-/// Writes what differs from `old`. Only the serial may be lost with the power.
-fn write(path: &Path, membership: &Membership, old: Option<&Membership>) -> Result<(), MembershipError> {
-    let Membership { serial_epoch, serial_seen, .. } = *membership;
-    if old.is_none_or(|old| Membership { serial_epoch, serial_seen, ..old.clone() } != *membership) {
-        let text = serde_json::to_vec_pretty(membership).expect("plain data has a JSON form");
-        write_atomic(path, &text, MODE_PRIVATE)?;
-    }
-    let seen = SerialSeen { epoch: serial_epoch, serial: serial_seen };
-    let line = serde_json::to_string(&seen).expect("plain data has a JSON form") + "\n";
-    // This happens at every commit, so the file is written over and not replaced. Only its first line counts.
-    let path = serial_path(path);
-    let file = File::options().write(true).create(true).truncate(false).mode(MODE_PRIVATE).open(&path);
-    Ok(file.and_then(|file| file.write_all_at(line.as_bytes(), 0)).map_err(failed("write", &path))?)
-}
-
-fn read(path: &Path) -> Result<Option<Membership>, MembershipError> {
-    let Some(text) = read_if_there(path)? else { return Ok(None) };
-    let damaged = |source| MembershipError::Damaged { path: path.to_owned(), source };
-    let mut membership: Membership = serde_json::from_slice(&text).map_err(damaged)?;
-    if membership.version > VERSION {
-        return Err(MembershipError::Newer { path: path.to_owned(), version: membership.version });
-    }
-    // Missing or damaged after a loss of power: then nothing is known of it.
-    let seen = read_if_there(&serial_path(path))?
-        .and_then(|text| serde_json::from_slice(text.split(|byte| *byte == b'\n').next()?).ok());
-    let SerialSeen { epoch, serial } = seen.unwrap_or_default();
-    (membership.serial_epoch, membership.serial_seen) = (epoch, serial);
-    Ok(Some(membership))
 }
 
 #[cfg(test)]

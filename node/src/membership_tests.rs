@@ -1,6 +1,6 @@
 //! Tests of [`check`] and of what is on disk.
 
-use super::*;
+use super::{file::read, *};
 use std::fs;
 
 const OURS: Uuid = Uuid::from_u128(1);
@@ -195,7 +195,12 @@ fn damage_and_newer_versions_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("node.json");
     fs::write(&path, "{").unwrap();
-    assert!(matches!(Memberships::open(path.clone()), Err(MembershipError::Damaged { .. })));
-    write(&path, &Membership { version: 2, ..member(1, 1, 1) }, None).unwrap();
-    assert!(matches!(Memberships::open(path), Err(MembershipError::Newer { version: 2, .. })));
+    let error = || Memberships::open_upgraded(path.clone()).unwrap_err().to_string();
+    assert!(error().ends_with("node.json is damaged"), "{}", error());
+    std::fs::write(&path, r#"{"version":2,"cluster":7}"#).unwrap();
+    assert!(
+        error().contains("node.json has format version 2, and") && error().contains("up to 1"),
+        "{}",
+        error()
+    );
 }

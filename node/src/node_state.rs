@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use muster_host::wall_clock_ms;
+use muster_host::{error_chain, wall_clock_ms};
 use muster_proto::v1;
 use time::OffsetDateTime;
 use tokio::{sync::mpsc, time::sleep};
@@ -24,11 +24,10 @@ fn gather(agent: &Agent) -> v1::NodeState {
         // First of all: what happens from now on may be missing.
         number: agent.next_state(),
         now_ms: wall_clock_ms(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: muster_host::VERSION.to_owned(),
         hooks_only: !agent.runs_guests(),
         epoch_seen: agent.membership().map_or(0, |member| member.epoch_seen),
         facts_serial: agent.facts().serial(),
-        master_daemon: master_daemon(&agent.config().master_dir()),
         ..v1::NodeState::default()
     };
     if let Some(tls) = agent.credentials().tls() {
@@ -39,6 +38,10 @@ fn gather(agent: &Agent) -> v1::NodeState {
     }
     host::report(&mut state);
     let config = agent.config();
+    match master_daemon(&config.master_dir()) {
+        Ok(daemon) => state.master_daemon = daemon,
+        Err(error) => state.problems.push(error_chain(&error)),
+    }
     state
         .problems
         .extend([config.node_dir(), config.master_dir()].iter().filter_map(|dir| lack_of_room(dir)));

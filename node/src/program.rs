@@ -30,7 +30,7 @@ const EXIT_UNREACHED: u8 = 3;
 const TOKEN_BYTES_MAX: u64 = 4096;
 
 #[derive(Parser)]
-#[command(version, disable_help_subcommand = true)]
+#[command(disable_help_subcommand = true)]
 struct Arguments {
     /// The configuration file [default: /etc/muster/noded.toml]
     #[arg(long, global = true, value_name = "FILE")]
@@ -66,10 +66,11 @@ type Failure = Box<dyn Error + Send + Sync>;
 pub fn main(
     process: PreparedProcess,
     name: &'static str,
+    version: &'static str,
     about: &'static str,
     parts: &[PartOpener],
 ) -> ExitCode {
-    let command = Arguments::command().name(name).about(about);
+    let command = Arguments::command().name(name).version(version).about(about);
     let arguments = match command.try_get_matches().and_then(|found| Arguments::from_arg_matches(&found)) {
         Ok(arguments) => arguments,
         Err(error) => {

@@ -2,10 +2,12 @@
 
 use std::{fmt, net::SocketAddr, str::FromStr};
 
+use muster_host::NewerFormat;
 use muster_proto::transport::Fingerprint;
 
 /// The form's name and version.
 const FORM: &str = "muster1:";
+const VERSION: u32 = 1;
 /// The longest secret, in characters; a token has 32.
 const SECRET_CHARS_MAX: usize = 128;
 
@@ -21,8 +23,12 @@ pub struct Token {
 
 /// A text is no token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("this is not a join token (it must be the one line that `gnt-node token create` printed): {0}")]
-pub struct TokenError(&'static str);
+pub enum TokenError {
+    #[error("this is not a join token (it must be the one line that `gnt-node token create` printed): {0}")]
+    Malformed(&'static str),
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
+}
 
 impl Token {
     /// What the master checks.
@@ -45,21 +51,25 @@ impl FromStr for Token {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let rest = text.trim().strip_prefix(FORM).ok_or(TokenError("it does not begin with muster1:"))?;
+        let version =
+            text.trim().strip_prefix("muster").and_then(|rest| rest.split_once(':')?.0.parse().ok());
+        NewerFormat::check("the join token", version.unwrap_or(VERSION), VERSION)?;
+        let rest =
+            text.trim().strip_prefix(FORM).ok_or(TokenError::Malformed("it does not begin with muster1:"))?;
         // From the right: an IPv6 address has colons of its own.
         let mut parts = rest.rsplitn(3, ':');
         let (Some(secret), Some(digest), Some(master)) = (parts.next(), parts.next(), parts.next()) else {
-            return Err(TokenError("a part is missing"));
+            return Err(TokenError::Malformed("a part is missing"));
         };
         if secret.is_empty()
             || secret.len() > SECRET_CHARS_MAX
             || !secret.bytes().all(|b| b.is_ascii_hexdigit())
         {
-            return Err(TokenError("its secret is not hexadecimal"));
+            return Err(TokenError::Malformed("its secret is not hexadecimal"));
         }
         Ok(Token {
-            master: master.parse().map_err(|_| TokenError("it has no valid address"))?,
-            ca_digest: digest.parse().map_err(|_| TokenError("it has no valid CA digest"))?,
+            master: master.parse().map_err(|_| TokenError::Malformed("it has no valid address"))?,
+            ca_digest: digest.parse().map_err(|_| TokenError::Malformed("it has no valid CA digest"))?,
             secret: secret.to_owned(),
         })
     }

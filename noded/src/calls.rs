@@ -183,7 +183,7 @@ fn mirror(on: &Targets<'_>, call: &MirrorCall, tell: Tell<'_>, cancel: &Cancel) 
             Ok(Output { mirrors, ..Output::default() })
         }
         MirrorCall::Served { copies, peer } => {
-            let mirrors = on.serving.serves(copies, peer.as_str());
+            let mirrors = on.serving.serves(copies, peer.as_str()).map_err(|error| error_chain(&error))?;
             Ok(Output { mirrors, ..Output::default() })
         }
     }

@@ -13,5 +13,5 @@ fn main() -> ExitCode {
         return ended;
     }
     let about = "Runs a cluster's instances and hook scripts on this host";
-    muster_node::main(process, "muster-noded", about, &[HOOKS, GUESTS])
+    muster_node::main(process, "muster-noded", env!("MUSTER_LONG_VERSION"), about, &[HOOKS, GUESTS])
 }

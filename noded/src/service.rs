@@ -107,7 +107,9 @@ fn storage_status(error: &StorageError) -> Status {
         | StorageError::HoldsData { .. }
         | StorageError::NoStore(_)
         | StorageError::StillThere(_) => Status::failed_precondition(text),
-        StorageError::DamagedImage { .. } | StorageError::Served { .. } => Status::failed_precondition(text),
+        StorageError::DamagedImage { .. } | StorageError::Format(_) | StorageError::Served { .. } => {
+            Status::failed_precondition(text)
+        }
         StorageError::Cancelled { .. } => Status::aborted(text),
         StorageError::File { .. } => Status::internal(text),
     }

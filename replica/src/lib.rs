@@ -15,9 +15,11 @@
 //! | `copies` | files of copies that are being sent |
 //! | `log`, `log_file`, `witness` | the log, its file, and the proof that its end is not missing |
 //! | `wire` | messages between members, and their time limits |
-//! | `types` | what the library has to know of ours, and values as bytes |
+//! | `types` | what the library has to know of ours |
+//! | `encoding` | the bytes of everything that is stored or sent, and their version |
 
 mod copies;
+mod encoding;
 mod log;
 mod log_file;
 mod machine;
@@ -37,7 +39,7 @@ mod tests;
 pub use self::{
     log_file::LogError,
     machine::{Machine, StoreCopy},
-    recover::{forget_log, recover},
+    recover::{first_position, forget_log, recover},
     replica::{CommitError, Replica, ReplicaError},
     state::{Member, State},
     survey::Survey,

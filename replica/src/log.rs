@@ -22,8 +22,9 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use crate::{
+    encoding::encode,
     log_file::{self, Done, Found, LogError, PORTION_BYTES, Request, Write},
-    types::{Entry, LogId, Types, Vote, encode},
+    types::{Entry, LogId, Types, Vote},
     witness::Witness,
 };
 

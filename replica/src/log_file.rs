@@ -1,5 +1,7 @@
 //! The file of the log: entries, the vote and the member's id. Each row carries a checksum, and the number of the write that
 //! made it, by which [`Witness`] knows whether the end is missing.
+//!
+//! SQLite's `user_version` is the version of the rows' encoding. Release 8560023 left it at 0, which means 1.
 
 use std::{
     fs::OpenOptions,
@@ -10,14 +12,14 @@ use std::{
     time::Duration,
 };
 
-use muster_host::MODE_PRIVATE;
+use muster_host::{MODE_PRIVATE, NewerFormat};
 use openraft::entry::RaftEntry;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, params};
-use serde::{Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
 use crate::{
-    types::{Entry, LogId, Vote, decode, digest, encode},
+    encoding::{Encoded, VERSION, decode, encode},
+    types::{Entry, LogId, Vote, digest},
     witness::Witness,
 };
 
@@ -42,6 +44,8 @@ pub enum LogError {
     Lost { path: PathBuf, noted: u64, found: u64 },
     #[error("log {path} is damaged: {what}", path = .path.display())]
     Damaged { path: PathBuf, what: String },
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
 }
 
 impl LogError {
@@ -85,6 +89,9 @@ pub(crate) fn connect(path: &Path) -> io::Result<Connection> {
     }
     let connection = Connection::open(path).map_err(sql_error)?;
     connection.busy_timeout(BUSY_LIMIT).map_err(sql_error)?;
+    let version: u32 =
+        connection.query_row("PRAGMA user_version", [], |row| row.get(0)).map_err(sql_error)?;
+    NewerFormat::check("the Raft log", version, VERSION).map_err(io::Error::other)?;
     connection
         .execute_batch(
             "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 4000;
@@ -94,6 +101,9 @@ pub(crate) fn connect(path: &Path) -> io::Result<Connection> {
                  key TEXT PRIMARY KEY, write INTEGER NOT NULL, digest BLOB NOT NULL, value BLOB NOT NULL);",
         )
         .map_err(sql_error)?;
+    if version == 0 {
+        connection.pragma_update(None, "user_version", VERSION).map_err(sql_error)?;
+    }
     Ok(connection)
 }
 
@@ -109,7 +119,7 @@ fn sql_error(error: rusqlite::Error) -> io::Error {
     }
 }
 
-fn state<T: DeserializeOwned>(connection: &Connection, path: &Path, key: &str) -> io::Result<Option<T>> {
+fn state<T: Encoded>(connection: &Connection, path: &Path, key: &str) -> io::Result<Option<T>> {
     let mut select =
         connection.prepare("SELECT write, digest, value FROM state WHERE key = ?1").map_err(sql_error)?;
     let row = select.query_row([key], |row| {
@@ -126,7 +136,7 @@ pub(crate) fn set_state(
     connection: &Connection,
     write: u64,
     key: &str,
-    value: &impl Serialize,
+    value: &impl Encoded,
 ) -> rusqlite::Result<()> {
     let value = encode(value);
     let sum = digest(write, &value);
@@ -205,7 +215,7 @@ pub(crate) fn look(connection: &Connection, path: &Path) -> io::Result<Found> {
 
 /// Reads all entries: damage is found before others rely on this member.
 pub(crate) fn check(connection: &Connection, path: &Path, found: &Found) -> Result<(), LogError> {
-    let noted = Witness::of(path).noted().unwrap_or_default();
+    let noted = Witness::of(path).noted()?.unwrap_or_default();
     if noted > found.writes {
         return Err(LogError::Lost { path: path.to_owned(), noted, found: found.writes });
     }

@@ -6,6 +6,9 @@ use std::{io, path::Path};
 ///
 /// After any error the member ends, and [`State::failed`](crate::State::failed) tells why.
 pub trait Machine: Send + 'static {
+    /// The format of the entries and copies that this member makes. The store must also take those of all lower formats.
+    fn format(&self) -> u32;
+
     /// As given to the last `apply` or `install` that the store still has; `None` if there was none. A loss of power may take
     /// back what was applied since the last `snapshot`, and a crash what came within the last moment: it is applied again from the
     /// log.

@@ -7,11 +7,12 @@ use openraft::{EntryPayload, RaftLogReader, entry::RaftEntry};
 use uuid::Uuid;
 
 use crate::{
+    encoding::encode_versioned,
     log::Log,
     machine::Machine,
     replica::{LOG_FILE, ReplicaError, files, refused},
-    store::{Position, Store},
-    types::{Contact, Entry, MemberId, Membership, Vote},
+    store::Store,
+    types::{Contact, Entry, LogId, MemberId, Membership, Position, Vote, leader_of},
 };
 
 /// Makes of one member's files a new group of that member alone, under a new id, and returns the number of the last entry that
@@ -26,6 +27,11 @@ pub async fn recover(directory: &Path, machine: Box<dyn Machine>, own: Contact) 
     store.close();
     log.close().await;
     recovered
+}
+
+/// Returns the position for a store that has content but never had a log, so that [`recover`] can make a group of it.
+pub fn first_position() -> Vec<u8> {
+    encode_versioned(&(Some(LogId::new(leader_of(1, Uuid::nil()), 1)), Membership::default()))
 }
 
 async fn begin_anew(log: &Log, store: &Store, own: Contact) -> Result<u64, ReplicaError> {

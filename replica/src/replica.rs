@@ -79,6 +79,8 @@ pub struct Replica(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) id: Uuid,
+    /// The format of the store.
+    pub(crate) format: u32,
     pub(crate) raft: Raft,
     pub(crate) state: watch::Receiver<State>,
     /// Members are added and removed by one task at a time.
@@ -128,13 +130,13 @@ impl Replica {
     ) -> Result<Self, ReplicaError> {
         let log = Log::open(&directory.join(LOG_FILE))?;
         let copies = Copies::new(directory).map_err(files("remove old copies of the store"))?;
-        let id = log.id();
+        let (id, format) = (log.id(), machine.format());
         let store = Store::new(machine);
         let state_machine =
             StateMachine::new(store.clone(), copies.clone()).map_err(files("read the store's position"))?;
         let (sender, state) = watch::channel(State::default());
         let settings = settings().validate().map_err(refused("use the settings"))?;
-        let network = Network { wire: wire.clone(), copies: copies.clone(), state: state.clone() };
+        let network = Network { format, wire: wire.clone(), copies: copies.clone(), state: state.clone() };
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
         // The metrics are empty until the library's task has begun: it has when it answers.
@@ -144,7 +146,8 @@ impl Replica {
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
         let writing = tokio::spawn(store.clone().keep_written());
         let (metrics, store_failure) = (raft.metrics(), store.failure());
-        let inner = Arc::new(Inner { id, raft, state, change: Mutex::default(), wire, log, store, copies });
+        let inner =
+            Arc::new(Inner { id, format, raft, state, change: Mutex::default(), wire, log, store, copies });
         let member = Arc::downgrade(&inner);
         // It would wake up 25 times a second, for elections and heartbeats.
         let ticks = move |needed| {
@@ -181,12 +184,12 @@ impl Replica {
 
     /// A message from another member; the caller has checked who sends it.
     pub async fn receive(&self, message: &[u8]) -> io::Result<Vec<u8>> {
-        wire::answer(&self.0.raft, message).await
+        wire::answer(&self.0.raft, self.0.format, message).await
     }
 
     /// A copy of the store from another member. The file may be gone afterwards.
     pub async fn receive_copy(&self, message: &[u8], file: &Path) -> io::Result<Vec<u8>> {
-        let answer = wire::answer_copy(&self.0.raft, message, file).await?;
+        let answer = wire::answer_copy(&self.0.raft, self.0.format, message, file).await?;
         // Where the log has all of the copy, the library answers at once, also for entries that are not flushed yet.
         self.0.log.flush().await?;
         Ok(answer)

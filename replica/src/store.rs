@@ -25,8 +25,9 @@ use tokio::{
 
 use crate::{
     copies::Copies,
+    encoding::{decode_position, encode_versioned},
     machine::{Machine, StoreCopy},
-    types::{LogId, Membership, SnapshotMeta, Types, decode, encode},
+    types::{Membership, Position, SnapshotMeta, Types},
 };
 
 /// Entries that are taken from the library at once.
@@ -44,9 +45,6 @@ pub(crate) enum CopyData {
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 pub(crate) type Snapshot = alias::SnapshotOf<Types, CopyData>;
-
-/// How far the store is. The last membership belongs to it, since the log may be cut behind it.
-pub(crate) type Position = (Option<LogId>, Membership);
 
 /// Runs what may block for long without holding up other tasks.
 fn block<T>(run: impl FnOnce() -> T) -> T {
@@ -107,7 +105,8 @@ impl Store {
         self.0.any_waits.send_replace(false);
         let Waiting { entries, position, .. } = std::mem::take(&mut *lock(&self.0.waiting));
         let Some(position) = position else { return Ok(()) };
-        let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(&entries, &encode(&position))));
+        let applied =
+            catch_unwind(AssertUnwindSafe(|| machine.apply(&entries, &encode_versioned(&position))));
         applied.unwrap_or_else(|_| Err(io::Error::other("the store has panicked; the log above says where")))
     }
 
@@ -145,7 +144,7 @@ impl Store {
 
     pub(crate) fn position(&self) -> io::Result<Position> {
         self.with(|machine| {
-            machine.position()?.map_or_else(|| Ok(Position::default()), |bytes| decode(&bytes))
+            machine.position()?.map_or_else(|| Ok(Position::default()), |bytes| decode_position(&bytes))
         })
     }
 
@@ -167,10 +166,10 @@ impl Store {
     pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {
         self.with(|machine| {
             if machine.position()?.is_none() {
-                machine.apply(&[], &encode(&Position::default()))?;
+                machine.apply(&[], &encode_versioned(&Position::default()))?;
             }
             let copy = machine.snapshot()?;
-            let (last_log_id, last_membership) = decode(&copy.position())?;
+            let (last_log_id, last_membership) = decode_position(&copy.position())?;
             let meta = SnapshotMeta { last_log_id, last_membership };
             Ok(Snapshot { meta, snapshot: CopyData::Made(copy) })
         })
@@ -243,7 +242,8 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, copy: CopyData) -> Result<(), io::Error> {
         let position = (meta.last_log_id, meta.last_membership.clone());
-        let install = |file: &Path| self.store.with(|machine| machine.install(file, &encode(&position)));
+        let install =
+            |file: &Path| self.store.with(|machine| machine.install(file, &encode_versioned(&position)));
         match copy {
             CopyData::Received(file) => install(&file)?,
             CopyData::Made(copy) => install(self.copies.write(copy).await?.path())?,

@@ -1,14 +1,14 @@
-//! What the library has to know of this crate's types, and how values are written as bytes.
+//! What the library has to know of this crate's types, and the checksum of log rows.
 
-use std::{fmt, io, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use openraft::{alias, impls::leader_id_std, vote::RaftLeaderIdExt};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 /// How the others reach a member, and by what they know it. Stands in the group's membership.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
     /// The cluster node that it runs on.
     pub node: String,
@@ -19,7 +19,7 @@ pub struct Contact {
 }
 
 /// A member's id, as the library wants it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct MemberId(pub(crate) Uuid);
 
 impl fmt::Display for MemberId {
@@ -82,23 +82,12 @@ pub(crate) type LogId = alias::LogIdOf<Types>;
 pub(crate) type Vote = alias::VoteOf<Types>;
 pub(crate) type Membership = alias::StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<Types>;
+/// The last entry that the store has. The last membership belongs to it, since the log may be cut behind it.
+pub(crate) type Position = (Option<LogId>, Membership);
 
 /// What the library asks of a write that only the leader of `term` may do.
 pub(crate) fn leader_of(term: u64, id: Uuid) -> alias::CommittedLeaderIdOf<Types> {
     alias::LeaderIdOf::<Types>::new_committed(term, MemberId(id))
-}
-
-pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("these types have no part that can't be written")
-}
-
-pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
-    postcard::from_bytes(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
-}
-
-/// For answers, whose errors travel as text.
-pub(crate) fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    decode::<Result<T, String>>(bytes)?.map_err(io::Error::other)
 }
 
 /// Bytes of a digest that is kept with what it is of: enough to tell it from damage.

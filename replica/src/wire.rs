@@ -1,7 +1,12 @@
 //! Messages between members: how they are written, on which connection they go, and how long an answer may take.
+//!
+//! A request carries its sender's store format. A member answers older members and refuses newer ones, so it never gets an entry
+//! or a copy that it can't read. An upgraded member therefore follows an old leader, but leads only with a majority of upgraded
+//! voters. To Raft the refusals are lost messages: they can delay a commit, but never undo one.
 
 use std::{future::Future, io, path::Path, sync::Arc, time::Duration};
 
+use muster_host::NewerFormat;
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
@@ -11,15 +16,15 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
     copies::Copies,
+    encoding::{Encoded, Message, after_version, decode, encode, encode_versioned},
     state::State,
     store::{CopyData, Raft, Snapshot},
-    types::{Contact, LogId, MemberId, SnapshotMeta, Types, Vote, decode, decode_answer, encode},
+    types::{Contact, LogId, MemberId, SnapshotMeta, Types, Vote},
 };
 
 /// A portion of entries has arrived and is flushed by then, or the member counts as gone. The library's own limit is the
@@ -53,53 +58,71 @@ pub trait Wire: Send + Sync + 'static {
     ) -> io::Result<Vec<u8>>;
 }
 
-#[derive(Serialize, Deserialize)]
-enum Message {
-    Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
-    TransferLeader(TransferLeaderRequest<Types>),
+/// Encodes a request of a member whose store has this format.
+pub(crate) fn request<T: Encoded>(format: u32, message: T) -> Vec<u8> {
+    encode_versioned(&(format, message))
 }
 
-#[derive(Serialize, Deserialize)]
-struct CopyMessage {
-    vote: Vote,
-    meta: SnapshotMeta,
+/// Decodes a request, unless it is of a member with a newer encoding or store format.
+fn accept<T: Encoded>(format: u32, bytes: &[u8]) -> io::Result<T> {
+    let what = "the message of another master candidate";
+    let Some(bytes) = after_version(what, bytes)? else { return decode(bytes) };
+    let (theirs, rest) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
+    NewerFormat::check("the store of the calling master candidate", theirs, format)
+        .map_err(io::Error::other)?;
+    decode(rest)
+}
+
+/// Encodes an answer, in the encoding of its request. Errors travel as text.
+fn answer_of<T: Encoded>(result: Result<T, impl std::fmt::Display>) -> Vec<u8> {
+    encode(&result.map_err(|error| error.to_string()))
+}
+
+fn decode_answer<T: Encoded>(bytes: &[u8]) -> io::Result<T> {
+    decode::<Result<T, String>>(bytes)?.map_err(io::Error::other)
 }
 
 /// Asks a member for the last entry of its log, by asking whether it would vote. It does not vote, and nothing changes there.
+/// Without a store format the question has no version, and members of every release answer it.
 pub(crate) async fn last_entry_of(
     wire: &dyn Wire,
-    to: Uuid,
-    contact: &Contact,
-    request: VoteRequest<Types>,
+    (to, contact): (Uuid, &Contact),
+    format: Option<u32>,
 ) -> io::Result<Option<LogId>> {
-    let answer = wire.send(to, contact, Lane::Heartbeats, encode(&Message::PreVote(request))).await?;
+    let question = Message::PreVote(VoteRequest::new(Vote::new(0, MemberId::default()), None));
+    let question = match format {
+        Some(format) => request(format, question),
+        None => encode(&question),
+    };
+    let answer = wire.send(to, contact, Lane::Heartbeats, question).await?;
     Ok(decode_answer::<VoteResponse<Types>>(&answer)?.last_log_id)
 }
 
-/// The answer to another member's message.
-pub(crate) async fn answer(raft: &Raft, message: &[u8]) -> io::Result<Vec<u8>> {
-    fn text<T: Serialize>(result: Result<T, impl std::fmt::Display>) -> Vec<u8> {
-        encode(&result.map_err(|error| error.to_string()))
-    }
-    Ok(match decode(message)? {
-        Message::Append(request) => text(raft.append_entries(request).await),
-        Message::Vote(request) => text(raft.vote(request).await),
-        Message::PreVote(request) => text(raft.pre_vote(request).await),
-        Message::TransferLeader(request) => text(raft.handle_transfer_leader(request).await),
+/// Answers another member's message.
+pub(crate) async fn answer(raft: &Raft, format: u32, message: &[u8]) -> io::Result<Vec<u8>> {
+    Ok(match accept(format, message)? {
+        Message::Append(request) => answer_of(raft.append_entries(request).await),
+        Message::Vote(request) => answer_of(raft.vote(request).await),
+        Message::PreVote(request) => answer_of(raft.pre_vote(request).await),
+        Message::TransferLeader(request) => answer_of(raft.handle_transfer_leader(request).await),
     })
 }
 
-pub(crate) async fn answer_copy(raft: &Raft, message: &[u8], file: &Path) -> io::Result<Vec<u8>> {
-    let CopyMessage { vote, meta } = decode(message)?;
+pub(crate) async fn answer_copy(
+    raft: &Raft,
+    format: u32,
+    message: &[u8],
+    file: &Path,
+) -> io::Result<Vec<u8>> {
+    let (vote, meta): (Vote, SnapshotMeta) = accept(format, message)?;
     let snapshot = Snapshot { meta, snapshot: CopyData::Received(file.to_owned()) };
-    let installed = raft.install_full_snapshot(vote, snapshot).await;
-    Ok(encode(&installed.map_err(|error| error.to_string())))
+    Ok(answer_of(raft.install_full_snapshot(vote, snapshot).await))
 }
 
 /// Makes the ways to the others.
 pub(crate) struct Network {
+    /// The format of this member's store.
+    pub(crate) format: u32,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) copies: Copies,
     pub(crate) state: watch::Receiver<State>,
@@ -109,14 +132,22 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Way;
 
     async fn new_client(&mut self, MemberId(to): MemberId, contact: &Contact) -> Way {
-        let Self { wire, copies, state } = self;
-        Way { to, contact: contact.clone(), wire: wire.clone(), copies: copies.clone(), state: state.clone() }
+        let (format, contact) = (self.format, contact.clone());
+        Way {
+            to,
+            format,
+            contact,
+            wire: self.wire.clone(),
+            copies: self.copies.clone(),
+            state: self.state.clone(),
+        }
     }
 }
 
 /// The way to one member.
 pub(crate) struct Way {
     to: Uuid,
+    format: u32,
     contact: Contact,
     wire: Arc<dyn Wire>,
     copies: Copies,
@@ -137,14 +168,17 @@ impl Way {
         now.unwrap_or_else(|| self.contact.clone())
     }
 
-    async fn ask<T: DeserializeOwned>(
+    async fn ask<T: Encoded>(
         &self,
         lane: Lane,
         limit: Duration,
-        message: &Message,
+        message: Message,
     ) -> Result<T, RPCError<Types>> {
         let contact = self.contact();
-        let answer = tokio::time::timeout(limit, self.wire.send(self.to, &contact, lane, encode(message)));
+        let answer = tokio::time::timeout(
+            limit,
+            self.wire.send(self.to, &contact, lane, request(self.format, message)),
+        );
         let answer = answer.await.map_err(|elapsed| NetworkError::new(&elapsed))?;
         answer.and_then(|answer| decode_answer(&answer)).map_err(|error| error_of(&error))
     }
@@ -153,8 +187,10 @@ impl Way {
         let CopyData::Made(copy) = snapshot.snapshot else {
             return Err(io::Error::other("a received copy was to be sent on"));
         };
+        // An older member would refuse the copy only after receiving all of it, again and again.
+        last_entry_of(&*self.wire, (self.to, &self.contact()), Some(self.format)).await?;
         let file = self.copies.write(copy).await?;
-        let message = encode(&CopyMessage { vote, meta: snapshot.meta });
+        let message = request(self.format, (vote, snapshot.meta));
         let answer = self.wire.send_copy(self.to, &self.contact(), message, file.path()).await?;
         decode_answer(&answer)
     }
@@ -172,7 +208,7 @@ impl RaftNetworkV2<Types> for Way {
             true => (Lane::Heartbeats, option.hard_ttl()),
             false => (Lane::Entries, ENTRIES_LIMIT),
         };
-        self.ask(lane, limit, &Message::Append(request)).await
+        self.ask(lane, limit, Message::Append(request)).await
     }
 
     async fn vote(
@@ -180,7 +216,7 @@ impl RaftNetworkV2<Types> for Way {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Lane::Heartbeats, option.hard_ttl(), &Message::Vote(request)).await
+        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::Vote(request)).await
     }
 
     async fn pre_vote(
@@ -188,7 +224,7 @@ impl RaftNetworkV2<Types> for Way {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Lane::Heartbeats, option.hard_ttl(), &Message::PreVote(request)).await
+        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::PreVote(request)).await
     }
 
     async fn transfer_leader(
@@ -196,7 +232,7 @@ impl RaftNetworkV2<Types> for Way {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.ask(Lane::Heartbeats, option.hard_ttl(), &Message::TransferLeader(request)).await
+        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::TransferLeader(request)).await
     }
 
     async fn full_snapshot(

@@ -8,13 +8,17 @@
 
 use std::{
     fs::{self, File, OpenOptions},
+    io::ErrorKind,
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
-use muster_host::{MODE_PRIVATE, hex_of};
+use muster_host::{MODE_PRIVATE, NewerFormat, hex_of};
 
 use crate::types::digest;
+
+/// A note begins with `v2`. Version 1 is the same without that word.
+const VERSION: u32 = 2;
 
 #[derive(Debug)]
 pub(crate) struct Witness {
@@ -30,16 +34,26 @@ impl Witness {
     }
 
     /// The number that was noted last; `None` where there is no note, or one that a loss of power spoilt.
-    pub(crate) fn noted(&self) -> Option<u64> {
-        let text = fs::read_to_string(&self.path).ok()?;
-        let (number, _) = text.split_once(' ')?;
-        let number = number.parse().ok()?;
-        (text == note(number)).then_some(number)
+    pub(crate) fn noted(&self) -> Result<Option<u64>, NewerFormat> {
+        let text = match fs::read(&self.path) {
+            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => {
+                tracing::warn!(path = %self.path.display(), %error, "cannot check that the log's end is complete");
+                return Ok(None);
+            }
+        };
+        let versioned = text.strip_prefix('v').and_then(|rest| rest.split_once(' '));
+        let (version, text) = versioned.unwrap_or(("1", &text));
+        NewerFormat::check(self.path.display(), version.parse().unwrap_or(VERSION), VERSION)?;
+        let number = text.split_once(' ').and_then(|(number, _)| number.parse().ok());
+        Ok(number.filter(|number| text == note(*number)))
     }
 
     /// Notes a write. A note that can't be written protects less, and is no reason to end.
     pub(crate) fn note(&mut self, writes: u64) {
-        let written = self.file().and_then(|file| file.write_all_at(note(writes).as_bytes(), 0));
+        let text = format!("v{VERSION} {}", note(writes));
+        let written = self.file().and_then(|file| file.write_all_at(text.as_bytes(), 0));
         if let Err(error) = written {
             tracing::warn!(path = %self.path.display(), %error, "could not note a write of the log");
         }
@@ -72,16 +86,20 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log.db");
         let mut witness = Witness::of(&log);
-        assert_eq!(witness.noted(), None);
+        assert_eq!(witness.noted(), Ok(None));
         for writes in [7, 123_456, 8, u64::MAX] {
             witness.note(writes);
-            assert_eq!(Witness::of(&log).noted(), Some(writes));
+            assert_eq!(Witness::of(&log).noted(), Ok(Some(writes)));
         }
         let path = folder.path().join("log.witness");
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, text.replacen('8', "9", 1)).unwrap();
-        assert_eq!(witness.noted(), None);
+        assert_eq!(witness.noted(), Ok(None));
         fs::write(&path, &text[..10]).unwrap();
-        assert_eq!(witness.noted(), None);
+        assert_eq!(witness.noted(), Ok(None));
+        fs::write(&path, note(7)).unwrap();
+        assert_eq!(witness.noted(), Ok(Some(7)), "version 1");
+        fs::write(&path, "v3 anything").unwrap();
+        assert!(matches!(witness.noted(), Err(NewerFormat { found: 3, known: 2, .. })));
     }
 }

@@ -29,7 +29,7 @@ const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The console in the browser, and Ganeti's remote API, for a Muster cluster
 #[derive(Parser)]
-#[command(version)]
+#[command(version = env!("MUSTER_LONG_VERSION"))]
 struct Arguments {
     /// Configuration file; default /etc/muster/web.toml
     #[arg(long)]

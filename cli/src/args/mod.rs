@@ -67,7 +67,8 @@ Exit codes: 0 done; 1 failed, refused or denied; 2 wrong usage; 3 the master can
 
 /// Manage a Muster cluster.
 #[derive(Debug, Parser)]
-#[command(name = "gnt", version, after_help = EXAMPLES, arg_required_else_help = true)]
+#[command(name = "gnt", version = env!("MUSTER_LONG_VERSION"))]
+#[command(after_help = EXAMPLES, arg_required_else_help = true)]
 #[command(infer_subcommands = false, disable_help_subcommand = true)]
 struct Gnt {
     #[command(flatten)]
@@ -113,7 +114,7 @@ pub(crate) enum Group {
 
 /// The form for a link named after a group.
 #[derive(Debug, Parser)]
-#[command(version, arg_required_else_help = true, disable_help_subcommand = true)]
+#[command(version = env!("MUSTER_LONG_VERSION"), arg_required_else_help = true, disable_help_subcommand = true)]
 struct Linked<V: Subcommand> {
     #[command(flatten)]
     connection: ConnectionFlags,

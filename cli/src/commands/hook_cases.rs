@@ -52,10 +52,13 @@ impl Recorded {
     }
 }
 
+/// The format of the file that `gnt-hooks cases` prints and `gnt-hooks rehearse --cases` reads.
+pub(super) const CASES_FORMAT: muster_host::JsonFormat = muster_host::JsonFormat { version: 1 };
+
 /// Prints them as one JSON document ([`muster_core::rehearse::RecordedCases`]), a case a line, as they come.
 pub(super) async fn cases(connection: &ConnectionFlags, flags: CaseFlags) -> Result<(), Failure> {
     let mut recorded = Recorded::new(Master::connect(connection).await?, request(flags));
-    print("{\"cases\":[")?;
+    print(&format!("{{\"version\":{},\"cases\":[", CASES_FORMAT.version))?;
     // The last line has no comma, and which one it is shows afterwards.
     let mut last: Option<String> = None;
     while let Some(part) = recorded.next().await? {

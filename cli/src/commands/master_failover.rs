@@ -50,6 +50,13 @@ pub(super) async fn by_votes(
     if !flags.json && is_master(&master, &state.node).await {
         return print(&format!("{} is the master already", state.node));
     }
+    if !state.outdated.is_empty() && !is_master(&master, &state.node).await {
+        return Err(Failure::Refused(format!(
+            "cannot make {} the master while these master candidates run an older release: {}; upgrade muster-masterd there first",
+            state.node,
+            state.outdated.join(", ")
+        )));
+    }
     let question = format!("This makes {} the master.", state.node);
     confirm(&question, force, &flags)?;
     operation::carry_out(connection, asked(flags)).await
@@ -132,7 +139,7 @@ async fn has_taken_over(connection: &ConnectionFlags, node: &str) -> Result<bool
 
 /// Why no master can be elected, and what can be done.
 fn no_majority(state: &TakeOverResponse) -> Option<String> {
-    let TakeOverResponse { node, missing, newer } = state;
+    let TakeOverResponse { node, missing, newer, outdated: _ } = state;
     if missing.is_empty() {
         return None;
     }
@@ -158,6 +165,7 @@ mod tests {
             node: "node3".to_owned(),
             missing: missing.iter().map(|node| (*node).to_owned()).collect(),
             newer: newer.to_owned(),
+            outdated: Vec::new(),
         };
         assert_eq!(no_majority(&state(&[], "")), None);
         let text = no_majority(&state(&["node1", "node2"], "")).unwrap();

@@ -9,18 +9,21 @@ use muster_core::{
 };
 use muster_proto::v1::{
     CreateTokenRequest, ListExportsRequest, ListInstancesRequest, ListNodesRequest, ListPendingRequest,
-    RejectPendingRequest,
+    NodeInfo, RejectPendingRequest,
 };
 use serde_json::json;
 
 use super::{
+    cluster,
     operation::{self, Asked, Subject},
     tags, texts,
 };
 use crate::{
     args::{ConnectionFlags, NodeOperation, NodeVerb, TokenVerb},
     exit::Failure,
-    output::{fields::select, nodes as render, one_or_array, print, print_json, text::rfc3339},
+    output::{
+        fields::select, nodes as render, note, one_or_array, print, print_json, text::rfc3339, upgrade,
+    },
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<(), Failure> {
@@ -46,11 +49,22 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<
             let nodes = answer(master.queries().list_nodes(ListNodesRequest { names: texts(names), live }))
                 .await?
                 .nodes;
-            print(&selection.render(&nodes)?)
+            print(&selection.render(&nodes)?)?;
+            warn_of_old_hosts(&master, &nodes).await;
+            Ok(())
         }
         NodeVerb::Info { names, live, json } => info(connection, names, live, json.json).await,
         NodeVerb::Tags(verb) => tags::run(connection, "node", verb).await,
         NodeVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
+    }
+}
+
+/// Warns on stderr, so that the columns which scripts read stay as they are.
+pub(super) async fn warn_of_old_hosts(master: &Master, nodes: &[NodeInfo]) {
+    // The listing is complete without it.
+    let Ok(cluster) = cluster::get(master).await else { return };
+    if let Some(warning) = upgrade::warning(nodes, &cluster.version) {
+        note(&warning);
     }
 }
 

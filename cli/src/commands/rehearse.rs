@@ -12,6 +12,7 @@ use muster_core::{
     names::NodeName,
     rehearse::{HookCase, RecordedCases, Report},
 };
+use muster_host::FormatError;
 use muster_proto::{
     convert::rehearsal::report_from_wire,
     v1::{
@@ -80,8 +81,15 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
 fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
     let wrong = |error: String| Failure::Usage(format!("{}: {error}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
-    let RecordedCases { cases, data } = serde_json::from_str(&text)
-        .map_err(|error| wrong(format!("{error}; it must be what gnt-hooks cases prints")))?;
+    let decoded = super::hook_cases::CASES_FORMAT.decode(file.display(), text.as_bytes());
+    let RecordedCases { cases, data } = decoded.map_err(|error| match error {
+        FormatError::Damaged { source, .. } => {
+            wrong(format!("{source}; it must be what gnt-hooks cases prints"))
+        }
+        FormatError::File(_) | FormatError::Newer(_) | FormatError::UnknownField { .. } => {
+            Failure::Usage(error.to_string())
+        }
+    })?;
     // Each on one of its nodes, the master where it is among them.
     let node = |case: HookCase| {
         let mut nodes = case.nodes.keys();

@@ -2,9 +2,12 @@
 
 use muster_client::{Master, answer};
 use muster_core::ops::{ClusterVerify, Op};
-use muster_proto::v1::{ClusterInfo, ErrorKind, Job, Objection, VerifyFinding, VerifyRequest};
+use muster_host::{VERSION, is_older_release};
+use muster_proto::v1::{
+    ClusterInfo, ErrorKind, Job, ListNodesRequest, Objection, VerifyFinding, VerifyRequest,
+};
 
-use super::{cluster, operation};
+use super::{cluster, node::warn_of_old_hosts, operation};
 use crate::{
     args::{ConnectionFlags, OperationFlags},
     exit::Failure,
@@ -27,6 +30,11 @@ pub(super) async fn run(connection: &ConnectionFlags, as_json: bool) -> Result<(
     check.findings.extend(own);
     let printed =
         if as_json { print_json(&render::verify_json(&check)) } else { print(&render::verify_text(&check)) };
+    // A master of an older release names the upgraded hosts instead.
+    if is_older_release(&info.version, VERSION) {
+        let listed = answer(master.queries().list_nodes(ListNodesRequest::default())).await?;
+        warn_of_old_hosts(&master, &listed.nodes).await;
+    }
     if render::has_errors(&check) { Err(Failure::Told) } else { printed }
 }
 

@@ -26,6 +26,7 @@ pub(crate) mod progress;
 pub(crate) mod rehearse;
 pub(crate) mod scripts;
 pub(crate) mod tags;
+pub(crate) mod upgrade;
 
 use std::io::{self, Write};
 

@@ -56,7 +56,7 @@ pub(crate) const FIELDS: &[Field<NodeInfo>] = &[
     field("uuid", "UUID", |node: &NodeInfo| Value::text(&node.uuid)),
     // Of a node that answers everything here is of the last few seconds.
     field("age", "Age", |node: &NodeInfo| match state(node) {
-        "silent" => node.state_age_ms.map_or(Value::Unknown, Value::Span),
+        "silent" | "incompatible" => node.state_age_ms.map_or(Value::Unknown, Value::Span),
         _ => Value::Absent,
     }),
     field("version", "Version", |node: &NodeInfo| live(node, |state| Value::text(&state.version))),
@@ -108,6 +108,7 @@ fn copy(copy: &CopyState) -> Value {
 fn state(node: &NodeInfo) -> &'static str {
     match (node.offline, report(node), node.drained) {
         (true, _, _) => "offline",
+        (false, None, _) if node.incompatible => "incompatible",
         (false, None, _) => "silent",
         (false, Some(_), true) => "drained",
         (false, Some(_), false) => "online",

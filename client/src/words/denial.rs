@@ -227,6 +227,7 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
             node: "node2".into(),
             error: "disk full".into(),
             repaired: false,
+            made_good: false,
         };
         let good = FailedUndo { repaired: true, ..undo.clone() };
         let job = Job {

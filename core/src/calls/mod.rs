@@ -180,6 +180,8 @@ pub struct Output {
     /// What guests were started with, by the instance's uuid.
     pub machines: BTreeMap<Uuid, Machine>,
     /// What the operator should know although the call was carried out.
+    // Missing in answers that release 5759b74 journaled.
+    #[serde(default)]
     pub warnings: Vec<String>,
 }
 

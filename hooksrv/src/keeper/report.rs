@@ -5,8 +5,9 @@ use std::io::{Read, Write};
 use std::path::PathBuf;
 
 use muster_core::hooks::{ScriptResult, Skipped};
-use muster_host::{ProcessId, failed};
+use muster_host::{NewerFormat, ProcessId, failed};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::request::VERSION;
 use super::run_dir::{KeeperError, RunDir};
@@ -111,13 +112,12 @@ impl<F: Read> ReportReader<F> {
     }
 
     fn record(&self, line: &[u8]) -> Result<Record, KeeperError> {
-        let record = serde_json::from_slice(line)
-            .map_err(|source| KeeperError::Record { path: self.path.clone(), source })?;
-        match record {
-            Record::Begun { version } if version != VERSION => {
-                Err(KeeperError::Version { path: self.path.clone(), version })
-            }
-            Record::Begun { .. } | Record::Started(_) | Record::Ended(_) | Record::Done { .. } => Ok(record),
+        let damaged = |source| KeeperError::Record { path: self.path.clone(), source };
+        let record: Value = serde_json::from_slice(line).map_err(damaged)?;
+        // The first record has the version, which is read before anything else.
+        if let Some(version) = record.pointer("/begun/version") {
+            NewerFormat::check(self.path.display(), u32::deserialize(version).map_err(damaged)?, VERSION)?;
         }
+        Record::deserialize(record).map_err(damaged)
     }
 }

@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use muster_host::{Process, Program, spawn};
+use muster_host::{JsonFormat, Process, Program, spawn};
 use muster_node::CallId;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::{Deserialize, Serialize};
@@ -80,14 +80,9 @@ impl KeeperRequest {
     pub(super) fn read() -> io::Result<Self> {
         let mut text = Vec::new();
         io::stdin().lock().read_to_end(&mut text)?;
-        let request: KeeperRequest = serde_json::from_slice(&text)?;
-        if request.version != VERSION {
-            return Err(io::Error::other(format!(
-                "a request of version {}, which is not known",
-                request.version
-            )));
-        }
-        Ok(request)
+        let format = JsonFormat { version: VERSION };
+        format.check("the hook keeper's request", &text).map_err(io::Error::other)?;
+        Ok(serde_json::from_slice(&text)?)
     }
 
     /// The request as a file in memory.

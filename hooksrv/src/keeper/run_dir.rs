@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use muster_host::{FileError, failed, remove_file};
+use muster_host::{FileError, NewerFormat, failed, remove_file};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, PidfdFlags, fcntl_getlk, pidfd_open};
@@ -30,9 +30,9 @@ pub enum KeeperError {
         #[source]
         source: serde_json::Error,
     },
-    /// Another program wrote it.
-    #[error("{} has version {version}, which is not known", .path.display())]
-    Version { path: PathBuf, version: u32 },
+    /// A newer release wrote it.
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
     /// The keeper's process could not be started.
     #[error("could not start a keeper by {}", .program.display())]
     Start {

@@ -175,7 +175,10 @@ fn a_report_of_another_version_is_not_guessed_at() {
     let run_dir = run.make();
     fs::write(run_dir.report_path(), "{\"begun\":{\"version\":99}}\n").unwrap();
     let error = ReportReader::open(&run_dir).unwrap().read().unwrap_err();
-    assert!(matches!(error, KeeperError::Version { version: 99, .. }), "{error:?}");
+    assert!(
+        matches!(error, KeeperError::Newer(muster_host::NewerFormat { found: 99, known: VERSION, .. })),
+        "{error:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

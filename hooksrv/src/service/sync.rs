@@ -84,7 +84,9 @@ impl From<HookStoreError> for End {
             HookStoreError::Other { .. } | HookStoreError::Size { .. } => {
                 Status::invalid_argument(error_chain(&error))
             }
-            HookStoreError::File(_) | HookStoreError::Missing { .. } => Status::internal(error_chain(&error)),
+            HookStoreError::File(_) | HookStoreError::Format(_) | HookStoreError::Missing { .. } => {
+                Status::internal(error_chain(&error))
+            }
         })
     }
 }

@@ -22,7 +22,9 @@ use std::{
 };
 
 use muster_core::names::NodeName;
-use muster_host::{Config, FileError, MODE_PRIVATE, lock, remove_file_durably, wall_clock_ms, write_atomic};
+use muster_host::{
+    Config, FileError, MEMBER_FILE, VERSION, lock, remove_file_durably, remove_old_state, wall_clock_ms,
+};
 use muster_proto::transport::{Admission, Certificate, Fingerprint, IdentityKind, NotAdmitted, Role};
 use muster_replica::{CommitError, Contact, Replica, State};
 use serde_json::json;
@@ -36,6 +38,7 @@ pub(crate) use self::{
     forward::PARTING_LIMIT,
     key::OwnKey,
     members::{CopyState, MasterDaemon, MemberError},
+    new_group::{MIGRATED, remove_files_before_raft},
     service::server,
 };
 use crate::{
@@ -211,8 +214,9 @@ impl Candidate {
         let machine = Box::new(StoreMachine::open(&self.store())?);
         self.own.save(&self.directory())?;
         let replica = Replica::open(&self.directory(), machine, self.connections.clone()).await?;
-        let member = json!({ "id": replica.id(), "key": self.own.fingerprint, "port": self.port });
-        write_atomic(&self.directory().join(MEMBER), format!("{member:#}\n").as_bytes(), MODE_PRIVATE)?;
+        let member =
+            json!({ "id": replica.id(), "key": self.own.fingerprint, "port": self.port, "release": VERSION });
+        MEMBER_FILE.write(&self.directory().join(MEMBER), &member)?;
         self.replica.send_replace(Some(replica.clone()));
         Ok(replica)
     }
@@ -315,6 +319,9 @@ impl Candidate {
         let others = [MEMBER, key::FILE].map(|name| directory.join(name));
         remove_database(&self.received())?;
         remove_store(&self.store(), &others.each_ref().map(PathBuf::as_path))?;
+        if self.is_noted(new_group::FORGOTTEN) {
+            remove_old_state(&directory)?;
+        }
         Ok(new_group::NOTES.iter().try_for_each(|note| remove_file_durably(&directory.join(note)))?)
     }
 

@@ -3,7 +3,7 @@
 //!
 //! Both are noted on the disk, and done by the next process before all else: one that is killed leaves nothing half done.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use muster_host::{
     Config, FileError, MODE_PRIVATE, error_chain, remove_file_durably, wall_clock_ms, write_atomic,
@@ -24,8 +24,17 @@ const ALONE: &str = "no-voting";
 const REPLACED: &str = "replaced";
 /// Says that this host is no master candidate any more: its copy is to be removed.
 pub(super) const FORGOTTEN: &str = "forgotten";
+/// Says that the store was migrated from release 5759b74, and has no group yet. Unlike [`ALONE`], it accepts no loss of commits.
+pub(crate) const MIGRATED: &str = "migrated";
 /// What the next process may have to do.
-pub(super) const NOTES: [&str; 3] = [ALONE, REPLACED, FORGOTTEN];
+pub(super) const NOTES: [&str; 4] = [ALONE, REPLACED, FORGOTTEN, MIGRATED];
+
+/// Removes the files that release 5759b74 kept beside its store.
+pub(crate) fn remove_files_before_raft(directory: &Path) -> Result<(), FileError> {
+    ["ca.key", "ca.pem", "cluster.db.commits"]
+        .iter()
+        .try_for_each(|name| remove_file_durably(&directory.join(name)))
+}
 
 impl Candidate {
     /// Has the next daemon continue with what this host has, whatever others have seen.
@@ -34,11 +43,11 @@ impl Candidate {
     /// When a daemon runs here, or there is nothing to continue with.
     pub fn accept_loss(config: &Config) -> Result<(), CandidateError> {
         let candidate = Self::of(config)?;
-        Reader::open(&candidate.store())?;
+        store::stored_format(&candidate.store())?;
         Ok(candidate.note(ALONE)?)
     }
 
-    fn is_noted(&self, note: &str) -> bool {
+    pub(super) fn is_noted(&self, note: &str) -> bool {
         self.directory().join(note).exists()
     }
 
@@ -60,6 +69,11 @@ impl Candidate {
         }
         if self.is_noted(REPLACED) || self.is_noted(FORGOTTEN) {
             self.remove_files()?;
+        }
+        if self.is_noted(MIGRATED) {
+            self.make_group().await?;
+            remove_files_before_raft(&self.directory())?;
+            remove_file_durably(&self.directory().join(MIGRATED))?;
         }
         if self.is_noted(ALONE) { self.make_group().await } else { Ok(()) }
     }
@@ -105,16 +119,16 @@ impl Candidate {
         if replica.state().members.is_empty() {
             return Err(self.not_here());
         }
-        let Survey { has_majority, silent, newer } = replica.survey().await;
+        let Survey { has_majority, silent, newer, outdated } = replica.survey().await;
         if has_majority {
-            return Ok(TakeOverResponse { node, ..TakeOverResponse::default() });
+            return Ok(TakeOverResponse { node, outdated, ..TakeOverResponse::default() });
         }
         let (missing, newer) = (silent, newer.unwrap_or_default());
         if no_voting && newer.is_empty() {
             tracing::warn!(?missing, "an admin has this host continue without the other master candidates");
             self.begin_anew(ALONE).map_err(|error| Status::internal(error_chain(&error)))?;
         }
-        Ok(TakeOverResponse { node, missing, newer })
+        Ok(TakeOverResponse { node, missing, newer, outdated })
     }
 
     /// How often the group that this copy is of was made anew.

@@ -36,7 +36,11 @@ fn refusal(brought: &Result<Brought, CallError>) -> Option<String> {
     match brought {
         Ok(brought) => brought.refused.clone(),
         // It refused this master, and not the set.
-        Err(CallError::NotReached(_) | CallError::Refused { newer_epoch: Some(_), .. }) => None,
+        Err(
+            CallError::NotReached(_)
+            | CallError::Incompatible(_)
+            | CallError::Refused { newer_epoch: Some(_), .. },
+        ) => None,
         Err(CallError::Refused { message, .. }) => Some(message.clone()),
     }
 }

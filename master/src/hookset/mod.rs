@@ -21,6 +21,6 @@ mod watch;
 
 pub(crate) use diff::{Compared, compare, diff};
 pub(crate) use follow::{before_hooks, keep};
-pub(crate) use keeper::HookSets;
+pub(crate) use keeper::{HookSetRecord, HookSets};
 pub(crate) use sync::{SyncFailure, Wish, sync};
 pub(crate) use watch::{Changes, keep_on_change};

@@ -336,6 +336,8 @@ fn node_event(name: &NodeName, brought: &Result<Brought, CallError>) -> v1::Hook
             ..node
         },
         Err(CallError::NotReached(why)) => v1::HookSetNode { not_reached: Some(why.clone()), ..node },
-        Err(CallError::Refused { message, .. }) => v1::HookSetNode { refused: Some(message.clone()), ..node },
+        Err(CallError::Refused { message, .. } | CallError::Incompatible(message)) => {
+            v1::HookSetNode { refused: Some(message.clone()), ..node }
+        }
     }
 }

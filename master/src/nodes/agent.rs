@@ -132,7 +132,7 @@ impl NodeClient {
                     self.lost(&link, &reason);
                     tries.lost(&link, reason)?;
                 }
-                Err(error @ CallError::Refused { .. }) => return Err(error),
+                Err(error @ (CallError::Refused { .. } | CallError::Incompatible(_))) => return Err(error),
             }
         }
     }

@@ -431,7 +431,7 @@ impl NodeClient {
         loop {
             let why = match self.link_within(lost.at, limit).await {
                 Ok(link) => return Ok(link),
-                Err(error @ CallError::Refused { .. }) => return Err(error),
+                Err(error @ (CallError::Refused { .. } | CallError::Incompatible(_))) => return Err(error),
                 Err(CallError::NotReached(why)) => why,
             };
             // An attempt that was cut off by the limit knows less than the one before.

@@ -2,7 +2,7 @@
 
 use std::{error::Error, time::Duration};
 
-use muster_proto::transport::{EPOCH_SEEN, describe, dial_error, unanswered};
+use muster_proto::transport::{EPOCH_SEEN, describe, dial_error, is_incompatible, unanswered};
 use tonic::{Code, Status};
 
 use super::{limits::words, shared::Shared};
@@ -19,6 +19,9 @@ pub enum CallError {
     /// No connection, or it was lost, or no answer in time (HOOKS.md R3).
     #[error("{0}")]
     NotReached(String),
+    /// The daemon is there, but speaks another protocol. Unlike silence, this denies an operation (HOOKS.md R3).
+    #[error("{0}")]
+    Incompatible(String),
     /// The daemon answered with an error.
     #[error("{message}")]
     Refused {
@@ -40,7 +43,7 @@ impl CallError {
     pub fn newer_epoch(&self) -> Option<u64> {
         match self {
             CallError::Refused { newer_epoch, .. } => *newer_epoch,
-            CallError::NotReached(_) => None,
+            CallError::NotReached(_) | CallError::Incompatible(_) => None,
         }
     }
 }
@@ -55,6 +58,9 @@ impl Shared {
     pub(super) fn error_after(&self, quiet: Duration, status: &Status) -> CallError {
         if not_reached(status) {
             return CallError::NotReached(self.lost_words(quiet, status));
+        }
+        if is_incompatible(status) {
+            return CallError::Incompatible(describe(status));
         }
         let own = self.office.load().epoch;
         // A starting master may have passed on to a higher epoch while a call of the lower one was under way.

@@ -106,7 +106,9 @@ impl CallError {
     pub(super) fn into_answer(self) -> CallAnswer {
         match self {
             CallError::NotReached(reason) => CallAnswer::NotReached(reason),
-            CallError::Refused { message, .. } => CallAnswer::Failed(message),
+            CallError::Refused { message, .. } | CallError::Incompatible(message) => {
+                CallAnswer::Failed(message)
+            }
         }
     }
 }

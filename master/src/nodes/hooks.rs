@@ -154,7 +154,9 @@ impl NodeClient {
                 let reason = format!("{reason}{}", self.missed_guards(run, &partial));
                 NodeAnswer::NotReached { why: NotReached { reason }, partial }
             }
-            Err(CallError::Refused { message, .. }) => NodeAnswer::Answered(received(Some(message))),
+            Err(CallError::Refused { message, .. } | CallError::Incompatible(message)) => {
+                NodeAnswer::Answered(received(Some(message)))
+            }
         };
         let duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
         NodeReport { node: self.name().clone(), answer, duration_ms }

@@ -12,11 +12,11 @@ use std::{
 };
 
 use muster_core::names::NodeName;
-use muster_host::{Pace, lock};
+use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
     transport::{
-        CONNECT_LIMIT, ClientTls, Expect, FirstByte, PingError, Pins, TlsState, connect_tls_once,
-        connect_unix_once, describe, ping,
+        CONNECT_LIMIT, ClientTls, DialCause, Expect, FirstByte, PROTOCOLS, PingError, Pins, TlsState,
+        check_protocols, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
@@ -127,7 +127,7 @@ impl Link {
         match answer {
             Err(PingError::Failed(status)) => match shared.error(&status) {
                 lost @ CallError::NotReached(_) => return Err(lost),
-                CallError::Refused { .. } => {}
+                CallError::Refused { .. } | CallError::Incompatible(_) => {}
             },
             Err(_) => return Err(silent()),
             Ok(()) => {}
@@ -187,21 +187,25 @@ async fn greeted(
     let limit = shared.limits().connect;
     let channel = if limit < CONNECT_LIMIT {
         let silent = |_| CallError::NotReached(format!("no answer within {}", words(limit)));
-        timeout(limit, connect(shared, target, own, heard)).await.map_err(silent)??
+        timeout(limit, connect(shared, name, target, own, heard)).await.map_err(silent)??
     } else {
         // The transport's own limit also tells what was being waited for.
-        connect(shared, target, own, heard).await?
+        connect(shared, name, target, own, heard).await?
     };
     let since = Instant::now();
     let channel =
         PacedChannel { channel, bytes_per_s: shared.limits().answer_bytes_per_s, node: pace.clone() };
     let info = greet(shared, name, &channel).await?;
+    if info.version == "0.1.0" && matches!(target, Target::Unix(_)) {
+        check_not_before_raft(shared, name, &channel).await?;
+    }
     let answered = Mutex::new(Instant::now());
     Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0) })
 }
 
 async fn connect(
     shared: &Shared,
+    name: &NodeName,
     target: &Target,
     own: Option<&TlsState>,
     heard: &FirstByte,
@@ -217,7 +221,34 @@ async fn connect(
             connect_tls_once(*address, &tls, keepalive, heard).await
         }
     };
-    dialled.map_err(|error| CallError::NotReached(error.to_string()).into())
+    dialled.map_err(|error| {
+        // Later releases look at a master's certificate only after the handshake.
+        let is_before_raft = matches!(error.cause, DialCause::Tls { is_client_refused: true, .. });
+        if is_before_raft { before_raft(name) } else { CallError::NotReached(error.to_string()) }.into()
+    })
+}
+
+fn before_raft(name: &NodeName) -> CallError {
+    CallError::Incompatible(format!(
+        "{name} runs release 5759b74 of Muster, which cannot work with a master of {VERSION}: upgrade {name}"
+    ))
+}
+
+/// Tells the two releases apart that both call themselves 0.1.0, where no TLS handshake has: only 8560023 knows this method. It
+/// refuses the empty request, so nothing changes.
+async fn check_not_before_raft(
+    shared: &Shared,
+    name: &NodeName,
+    channel: &PacedChannel,
+) -> Result<(), CallError> {
+    let mut client = AgentServiceClient::new(channel.clone());
+    let limit = shared.limits().hello;
+    let answer = timeout(limit, client.hold_address(v1::HoldAddressRequest::default())).await;
+    match answer.map_err(|_| CallError::NotReached(format!("no answer within {}", words(limit))))? {
+        Err(status) if status.code() == Code::Unimplemented => Err(before_raft(name)),
+        Err(status) if status.code() != Code::InvalidArgument => Err(shared.error(&status)),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// The first call on a connection, before anybody else has it, and never again: the node ends what is not among the jobs
@@ -233,13 +264,14 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     let master_key = trust.as_ref().map(|trust| trust.master_key.clone()).unwrap_or_default();
     let request = v1::HelloRequest {
         context: Some(shared.context()),
-        version: crate::VERSION.to_owned(),
+        version: VERSION.to_owned(),
         alive_jobs: alive.all.into_iter().collect(),
         now_ms: sent_ms,
         node_name: name.as_str().to_owned(),
         guests: view.generations().into_iter().map(generation).collect(),
         ending_jobs: alive.ending.into_iter().collect(),
         trust,
+        protocols: Some(PROTOCOLS),
     };
     let answer = timeout(limit, AgentServiceClient::new(channel.clone()).hello(request)).await;
     let answer = answer
@@ -253,6 +285,8 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
             Some(_) | None => shared.error(&status).into(),
         })?
         .into_inner();
+    check_protocols("the master", (name.as_str(), &answer.version), answer.protocols)
+        .map_err(CallError::Incompatible)?;
     // The node read its clock somewhere between question and answer: the middle is the best guess.
     let middle_ms = sent_ms + u64::try_from(sent.elapsed().as_millis() / 2).unwrap_or(0);
     Ok(NodeInfo {

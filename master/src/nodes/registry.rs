@@ -308,6 +308,11 @@ impl NodeRegistry {
         self.node(node).ok()?.newer_epoch()
     }
 
+    /// Whether a node speaks another protocol, as of the last attempt to reach it.
+    pub fn is_incompatible(&self, node: &NodeName) -> bool {
+        self.node(node).is_ok_and(|client| client.is_incompatible())
+    }
+
     /// Asks nodes for their state, all at once with one wait in all: the probe's limit, or the short one where all that are
     /// silent were given up before.
     pub async fn refresh_live(

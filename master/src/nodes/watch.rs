@@ -33,6 +33,11 @@ impl NodeClient {
         self.seen().trouble.as_ref().and_then(CallError::newer_epoch)
     }
 
+    /// Whether the node speaks another protocol, as of the last attempt.
+    pub fn is_incompatible(&self) -> bool {
+        matches!(self.seen().trouble, Some(CallError::Incompatible(_)))
+    }
+
     /// What the node said of itself when it was last greeted.
     pub fn info(&self) -> Option<super::NodeInfo> {
         self.seen().info.clone()

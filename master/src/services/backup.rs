@@ -1,6 +1,11 @@
 //! `gnt-cluster backup`: a copy of the store, made beside the driver's work, examined, and sent; and the keys that it lacks.
 
-use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    pin::Pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::Stream;
 use muster_core::model::Cluster;
@@ -62,7 +67,7 @@ impl BackupService for Backups {
             .map_err(|error| Status::internal(error.to_string()))??;
         let cluster = store::cluster_from(&contents.records).map_err(internal)?;
         let cluster = cluster.ok_or_else(|| Status::failed_precondition("there is no cluster here"))?;
-        let end = end_of(&cluster, &contents);
+        let end = end_of(&self.store, &cluster, &contents);
         let (chunks, receiver) = mpsc::channel(CHUNKS_MAX);
         tokio::spawn(async move {
             if let Err(status) = send(file, end, &chunks).await {
@@ -92,7 +97,7 @@ impl BackupService for Backups {
     }
 }
 
-fn end_of(cluster: &Cluster, contents: &Contents) -> BackupEnd {
+fn end_of(store: &Path, cluster: &Cluster, contents: &Contents) -> BackupEnd {
     let is_job = |key: &&String| key.starts_with(keys::JOB) || key.starts_with(keys::FINISHED);
     let jobs = contents.records.keys().filter(is_job).count();
     BackupEnd {
@@ -103,6 +108,7 @@ fn end_of(cluster: &Cluster, contents: &Contents) -> BackupEnd {
         serial: cluster.serial,
         jobs: u64::try_from(jobs).unwrap_or(u64::MAX),
         archived_jobs: contents.archived,
+        ca_directory: store.parent().unwrap_or(store).display().to_string(),
     }
 }
 

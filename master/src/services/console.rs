@@ -88,6 +88,7 @@ fn refused(instance: &Instance, error: CallError) -> Status {
         CallError::Refused { code: Code::Ok | Code::Unknown | Code::Unavailable, .. } => {
             Status::internal(text)
         }
+        CallError::Incompatible(_) => Status::failed_precondition(text),
         CallError::Refused { code, .. } => Status::new(code, text),
     }
 }

@@ -150,6 +150,7 @@ fn told(node: &str, error: CallError) -> Status {
         CallError::NotReached(why) => {
             Status::failed_precondition(format!("node {node} could not be reached: {why}"))
         }
+        CallError::Incompatible(why) => Status::failed_precondition(why),
         CallError::Refused { code, message, .. } => Status::new(code, format!("{node}: {message}")),
     }
 }

@@ -20,6 +20,7 @@ mod verify;
 mod verify_busy;
 mod verify_memory;
 mod verify_mirrors;
+mod verify_versions;
 mod waiting;
 mod watch;
 

@@ -91,6 +91,9 @@ async fn check_silent(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Res
                     "{name} does not answer and is needed for this: {why}; if its host is down: gnt-node modify --offline yes {name}"
                 )));
             }
+            Err(CallError::Incompatible(why)) => {
+                return Err(Status::failed_precondition(format!("{name} is needed for this, but {why}")));
+            }
             Err(CallError::Refused { message, .. }) => {
                 let text = format!("{name} is needed for this, and refuses this master: {message}");
                 return Err(Status::failed_precondition(text));

@@ -51,7 +51,7 @@ impl QueryService for Queries {
         let mut info = convert::cluster_info(&cluster);
         let keys = &self.term.authority;
         info.epoch = self.term.epoch();
-        info.version = crate::VERSION.to_owned();
+        info.version = muster_host::VERSION.to_owned();
         info.ca_digest = keys.digest().map(|digest| digest.to_string()).unwrap_or_default();
         info.ca_days = keys.days_left(wall_clock_ms()).unwrap_or(0);
         info.master_key = keys.trust().map(|trust| trust.master_key).unwrap_or_default();
@@ -222,6 +222,7 @@ impl Queries {
             info.host = Some(host_facts(&kept.facts, kept.collected_ms));
             info.host_age_ms = Some(wall_clock_ms().saturating_sub(kept.at_ms));
         }
+        info.incompatible = self.term.handle.nodes.is_incompatible(&node.name);
         info.not_reached = if node.offline { None } else { self.term.handle.nodes.not_reached(&node.name) };
         info
     }

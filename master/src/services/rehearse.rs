@@ -54,6 +54,7 @@ pub(super) async fn open(
 fn told(error: CallError) -> Status {
     match error {
         CallError::NotReached(why) => of_node(Code::Unavailable, &format!("it can't be reached: {why}")),
+        CallError::Incompatible(why) => Status::failed_precondition(why),
         CallError::Refused { code, message, .. } => of_node(code, &message),
     }
 }

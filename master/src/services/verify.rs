@@ -20,6 +20,7 @@ use super::{
     verify_busy::Busy,
     verify_memory::{memory_findings, memory_of_nodes},
     verify_mirrors::{copy_findings, place_findings, served_findings},
+    verify_versions::{candidate_findings, version_findings},
 };
 use crate::{cluster_handle::ClusterHandle, hookset, idle_scripts::IdleScripts, term::Term};
 
@@ -30,8 +31,6 @@ const CERTIFICATE_DAYS_MIN: i64 = 30;
 
 /// A CA with fewer days left is to be replaced.
 const CA_DAYS_MIN: i64 = 365;
-/// A copy of the configuration that lacks more changes than this does not keep up.
-const COPY_BEHIND_MAX: u64 = 1_000;
 /// With so many master candidates one may be lost, and another is the master within seconds.
 const CANDIDATES_MIN: usize = 3;
 
@@ -142,7 +141,7 @@ fn cluster_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
         let text = format!("does not have the master address {address}: {why}");
         findings.error("node", &cluster.master, "ENODENET", text);
     }
-    candidate_findings(term, findings);
+    candidate_findings(term, cluster, findings);
     key_findings(term, cluster, findings);
 }
 
@@ -156,21 +155,6 @@ fn advice(term: &Term, cluster: &Cluster) -> Option<String> {
             counted(u64::try_from(candidates).unwrap_or(u64::MAX), "master candidate")
         )
     })
-}
-
-/// Copies of the configuration that would be missing if the master's host were lost.
-fn candidate_findings(term: &Term, findings: &mut Findings) {
-    for (node, copy) in term.candidate.copies() {
-        if !copy.answers {
-            let text =
-                "muster-masterd does not answer there, so its copy of the configuration is not being updated; if the host is up, run there: systemctl start muster-masterd"
-                    .to_owned();
-            findings.error("node", &node, "ENODECOPY", text);
-        } else if copy.behind > COPY_BEHIND_MAX {
-            let text = format!("its copy of the configuration lacks {} changes", copy.behind);
-            findings.warning("node", &node, "ENODECOPY", text);
-        }
-    }
 }
 
 /// Keys that somebody may have who must not, and those that come to an end.
@@ -209,16 +193,16 @@ fn node_findings(term: &Term, cluster: &Cluster, node: &Node, busy: &Busy, findi
         return findings.error("node", name, "ENODEEPOCH", why);
     }
     if let Some(why) = term.handle.nodes.not_reached(name) {
+        if term.handle.nodes.is_incompatible(name) {
+            return findings.error("node", name, "ENODEVERSION", why);
+        }
         let steps = lost_host_steps(cluster, name).map(|steps| format!("; {steps}")).unwrap_or_default();
         return findings.error("node", name, "ENODEREACH", format!("could not be reached: {why}{steps}"));
     }
     let Some((state, _)) = term.handle.nodes.state(name) else {
         return findings.error("node", name, "ENODEREACH", "has not reported its state".to_owned());
     };
-    if state.version != crate::VERSION {
-        let text = format!("runs version {}, and the master runs {}", state.version, crate::VERSION);
-        findings.warning("node", name, "ENODEVERSION", text);
-    }
+    version_findings(name.as_str(), &state, node.master_candidate, findings);
     if let Some(info) = term.handle.nodes.info(name) {
         clock_findings(name, info.skew_ms, findings);
         if let Some(seen) = info.newer_serial() {

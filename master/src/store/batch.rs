@@ -51,12 +51,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Replaces all that a store holds by other records.
-    pub fn replacing(old: &Records, new: Records) -> Self {
-        let deletes = old.keys().filter(|key| !new.contains_key(*key)).cloned().collect();
-        Self { deletes, puts: new.into_iter().collect(), ..Self::default() }
-    }
-
     /// Puts records straight into the archive.
     pub fn archiving(records: Vec<(String, String)>) -> Self {
         let archives = records.iter().map(|(key, _)| key.clone()).collect();

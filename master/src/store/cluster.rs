@@ -221,7 +221,7 @@ pub(crate) fn with_prefix<'a>(
 }
 
 /// All objects of a kind. `named` gives an object's key and its name; the key must be the record's.
-fn objects<T: DeserializeOwned, N: Ord, M: FromIterator<(N, T)>>(
+fn objects<T: Serialize + DeserializeOwned, N: Ord, M: FromIterator<(N, T)>>(
     records: &Records,
     prefix: &str,
     named: impl Fn(&T) -> (String, N),

@@ -1,39 +1,8 @@
-//! The file's format, and the store's record of itself.
-//!
-//! To change the format: raise [`FORMAT_VERSION`] and append to [`FORMAT`]'s upgrades a function from the records of
-//! the version before. Opening an older file makes a backup and then applies them in one transaction. Archived records
-//! are not passed through upgrades: their values have a version of their own.
+//! The store's record of itself, and the checksums of records.
 
 use muster_host::{hex_bytes, hex_of};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use super::batch::Records;
-
-/// The format that is written.
-pub const FORMAT_VERSION: u32 = 1;
-
-/// Makes the records of one format from those of the one before.
-pub(super) type Upgrade = fn(Records) -> Records;
-
-/// What a program knows of formats.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Format {
-    /// The one that it writes.
-    pub(super) version: u32,
-    /// From 1 to 2, from 2 to 3 and so on.
-    pub(super) upgrades: &'static [Upgrade],
-}
-
-pub(super) const FORMAT: Format = Format { version: FORMAT_VERSION, upgrades: &[] };
-
-impl Format {
-    /// The upgrades that a file of this older format needs.
-    pub(super) fn upgrades_from(&self, found: u32) -> impl Iterator<Item = &Upgrade> {
-        let done = usize::try_from(found.saturating_sub(1)).expect("formats are few");
-        self.upgrades.iter().skip(done)
-    }
-}
 
 /// SHA-256 of a record.
 pub(super) type Checksum = [u8; 32];

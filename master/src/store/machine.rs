@@ -6,7 +6,7 @@ use std::{
     sync::Mutex,
 };
 
-use muster_host::lock;
+use muster_host::{NewerFormat, lock};
 use muster_replica::{Machine, StoreCopy};
 use rusqlite::{Connection, MAIN_DB};
 
@@ -16,19 +16,26 @@ use super::{
     reader::Reader,
     sqlite::SqliteStore,
     tables::{self, sqlite_error},
+    upgrade::{FORMAT, FORMAT_FIRST_RAFT, Format},
 };
 
 /// A store's file, made when the first entry comes.
 pub struct StoreMachine {
     path: PathBuf,
+    format: Format,
     store: Option<SqliteStore>,
 }
 
 impl StoreMachine {
     pub fn open(path: &Path) -> Result<Self, StoreError> {
+        Self::open_as(path, FORMAT)
+    }
+
+    /// Opens the store as a program that knows this format does.
+    pub(super) fn open_as(path: &Path, format: Format) -> Result<Self, StoreError> {
         let there = path.try_exists().map_err(muster_host::failed("look for", path))?;
-        let store = there.then(|| SqliteStore::open(path)).transpose()?;
-        Ok(Self { path: path.to_owned(), store })
+        let store = there.then(|| SqliteStore::open_as(path, &format)).transpose()?;
+        Ok(Self { path: path.to_owned(), format, store })
     }
 
     fn store(&mut self) -> Result<&mut SqliteStore, StoreError> {
@@ -39,7 +46,8 @@ impl StoreMachine {
     }
 
     fn install(&mut self, file: &Path, position: &[u8]) -> Result<(), StoreError> {
-        let mut new = SqliteStore::open(file)?;
+        // The copy of an older leader is migrated by this.
+        let mut new = SqliteStore::open_as(file, &self.format)?;
         new.apply(Vec::new(), Some(position))?;
         new.close()?;
         if let Some(old) = self.store.take() {
@@ -48,7 +56,7 @@ impl StoreMachine {
         // The log of the file of before must not be taken for this one's.
         remove_companions(&self.path)?;
         publish(file, &self.path)?;
-        self.store = Some(SqliteStore::open(&self.path)?);
+        self.store = Some(SqliteStore::open_as(&self.path, &self.format)?);
         Ok(())
     }
 }
@@ -56,21 +64,41 @@ impl StoreMachine {
 /// No bytes become more than so many times as many.
 const EXPANSION_MAX: usize = 256;
 
-/// A batch as it stands in the log, compressed: each entry is written twice on each member, and sent to the others.
+/// Precedes an entry's format. An entry of release 8560023 begins with its size instead, which is never this large.
+const ENTRY_MAGIC: [u8; 4] = [0xff; 4];
+
+/// Encodes a batch for the log: its format, then the batch, compressed. Each entry is written twice on each member, and sent to the
+/// others.
 pub fn entry_of(batch: &Batch) -> Vec<u8> {
-    lz4_flex::compress_prepend_size(&postcard::to_stdvec(batch).expect("plain data can be encoded"))
+    let batch = postcard::to_stdvec(batch).expect("plain data can be encoded");
+    [&ENTRY_MAGIC[..], &FORMAT.version.to_le_bytes(), &lz4_flex::compress_prepend_size(&batch)].concat()
 }
 
-fn batch_of(entry: &[u8]) -> io::Result<Batch> {
+/// Decodes an entry, and migrates that of an older leader to `format`.
+fn batch_of(entry: &[u8], format: &Format) -> io::Result<Batch> {
+    let (found, entry) = match entry.strip_prefix(&ENTRY_MAGIC).and_then(<[u8]>::split_first_chunk) {
+        Some((found, rest)) => (u32::from_le_bytes(*found), rest),
+        None => (FORMAT_FIRST_RAFT, entry),
+    };
+    NewerFormat::check("an entry of the Raft log", found, format.version).map_err(io::Error::other)?;
     let (size, compressed) = lz4_flex::block::uncompressed_size(entry).map_err(io::Error::other)?;
     if size / EXPANSION_MAX > compressed.len() {
         return Err(io::Error::other(format!("{size} bytes can't be in {}", compressed.len())));
     }
-    let batch = lz4_flex::decompress(compressed, size).map_err(io::Error::other)?;
-    postcard::from_bytes(&batch).map_err(io::Error::other)
+    let bytes = lz4_flex::decompress(compressed, size).map_err(io::Error::other)?;
+    match postcard::take_from_bytes(&bytes).map_err(io::Error::other)? {
+        (batch, []) => format.upgrade_batch(found, batch).map_err(io::Error::other),
+        (_, rest) => {
+            Err(io::Error::other(format!("{} unknown bytes follow an entry of the Raft log", rest.len())))
+        }
+    }
 }
 
 impl Machine for StoreMachine {
+    fn format(&self) -> u32 {
+        self.format.version
+    }
+
     fn position(&mut self) -> io::Result<Option<Vec<u8>>> {
         let position =
             self.store.as_ref().map(SqliteStore::position).transpose().map_err(io::Error::other)?;
@@ -78,7 +106,8 @@ impl Machine for StoreMachine {
     }
 
     fn apply(&mut self, entries: &[Vec<u8>], position: &[u8]) -> io::Result<()> {
-        let batches = entries.iter().map(|entry| batch_of(entry)).collect::<Result<Vec<_>, _>>()?;
+        let batches =
+            entries.iter().map(|entry| batch_of(entry, &self.format)).collect::<Result<Vec<_>, _>>()?;
         self.store().and_then(|store| store.apply(batches, Some(position))).map_err(io::Error::other)
     }
 

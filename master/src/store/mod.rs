@@ -7,6 +7,7 @@
 //! - [`encode`], [`decode`]: a value is JSON text with a version.
 //! - [`records_of`], [`cluster_from`]: the configuration as records; a commit writes what its edits touched.
 //! - [`snapshot`], [`restore`]: a copy of a running master's store, and such a copy put into its place.
+//! - `upgrade`: the formats of all releases, and how their records are migrated.
 //! - [`RecordWriter`]: how the rest of the master has records written; the driver's thread owns the store.
 //!
 //! A store's error is fatal: what was being committed may or may not be durable, and only a restart can tell.
@@ -26,6 +27,7 @@ mod restore;
 mod snapshot;
 mod sqlite;
 mod tables;
+mod upgrade;
 mod value;
 mod writer;
 
@@ -37,6 +39,8 @@ mod crash_tests;
 mod restore_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod upgrade_tests;
 
 pub(crate) use self::{
     cluster::with_prefix,
@@ -48,7 +52,6 @@ pub use muster_replica::CommitError;
 pub use self::{
     batch::{Batch, Records, Store, StoreError},
     cluster::{ClusterRecordError, cluster_from, jobs_from, records_of},
-    format::FORMAT_VERSION,
     history::ArchivedJobs,
     machine::{StoreMachine, entry_of},
     master::{Founder, MasterStore},
@@ -57,7 +60,8 @@ pub use self::{
     replicated::ReplicatedStore,
     restore::{RestoreError, Restored, restore},
     snapshot::{Contents, snapshot, snapshot_path},
-    sqlite::SqliteStore,
+    sqlite::{SqliteStore, stored_format},
+    upgrade::{FORMAT_BEFORE_RAFT, FORMAT_VERSION, upgrade_before_raft},
     value::{VALUE_VERSION, ValueError, decode, encode},
     writer::{RecordWriter, WriteError},
 };

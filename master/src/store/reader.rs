@@ -8,6 +8,7 @@ use super::{
     batch::{Records, StoreError},
     format::Meta,
     tables::{self, read_error},
+    upgrade::FORMAT_VERSION,
 };
 
 /// Reads the file as it is at each call.
@@ -33,7 +34,12 @@ impl Reader {
     }
 
     pub(super) fn meta(&self) -> Result<Meta, StoreError> {
-        tables::read_meta(&self.connection, &self.path)
+        tables::read_meta(&self.connection, &self.path, FORMAT_VERSION)
+    }
+
+    /// Returns how many commits the file has seen.
+    pub(crate) fn commits(&self) -> Result<u64, StoreError> {
+        Ok(self.meta()?.commits)
     }
 
     /// All live records, each checked.

@@ -1,7 +1,7 @@
 //! Puts a backup into the place of the store, when no master runs.
 //!
 //! ```text
-//! FILE --copy--> cluster.db.restore --examine--> (bad: removed, nothing else was touched)
+//! FILE --copy--> cluster.db.restore --examine, migrate--> (bad: removed, nothing else was touched)
 //! the cluster's keys, which a backup lacks --> cluster.db.restore
 //! cluster.db, its log and note --rename--> cluster.db.replaced-DATE...
 //! cluster.db.restore --rename--> cluster.db
@@ -33,8 +33,9 @@ use super::{
     },
     keys,
     snapshot::{Contents, amend, examine, record},
-    sqlite::check_magic,
+    sqlite::{SqliteStore, check_magic},
     tables::read_error,
+    upgrade::FORMAT_VERSION,
     value::{decode, encode},
 };
 
@@ -76,7 +77,8 @@ pub struct Restored {
 }
 
 /// Checks a backup and puts it into the place of the store. `find_keys` gives the cluster's keys, as they are to be in the store;
-/// it may ask for those that lie here, the newest first, and may refuse the cluster. `seen` is the newest generation that is known. `moment` becomes part of the name under which
+/// it sees the backup's records, may ask for the keys that lie here, the newest first, and may refuse the backup.
+/// `seen` is the newest generation that is known. `moment` becomes part of the name under which
 /// the present store is kept.
 ///
 /// # Errors
@@ -86,7 +88,7 @@ pub fn restore(
     file: &Path,
     moment: &str,
     seen: u64,
-    find_keys: impl FnOnce(&Cluster, &dyn Fn() -> Vec<String>) -> Result<String, String>,
+    find_keys: impl FnOnce(&Cluster, &Records, &dyn Fn() -> Vec<String>) -> Result<String, String>,
 ) -> Result<Restored, RestoreError> {
     let _lock = DirectoryLock::take(directory_of(store))?;
     remove_leftovers(store)?;
@@ -98,7 +100,7 @@ pub fn restore(
             let kept = stores.filter_map(|store| record(&store, keys::CLUSTER_KEYS));
             kept.chain(contents.records.get(keys::CLUSTER_KEYS).cloned()).collect()
         };
-        let keys = find_keys(&cluster, &known)
+        let keys = find_keys(&cluster, &contents.records, &known)
             .map_err(|reason| RestoreError::Unusable { file: file.to_owned(), reason })?;
         let earlier = [record(store, keys::GENERATION), contents.records.get(keys::GENERATION).cloned()];
         let generation = earlier.into_iter().map(generation).max().unwrap_or_default().max(seen);
@@ -135,10 +137,21 @@ fn prepare(copy: &Path, file: &Path) -> Result<(Contents, Found), RestoreError> 
         copy_file(&log, &beside(copy, "-wal"))?;
     }
     let contents = check_magic(copy).and_then(|()| merge_log(copy)).and_then(|()| examine(copy));
+    let contents = contents.and_then(|contents| migrated(copy, contents));
     let contents = contents.map_err(|error| unusable(reason(error)))?;
     let found = read(&contents.records).map_err(|error| unusable(error_chain(&error)))?;
     let found = found.ok_or_else(|| unusable("it holds no cluster".to_owned()))?;
     Ok((contents, found))
+}
+
+/// Migrates the copy of a backup that an older release made.
+fn migrated(copy: &Path, contents: Contents) -> Result<Contents, StoreError> {
+    if contents.format == FORMAT_VERSION {
+        return Ok(contents);
+    }
+    SqliteStore::open(copy)?.close()?;
+    merge_log(copy)?;
+    examine(copy)
 }
 
 fn read(records: &Records) -> Result<Option<Found>, ClusterRecordError> {

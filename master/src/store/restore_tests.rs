@@ -24,7 +24,7 @@ fn stopped(path: &Path) -> SqliteStore {
     store
 }
 
-fn any(_: &Cluster, known: &dyn Fn() -> Vec<String>) -> Result<String, String> {
+fn any(_: &Cluster, _: &Records, known: &dyn Fn() -> Vec<String>) -> Result<String, String> {
     Ok(known().into_iter().next().unwrap_or_else(|| encode(&"new keys")))
 }
 
@@ -96,7 +96,7 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
     let connection = rusqlite::Connection::open(&newer).unwrap();
     let meta: String =
         connection.query_row("SELECT value FROM records WHERE key = 'meta'", [], |row| row.get(0)).unwrap();
-    let meta = meta.replace("\"format\":1", "\"format\":9");
+    let meta = meta.replace("\"format\":3", "\"format\":9");
     let sum = format::checksum("meta", &meta);
     let write = "UPDATE records SET value = ?1, checksum = ?2 WHERE key = 'meta'";
     connection.execute(write, rusqlite::params![meta, sum]).unwrap();
@@ -112,7 +112,7 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
         (whole[..4096].to_vec(), "it is damaged"),
         (flipped("192.0.2."), "is damaged"),
         (flipped("an archived job"), "its record job/00000000000000000001 is damaged"),
-        (fs::read(&newer).unwrap(), "it has format 9, and this program knows formats up to 1"),
+        (fs::read(&newer).unwrap(), "it has format 9, and this program knows formats up to 3"),
         (fs::read(&none).unwrap(), "it holds no cluster"),
     ] {
         fs::write(&file, bytes).unwrap();
@@ -125,7 +125,7 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
     }
     fs::write(&file, &whole).unwrap();
     let error =
-        restore(&path, &file, "now", 0, |_, _| Err("it is of another cluster".to_owned())).unwrap_err();
+        restore(&path, &file, "now", 0, |_, _, _| Err("it is of another cluster".to_owned())).unwrap_err();
     assert!(error.to_string().contains("it is of another cluster"), "{error}");
     fs::remove_file(&file).unwrap();
     assert!(matches!(restore(&path, &file, "now", 0, any), Err(RestoreError::File(_))));
@@ -194,4 +194,20 @@ fn what_a_killed_master_left_of_copies_is_removed() {
     }
     remove_leftovers(&path).unwrap();
     assert_eq!(names(folder.path()), before);
+}
+
+#[test]
+fn a_backup_from_which_no_master_could_start_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, settings) = (folder.path().join("backup"), folder.path().join("masterd.toml"));
+    let mut store = stopped(&folder.path().join("source/cluster.db"));
+    let mut batch = Batch { deletes: vec![keys::CLUSTER_KEYS.to_owned()], ..Batch::default() };
+    batch.put(format!("{}node1", keys::HOST_FACTS), encode(&"no facts"));
+    store.commit(&batch).unwrap();
+    store.backup(&file).unwrap();
+    fs::write(&settings, format!("state_dir = {:?}", folder.path())).unwrap();
+    let config = muster_host::Config::load(muster_host::Daemon::Master, Some(&settings)).unwrap();
+    let error = muster_host::error_chain(&crate::restore::run(&config, &file, None).unwrap_err());
+    assert!(error.contains("host_facts/node1"), "{error}");
+    assert!(!config.store().exists());
 }

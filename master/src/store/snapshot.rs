@@ -9,11 +9,11 @@ use super::{
     batch::{Batch, Records, StoreError},
     cluster::with_prefix,
     files::{SUFFIX_SNAPSHOT, beside, make_private, publish, remove_database},
-    format::FORMAT,
     keys,
     reader::Reader,
     sqlite::{check_magic, quick_check},
     tables::{self, read_error, sqlite_error},
+    upgrade::FORMAT_VERSION,
 };
 
 /// What an examined file holds.
@@ -69,7 +69,7 @@ pub(super) fn amend(path: &Path, batch: &Batch) -> Result<(), StoreError> {
     let error = |source| sqlite_error("change", path, source);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut connection = Connection::open_with_flags(path, flags).map_err(error)?;
-    let mut meta = tables::read_meta(&connection, path)?;
+    let mut meta = tables::read_meta(&connection, path, FORMAT_VERSION)?;
     let transaction = connection.transaction().map_err(error)?;
     tables::apply(&transaction, &mut meta, batch).map_err(error)?;
     tables::put_meta(&transaction, &meta).map_err(error)?;
@@ -94,10 +94,7 @@ pub(super) fn examine(path: &Path) -> Result<Contents, StoreError> {
     let connection = Connection::open_with_flags(path, flags).map_err(|source| read_error(path, source))?;
     let guarded = connection.execute_batch("PRAGMA cell_size_check = ON; PRAGMA trusted_schema = OFF");
     guarded.map_err(|source| read_error(path, source))?;
-    let meta = tables::read_meta(&connection, path)?;
-    if meta.format > FORMAT.version {
-        return Err(StoreError::Newer { path: path.to_owned(), found: meta.format, known: FORMAT.version });
-    }
+    let meta = tables::read_meta(&connection, path, FORMAT_VERSION)?;
     quick_check(&connection, path, "PRAGMA integrity_check(1)")?;
     let records = tables::load(&connection, path, &meta)?;
     tables::check_archive(&connection, path, &meta)?;

@@ -15,9 +15,11 @@ use rusqlite::{Connection, OpenFlags, TransactionBehavior, config::DbConfig};
 use super::{
     batch::{Batch, Records, Store, StoreError, without_replaced},
     files::{beside, make_private, publish, remove_companions, remove_database},
-    format::{FORMAT, Format, Meta},
+    format::Meta,
+    reader::Reader,
     snapshot,
     tables::{self, apply, put, put_meta, read_error, read_meta, sqlite_error},
+    upgrade::{FORMAT, Format, upgrade_file},
 };
 
 /// Up to this many archived records the whole file's structure is checked at each opening; beyond, only the live
@@ -59,12 +61,29 @@ impl SqliteStore {
         Self::open(path)
     }
 
+    /// Opens a file. One of an older format is migrated in place, so the caller keeps a copy if it needs one.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         Self::open_as(path, &FORMAT)
     }
 
     /// Opens a file as a program that knows this format does.
     pub(super) fn open_as(path: &Path, format: &Format) -> Result<Self, StoreError> {
+        let mut store = Self::open_unchanged(path, format)?;
+        store.migrate(format, |_| Ok::<_, StoreError>(Batch::default()))?;
+        Ok(store)
+    }
+
+    /// Migrates a file of an older format, all or nothing. `finish` sees the migrated live records, and refuses them or adds changes.
+    pub(crate) fn upgrade<E: From<StoreError>>(
+        path: &Path,
+        finish: impl FnOnce(&Records) -> Result<Batch, E>,
+    ) -> Result<(), E> {
+        let mut store = Self::open_unchanged(path, &FORMAT)?;
+        store.migrate(&FORMAT, finish)?;
+        Ok(store.close()?)
+    }
+
+    fn open_unchanged(path: &Path, format: &Format) -> Result<Self, StoreError> {
         check_magic(path)?;
         let error = |source| read_error(path, source);
         let connection = Connection::open_with_flags(path, open_flags()).map_err(error)?;
@@ -72,34 +91,34 @@ impl SqliteStore {
         let keep_log = |on| connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, on);
         keep_log(true).map_err(error)?;
         configure(&connection, path)?;
-        let meta = read_meta(&connection, path)?;
+        let meta = read_meta(&connection, path, format.version)?;
         quick_check(&connection, path, "PRAGMA quick_check(records)")?;
         if meta.archived <= ARCHIVE_CHECKED_MAX {
             quick_check(&connection, path, "PRAGMA quick_check(1)")?;
         }
         keep_log(false).map_err(error)?;
-        let mut store = Self { path: path.to_owned(), connection, meta };
-        store.bring_to(format)?;
-        Ok(store)
+        Ok(Self { path: path.to_owned(), connection, meta })
     }
 
-    /// Refuses a newer file; upgrades an older one, after a copy of it was made. The position stays: each copy is upgraded by
-    /// itself, and none is newer than the others for it.
-    fn bring_to(&mut self, format: &Format) -> Result<(), StoreError> {
-        let found = self.meta.format;
-        if found > format.version {
-            return Err(StoreError::Newer { path: self.path.clone(), found, known: format.version });
-        }
-        if found == format.version {
+    fn migrate<E: From<StoreError>>(
+        &mut self,
+        format: &Format,
+        finish: impl FnOnce(&Records) -> Result<Batch, E>,
+    ) -> Result<(), E> {
+        if self.meta.format == format.version {
             return Ok(());
         }
-        let copy = beside(&self.path, &format!(".format-{found}.backup"));
-        self.backup(&copy)?;
-        tracing::info!(from = found, to = format.version, backup = %copy.display(), "the store is being upgraded");
-        let old = self.load()?;
-        let new = format.upgrades_from(found).fold(old.clone(), |records, upgrade| upgrade(records));
-        self.meta.format = format.version;
-        self.commit(&Batch::replacing(&old, new))
+        let path = &self.path;
+        let error = |source| sqlite_error("migrate", path, source);
+        let transaction =
+            self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(error)?;
+        let mut meta = self.meta.clone();
+        let last = finish(&upgrade_file(&transaction, path, &mut meta, format)?)?;
+        apply(&transaction, &mut meta, &last).map_err(error)?;
+        put_meta(&transaction, &meta).map_err(error)?;
+        transaction.commit().map_err(error)?;
+        self.meta = meta;
+        Ok(self.sync()?)
     }
 
     /// Applies batches in one transaction; `position` says up to where the log is applied then.
@@ -169,6 +188,12 @@ impl Store for SqliteStore {
     fn archived(&self, key: &str) -> Result<Option<String>, StoreError> {
         tables::one(&self.connection, &self.path, "archive", key)
     }
+}
+
+/// Reads a file's format without changing the file, and refuses a newer one.
+pub fn stored_format(path: &Path) -> Result<u32, StoreError> {
+    check_magic(path)?;
+    Ok(Reader::open(path)?.meta()?.format)
 }
 
 fn open_flags() -> OpenFlags {

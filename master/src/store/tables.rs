@@ -8,6 +8,7 @@ use super::{
     batch::{Batch, Records, StoreError},
     format::{Checksum, Meta, checksum},
     keys,
+    upgrade::FORMAT_BEFORE_RAFT,
     value::{decode, encode},
 };
 
@@ -77,6 +78,20 @@ fn archive(transaction: &Transaction<'_>, meta: &mut Meta, key: &str) -> rusqlit
     delete_row(transaction, key)
 }
 
+/// Replaces the value of an archived record that has this key and checksum.
+pub(super) fn replace_archived(
+    transaction: &Transaction<'_>,
+    meta: &mut Meta,
+    (key, old): (&str, &Checksum),
+    value: &str,
+) -> rusqlite::Result<()> {
+    let new = checksum(key, value);
+    meta.remove_archived(old);
+    meta.add_archived(&new);
+    let update = "UPDATE archive SET value = ?2, checksum = ?3 WHERE key = ?1";
+    transaction.prepare_cached(update)?.execute(params![key, value, new]).map(drop)
+}
+
 /// Takes the record that is about to be replaced or deleted out of the sum.
 fn remember_gone(transaction: &Transaction<'_>, meta: &mut Meta, key: &str) -> rusqlite::Result<()> {
     if let Some(old) = checksum_in(transaction, "records", key)? {
@@ -106,8 +121,8 @@ fn put_row(transaction: &Transaction<'_>, key: &str, value: &str) -> rusqlite::R
     Ok(())
 }
 
-/// Finds the tables and reads the store's record of itself.
-pub(super) fn read_meta(connection: &Connection, path: &Path) -> Result<Meta, StoreError> {
+/// Reads the store's record of itself, refuses a format newer than `known`, and only then looks for the other tables.
+pub(super) fn read_meta(connection: &Connection, path: &Path, known: u32) -> Result<Meta, StoreError> {
     let error = |source| read_error(path, source);
     let has = |table: &str| {
         let sql = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = ?1";
@@ -120,8 +135,14 @@ pub(super) fn read_meta(connection: &Connection, path: &Path) -> Result<Meta, St
     let sql = "SELECT key, value, checksum FROM records WHERE key = ?1";
     let read = connection.query_row(sql, [keys::META], |row| Ok(read_row(row))).optional().map_err(error)?;
     let (key, value, _) = read.ok_or_else(|| damaged(keys::META.to_owned()))?.map_err(damaged)?;
+    let record: serde_json::Value = serde_json::from_str(&value).unwrap_or_default();
+    let found = record["data"]["format"].as_u64().map(|found| u32::try_from(found).unwrap_or(u32::MAX));
+    if let Some(found) = found.filter(|found| *found > known) {
+        return Err(StoreError::Newer { path: path.to_owned(), found, known });
+    }
     let meta: Meta = decode(&key, &value)?;
-    for table in ["archive", "position"] {
+    let position = (meta.format != FORMAT_BEFORE_RAFT).then_some("position");
+    for table in ["archive"].into_iter().chain(position) {
         if !has(table).map_err(error)? {
             let what = format!("its table {table} is missing");
             return Err(StoreError::Damaged { path: path.to_owned(), what });

@@ -17,7 +17,7 @@ use muster_core::{
 use muster_replica::Machine;
 use uuid::Uuid;
 
-use super::{batch::RESTORE, format::Format, *};
+use super::{batch::RESTORE, *};
 
 fn put(key: &str, value: &str) -> Batch {
     Batch { puts: vec![(key.to_owned(), encode(&value))], ..Batch::default() }
@@ -98,11 +98,6 @@ fn batches_are_joined_in_their_order() {
     let mut store = MemoryStore::new(records(&[("b", "old")]));
     store.commit(&batch).unwrap();
     assert_eq!(store.load().unwrap(), records(&[("a", "2")]));
-    let old = records(&[("a", "1"), ("b", "2")]);
-    let new = records(&[("b", "3"), ("c", "4")]);
-    let mut store = MemoryStore::new(old.clone());
-    store.commit(&Batch::replacing(&old, new.clone())).unwrap();
-    assert_eq!(store.load().unwrap(), new);
 }
 
 #[test]
@@ -193,45 +188,6 @@ fn what_is_no_store_is_refused() {
     assert!(matches!(SqliteStore::open(&path).err().unwrap(), StoreError::NotAStore { .. }));
 }
 
-fn upgrade(mut old: Records) -> Records {
-    old.insert("made by the upgrade".to_owned(), encode(&old.len()));
-    old
-}
-
-#[test]
-fn an_older_file_is_copied_and_upgraded_and_a_newer_one_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("cluster.db");
-    let old = records(&[("a", "1"), ("b", "2")]);
-    drop(SqliteStore::create(&path, &old).unwrap());
-    let next = Format { version: FORMAT_VERSION + 1, upgrades: &[upgrade] };
-    let store = SqliteStore::open_as(&path, &next).unwrap();
-    assert_eq!(store.load().unwrap(), upgrade(old.clone()));
-    drop(store);
-    // The program of before: refuses the file, and opens the copy.
-    let error = SqliteStore::open(&path).err().unwrap();
-    assert!(matches!(error, StoreError::Newer { found: 2, known: 1, .. }), "{error}");
-    assert!(error.to_string().contains("start the newer version again"), "{error}");
-    let copy = folder.path().join("cluster.db.format-1.backup");
-    assert_eq!(SqliteStore::open(&copy).unwrap().load().unwrap(), old);
-    // The next program opens it again without upgrading it twice.
-    assert_eq!(SqliteStore::open_as(&path, &next).unwrap().load().unwrap(), upgrade(old));
-}
-
-/// Candidates are upgraded one after the other: one that has been is not ahead of the others in the log.
-#[test]
-fn m10_an_upgrade_leaves_the_position_alone() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("cluster.db");
-    let mut store = SqliteStore::create(&path, &Records::new()).unwrap();
-    store.apply(vec![put("a", "1")], Some(b"7")).unwrap();
-    drop(store);
-    let next = Format { version: FORMAT_VERSION + 1, upgrades: &[upgrade] };
-    let store = SqliteStore::open_as(&path, &next).unwrap();
-    assert_eq!(store.position().unwrap().as_deref(), Some(&b"7"[..]));
-    assert_eq!(store.load().unwrap().len(), 2);
-}
-
 #[test]
 fn a_second_daemon_is_refused() {
     let folder = tempfile::tempdir().unwrap();
@@ -285,7 +241,8 @@ fn an_entry_that_claims_to_be_large_takes_no_memory() {
     let folder = tempfile::tempdir().unwrap();
     let mut machine = StoreMachine::open(&folder.path().join("one.db")).unwrap();
     let mut entry = machine::entry_of(&put("a", "1"));
-    entry[..4].copy_from_slice(&u32::MAX.to_le_bytes());
+    // The size follows the magic number and the format.
+    entry[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = machine.apply(&[entry], b"at 1").unwrap_err();
     assert!(error.to_string().starts_with("4294967295 bytes can't be in"), "{error}");
 }

@@ -1,74 +1,69 @@
 //! Values: JSON text with a version of its own, so that a record says by itself how it is to be read.
 
+use muster_host::{JsonFormat, decode_whole};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The version that is written.
 pub const VALUE_VERSION: u32 = 1;
 
 /// Why a value can't be read.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ValueError {
-    /// The text isn't what this version writes.
-    #[error("record {key} can't be read")]
-    Malformed {
-        key: String,
-        #[source]
-        source: serde_json::Error,
-    },
-    /// Written by a newer version.
-    #[error("record {key} has version {found}; this program reads versions up to {VALUE_VERSION}")]
-    Newer { key: String, found: u32 },
-}
+pub type ValueError = muster_host::FormatError;
 
-#[derive(Serialize)]
-struct Written<'a, T> {
-    version: u32,
-    data: &'a T,
-}
-
-#[derive(Deserialize)]
-struct Version {
-    version: u32,
-}
-
-#[derive(Deserialize)]
-struct Read<T> {
+#[derive(Serialize, Deserialize)]
+struct Record<T> {
     version: u32,
     data: T,
 }
 
-/// A value as it is stored.
+/// Encodes a value as it is stored.
 pub fn encode<T: Serialize>(data: &T) -> String {
-    let written = Written { version: VALUE_VERSION, data };
-    serde_json::to_string(&written).expect("records are plain data whose maps have keys that are text")
+    let record = Record { version: VALUE_VERSION, data };
+    serde_json::to_string(&record).expect("records are plain data whose maps have keys that are text")
 }
 
-/// Reads a value; the key is for the error.
-pub fn decode<T: DeserializeOwned>(key: &str, text: &str) -> Result<T, ValueError> {
-    let read = serde_json::from_str::<Read<T>>(text);
-    let version = match &read {
-        Ok(read) => Some(read.version),
-        // A newer version's data may look like anything.
-        Err(_) => serde_json::from_str(text).ok().map(|Version { version }| version),
-    };
-    if let Some(found) = version.filter(|found| *found > VALUE_VERSION) {
-        return Err(ValueError::Newer { key: key.to_owned(), found });
+/// Decodes a value, and refuses one of a newer version or with a field that `T` lacks. The key is for the error.
+pub fn decode<T: Serialize + DeserializeOwned>(key: &str, text: &str) -> Result<T, ValueError> {
+    // Nearly every record is exactly what this program would write, which proves both, and costs least.
+    if let Ok(Record { data, .. }) = serde_json::from_str::<Record<T>>(text)
+        && encode(&data) == text
+    {
+        return Ok(data);
     }
-    let Read { data, .. } = read.map_err(|source| ValueError::Malformed { key: key.to_owned(), source })?;
-    Ok(data)
+    let what = format!("record {key}");
+    JsonFormat { version: VALUE_VERSION }.check(&what, text.as_bytes())?;
+    let value =
+        serde_json::from_str(text).map_err(|source| ValueError::Damaged { what: what.clone(), source })?;
+    Ok(decode_whole::<Record<T>>(what, &value)?.data)
 }
 
 #[cfg(test)]
 mod tests {
+    use muster_core::{model::Instance, ops::examples};
+
     use super::*;
 
     #[test]
     fn a_value_carries_its_version() {
         assert_eq!(encode(&7), r#"{"version":1,"data":7}"#);
         assert_eq!(decode::<u64>("epoch", &encode(&7)).unwrap(), 7);
-        let newer = decode::<u64>("epoch", r#"{"version":2,"data":[7]}"#).unwrap_err();
-        assert_eq!(newer.to_string(), "record epoch has version 2; this program reads versions up to 1");
-        assert!(matches!(decode::<u64>("epoch", "7").unwrap_err(), ValueError::Malformed { .. }));
+        assert_eq!(decode::<u64>("epoch", r#"{"data": 7, "version": 1}"#).unwrap(), 7);
+        for data in ["7", "[7]"] {
+            let newer =
+                decode::<u64>("epoch", &format!(r#"{{"version":2,"data":{data}}}"#)).unwrap_err().to_string();
+            assert!(
+                newer.starts_with("record epoch has format version 2,") && newer.contains("up to 1"),
+                "{newer}"
+            );
+        }
+        assert!(decode::<u64>("epoch", "7").unwrap_err().is_damage());
+    }
+
+    #[test]
+    fn an_unknown_field_is_refused_and_not_dropped() {
+        let cluster = examples::cluster();
+        let instance = cluster.instances.values().find(|instance| !instance.disks.is_empty()).unwrap();
+        let text = encode(instance).replacen(r#""disks":[{"#, r#""disks":[{"pool":"ssd","#, 1);
+        let error = decode::<Instance>("instance/web1", &text).unwrap_err().to_string();
+        assert!(error.starts_with("record instance/web1 has the field data.disks.0.pool, "), "{error}");
     }
 }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use muster_host::{FileError, MODE_PRIVATE, write_atomic};
+use muster_host::{FileError, JsonFormat};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -21,6 +21,8 @@ use crate::{
     cancel::Cancel,
     storage::{DiskStores, file_uuid, names, sync_dir},
 };
+
+const FORMAT: JsonFormat = JsonFormat { version: 1 };
 
 /// The state file's content.
 #[derive(Serialize, Deserialize)]
@@ -70,19 +72,12 @@ impl Fake {
     }
 
     fn read(&self, path: &Path) -> Result<Option<GuestFile>, HypervisorError> {
-        let text = match fs::read(path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(file_error("read", path, source)),
-        };
-        let damaged = |source| HypervisorError::Damaged { path: path.to_owned(), source };
-        serde_json::from_slice(&text).map(Some).map_err(damaged)
+        Ok(FORMAT.read(path)?)
     }
 
     fn write(&self, instance: Uuid, kept: &GuestFile) -> Result<(), HypervisorError> {
         let path = self.path(instance);
-        let text = serde_json::to_vec_pretty(kept).expect("plain data has a JSON form");
-        write_atomic(&path, &text, MODE_PRIVATE).map_err(|error| write_error(error, &path))
+        FORMAT.write(&path, kept).map_err(|error| write_error(error, &path))
     }
 
     fn forget(&self, instance: Uuid) -> Result<(), HypervisorError> {
@@ -325,7 +320,7 @@ mod tests {
         fake.start(&bench.guest, &Cancel::default()).unwrap();
         assert!(fake.states().unwrap()[0].is_up());
         fs::write(&path, "{").unwrap();
-        assert!(matches!(fake.states(), Err(HypervisorError::Damaged { .. })));
+        assert!(matches!(fake.states(), Err(HypervisorError::Format(error)) if error.is_damage()));
     }
 
     #[test]

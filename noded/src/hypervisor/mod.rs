@@ -105,13 +105,9 @@ pub enum HypervisorError {
         #[source]
         source: std::io::Error,
     },
-    /// A guest's state file does not say what it must.
-    #[error("state file {path} is damaged")]
-    Damaged {
-        path: PathBuf,
-        #[source]
-        source: serde_json::Error,
-    },
+    /// A state file can't be read, is damaged, or is of a newer release.
+    #[error(transparent)]
+    Format(#[from] muster_host::FormatError),
     /// The hypervisor's program can't be executed.
     #[error("could not execute {program}")]
     Program {

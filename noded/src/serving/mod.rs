@@ -15,7 +15,8 @@ use std::{
 
 use muster_core::calls::MirrorStatus;
 use muster_host::{
-    FileError, MODE_PRIVATE, OpenFiles, failed, lock, read_text, remove_dir, remove_file, write_atomic,
+    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
+    remove_file,
 };
 use muster_proto::transport::Fingerprint;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,7 @@ use crate::{
     storage::{DiskAddress, DiskStore, StorageError, file_uuid, names},
 };
 
+const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
 const PROGRAM: &str = "qemu-storage-daemon";
 /// How long it may take to serve its control socket: it has opened the file and listens by then. A connection that it does not
 /// greet is given up after 5 s, and there must be time for some more.
@@ -70,6 +72,9 @@ pub enum ServingError {
     /// A file of its own could not be used.
     #[error(transparent)]
     File(#[from] FileError),
+    /// A record can't be read, or is of a newer release.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// The storage daemon's user can't have what it needs.
     #[error(transparent)]
     User(#[from] GuestUserError),
@@ -87,7 +92,8 @@ struct Record {
     peer: String,
     listen: IpAddr,
     port: u16,
-    /// By which certificates: they are read once, and a peer knows the newest only.
+    /// By which certificates: they are read once, and a peer knows the newest only. Release 5759b74 did not record it.
+    #[serde(default)]
     certificates: String,
     /// It was served until this daemon ended that for a guest of this node: nothing is missing since.
     handed_over: bool,
@@ -119,7 +125,7 @@ impl Serving {
     /// Copies are served below a directory for state, with sockets in another. Must be called within a runtime.
     ///
     /// # Errors
-    /// When the directory can't be made.
+    /// When the directory can't be made, or a record can't be read or is of a newer release.
     pub(crate) fn open(
         state: PathBuf,
         run: PathBuf,
@@ -130,7 +136,11 @@ impl Serving {
         fs::create_dir_all(&state).map_err(failed("make", &state))?;
         let runtime = Handle::current();
         runtime.spawn(cut_logs(state.clone()));
-        Ok(Serving { state, run, certificates, disks, users, runtime, turn: Mutex::default() })
+        let serving = Serving { state, run, certificates, disks, users, runtime, turn: Mutex::default() };
+        for copy in serving.copies()? {
+            read(&serving.files(copy).record)?;
+        }
+        Ok(serving)
     }
 
     fn files(&self, copy: Uuid) -> Files {
@@ -170,7 +180,7 @@ impl Serving {
         let files = self.files(copy);
         // One that hangs would make the peer's guest hang, and one that is being handed over ends.
         let certificates = self.certificates()?;
-        if let Some(known) = read(&files.record)
+        if let Some(known) = read(&files.record)?
             && (known.peer.as_str(), known.listen, known.handed_over) == (peer, listen, false)
             && known.certificates == certificates
             && self.lives(&files)
@@ -280,7 +290,7 @@ impl Serving {
         let _turn = lock(&self.turn);
         for copy in copies {
             let files = self.files(*copy);
-            let served = read(&files.record).filter(|known| known.handed_over || self.lives(&files));
+            let served = read(&files.record)?.filter(|known| known.handed_over || self.lives(&files));
             let Some(known) = served else {
                 self.end(*copy, &files)?;
                 continue;
@@ -338,15 +348,19 @@ impl Serving {
     /// Which of these copies are served to a peer by what was started for it, or were until they were handed over, as ready,
     /// and all others as broken: what the peer's guest wrote since something else served them, or nothing, is not there. One
     /// that hangs may have been cut off.
-    pub(crate) fn serves(&self, copies: &[Uuid], peer: &str) -> BTreeMap<Uuid, MirrorStatus> {
+    pub(crate) fn serves(
+        &self,
+        copies: &[Uuid],
+        peer: &str,
+    ) -> Result<BTreeMap<Uuid, MirrorStatus>, ServingError> {
         let _turn = lock(&self.turn);
-        let is_served = |copy: Uuid| {
-            let files = self.files(copy);
-            read(&files.record)
-                .is_some_and(|known| known.peer == peer && (known.handed_over || self.lives(&files)))
+        let status = |copy: &Uuid| {
+            let files = self.files(*copy);
+            let is_served = read(&files.record)?
+                .is_some_and(|known| known.peer == peer && (known.handed_over || self.lives(&files)));
+            Ok((*copy, if is_served { MirrorStatus::Ready } else { MirrorStatus::Broken }))
         };
-        let status = |served: bool| if served { MirrorStatus::Ready } else { MirrorStatus::Broken };
-        copies.iter().map(|copy| (*copy, status(is_served(*copy)))).collect()
+        copies.iter().map(status).collect()
     }
 
     /// The copies that are served, by uuid.
@@ -354,9 +368,14 @@ impl Serving {
     /// # Errors
     /// When the directory can't be read.
     pub(crate) fn served(&self) -> Result<Vec<Uuid>, ServingError> {
-        let names = names(&self.state).map_err(failed("list", &self.state))?;
-        let copies = names.iter().filter_map(|name| file_uuid(name));
+        let copies = self.copies()?.into_iter();
         Ok(copies.filter(|copy| process::find(&self.files(*copy).pid).is_some()).collect())
+    }
+
+    /// Lists the copies that have a directory here.
+    fn copies(&self) -> Result<Vec<Uuid>, ServingError> {
+        let names = names(&self.state).map_err(failed("list", &self.state))?;
+        Ok(names.iter().filter_map(|name| file_uuid(name)).collect())
     }
 }
 
@@ -372,13 +391,19 @@ async fn cut_logs(state: PathBuf) -> std::convert::Infallible {
     }
 }
 
-fn read(path: &Path) -> Option<Record> {
-    serde_json::from_slice(&fs::read(path).ok()?).ok()
+/// Reads a record. A damaged one is logged and proves nothing, so its copy counts as broken and is served anew.
+fn read(path: &Path) -> Result<Option<Record>, ServingError> {
+    match RECORD_FORMAT.read(path) {
+        Err(error) if error.is_damage() => {
+            tracing::warn!(error = error_chain(&error), "the copy counts as broken");
+            Ok(None)
+        }
+        read => Ok(read?),
+    }
 }
 
 fn write(path: &Path, record: &Record) -> Result<(), ServingError> {
-    let text = serde_json::to_vec(record).expect("plain data has a JSON form");
-    Ok(write_atomic(path, &text, MODE_PRIVATE)?)
+    Ok(RECORD_FORMAT.write(path, record)?)
 }
 
 /// A port that nobody listens on at this moment.

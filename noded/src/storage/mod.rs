@@ -42,6 +42,9 @@ pub enum StorageError {
         #[source]
         source: io::Error,
     },
+    /// An export's manifest is damaged, or of a newer release.
+    #[error(transparent)]
+    Format(#[from] muster_host::FormatError),
     /// The size is beyond what a file can have.
     #[error("a disk of {size_mib} MiB is too large for this node")]
     TooLarge { size_mib: u64 },

@@ -214,6 +214,7 @@ async fn calls_that_wait_for_their_turn_end_without_having_begun() {
     assert_eq!(names(&program.path("storage_dir")), Vec::<String>::new());
     // The other job's call goes on until it, too, is not alive.
     let hello = |alive_jobs| HelloRequest {
+        protocols: None,
         context: crate::program::context(),
         version: "0".to_owned(),
         alive_jobs,

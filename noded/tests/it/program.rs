@@ -60,6 +60,7 @@ impl Program {
         guests: Vec<v1::InstanceGeneration>,
     ) -> Result<v1::HelloResponse, Status> {
         let request = v1::HelloRequest {
+            protocols: None,
             context,
             version: "0.0.0".to_owned(),
             // No test has more.

@@ -16,5 +16,6 @@ pub mod operation;
 mod parameters;
 pub mod query;
 pub mod rehearsal;
+pub mod releases;
 
 pub use fields::WireError;

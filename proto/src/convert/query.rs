@@ -50,6 +50,7 @@ pub fn client_info(client: &Client) -> v1::ClientInfo {
 /// A node, without its state.
 pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
     v1::NodeInfo {
+        incompatible: false,
         copy: None,
         name: node.name.to_string(),
         uuid: node.uuid.to_string(),

@@ -37,7 +37,7 @@ use super::{
     first_byte::FirstByte,
     prefixed_stream::{Duplex, PrefixedStream},
     single_use_channel::Keepalive,
-    tls_errors::tls_reason_in,
+    tls_errors::{is_alert, tls_reason_in},
     unix_socket::{SocketPathTooLong, check_path},
 };
 
@@ -115,6 +115,8 @@ pub enum DialCause {
     Tls {
         /// The reason in words.
         reason: String,
+        /// The server proved who it is, and then ended the handshake with an alert.
+        is_client_refused: bool,
     },
     /// The other side ended the connection.
     #[error("the other side closed the connection at {stage}")]
@@ -318,7 +320,8 @@ async fn dial(
 fn cause(stage: Stage, error: &io::Error) -> DialCause {
     use io::ErrorKind as Kind;
     if let Some(reason) = tls_reason_in(error) {
-        return DialCause::Tls { reason };
+        // In TLS 1.3 the client is done with the handshake before the server has seen its certificate.
+        return DialCause::Tls { reason, is_client_refused: stage == Stage::Http2 && is_alert(error) };
     }
     let closed = [Kind::UnexpectedEof, Kind::ConnectionReset, Kind::BrokenPipe, Kind::ConnectionAborted];
     match error.kind() {

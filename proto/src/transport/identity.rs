@@ -1,13 +1,13 @@
 //! Who a certificate stands for: one URI in its subject alternative names, never an address or a host's name.
 //!
 //! `muster:<cluster>/node/<node>`, `muster:<cluster>/master/<node>`, `muster:<cluster>/client/<client>/<role>`, and the last one
-//! with `/gateway` behind it.
+//! with `/gateway` behind it. A master of release 5759b74 has `/<epoch>` behind its node.
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
-use x509_parser::{extensions::GeneralName, prelude::X509Certificate};
+use x509_parser::extensions::GeneralName;
 
 use super::roles::{ClientRole, Role};
 
@@ -98,24 +98,27 @@ impl Identity {
 
     /// Reads the identity from a certificate in DER.
     pub fn from_certificate(der: &[u8]) -> Result<Self, IdentityError> {
-        let (_, certificate) =
-            x509_parser::parse_x509_certificate(der).map_err(|_| IdentityError::Certificate)?;
-        Self::from_parsed(&certificate)
+        Ok(Self::with_form(der)?.0)
     }
 
-    fn from_parsed(certificate: &X509Certificate<'_>) -> Result<Self, IdentityError> {
+    /// Reads the identity, and whether it is written as by a master of release 5759b74.
+    pub(super) fn with_form(der: &[u8]) -> Result<(Self, bool), IdentityError> {
+        let (_, certificate) =
+            x509_parser::parse_x509_certificate(der).map_err(|_| IdentityError::Certificate)?;
         let names = certificate.subject_alternative_name().map_err(|_| IdentityError::Certificate)?;
         let names = names.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default();
         let [name, more @ ..] = names else { return Err(IdentityError::NotOneName(0)) };
         let GeneralName::URI(uri) = name else { return Err(IdentityError::NotUri) };
-        let identity: Self = uri.parse()?;
+        let with_epoch = master_with_epoch(uri);
+        let has_epoch = with_epoch.is_some();
+        let identity = with_epoch.map_or_else(|| uri.parse(), Ok)?;
         let for_clients =
             |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_));
         let master = matches!(identity.kind, IdentityKind::Master { .. });
         if !(more.is_empty() || master && more.iter().all(for_clients)) {
             return Err(IdentityError::NotOneName(names.len()));
         }
-        Ok(identity)
+        Ok((identity, has_epoch))
     }
 
     /// The DNS name that stands beside the identity: clients that were not written here check a name and nothing else.
@@ -152,6 +155,12 @@ impl FromStr for Identity {
             Some(_) | None => Err(IdentityError::Malformed(text.chars().take(200).collect())),
         }
     }
+}
+
+fn master_with_epoch(text: &str) -> Option<Identity> {
+    let (identity, epoch) = text.rsplit_once('/')?;
+    epoch.parse::<u64>().ok()?;
+    identity.parse().ok().filter(|identity: &Identity| identity.role() == Role::Master)
 }
 
 fn parse(text: &str) -> Option<Identity> {
@@ -289,6 +298,15 @@ mod tests {
             format!(" muster:{C}/node/{N}"),
         ] {
             assert_eq!(text.parse::<Identity>(), Err(IdentityError::Malformed(text.clone())));
+        }
+    }
+
+    #[test]
+    fn only_a_master_may_have_an_epoch_behind_its_identity() {
+        let master = Identity::master(C.parse().unwrap(), N.parse().unwrap());
+        assert_eq!(master_with_epoch(&format!("{master}/7")), Some(master.clone()));
+        for text in [master.to_string(), format!("{master}/x"), format!("muster:{C}/node/{N}/7")] {
+            assert_eq!(master_with_epoch(&text), None, "{text}");
         }
     }
 

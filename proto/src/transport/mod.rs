@@ -27,6 +27,7 @@ mod not_master;
 mod pki;
 mod places;
 mod prefixed_stream;
+mod protocols;
 mod roles;
 mod schema;
 mod serve;
@@ -62,8 +63,10 @@ pub use self::{
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
-        Validity, certificate_pem, csr_key_fingerprint, csr_of, key_fingerprint, new_key_and_csr,
+        Validity, certificate_key_fingerprint, certificate_pem, csr_key_fingerprint, csr_of, key_fingerprint,
+        new_key_and_csr,
     },
+    protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible},
     roles::{ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, roles_for},
     serve::{
         ANONYMOUS_MAX, DRAIN_LIMIT, HANDSHAKE_LIMIT, HANDSHAKES_MAX, SERVER_PING_INTERVAL, SERVER_PING_LIMIT,

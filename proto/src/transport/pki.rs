@@ -121,6 +121,12 @@ pub fn key_fingerprint(key: &PrivateKeyPem) -> Result<Fingerprint, PkiError> {
     Ok(Fingerprint::of(&key.subject_public_key_info()))
 }
 
+/// The same of the key in a certificate in PEM.
+pub fn certificate_key_fingerprint(pem: &str) -> Result<Fingerprint, PkiError> {
+    let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
+    Fingerprint::of_key(&der).map_err(|_| PkiError::Certificate)
+}
+
 /// The same of the key in a signing request in DER.
 pub fn csr_key_fingerprint(csr_der: &[u8]) -> Result<Fingerprint, PkiError> {
     let (_, request) = X509CertificationRequest::from_der(csr_der).map_err(|_| PkiError::Certificate)?;

@@ -4,7 +4,10 @@ use uuid::Uuid;
 
 use super::group::{Group, until};
 use super::store::PANIC;
-use crate::types::{LogId, MemberId, SnapshotMeta, Vote, encode, leader_of};
+use crate::{
+    encoding::encode,
+    types::{LogId, MemberId, SnapshotMeta, Vote, leader_of},
+};
 
 #[tokio::test]
 async fn a_leader_whose_library_panics_has_failed_and_leads_no_more() {

@@ -81,9 +81,18 @@ impl Group {
     }
 
     pub(super) async fn start(&mut self, name: &'static str) -> Result<(), ReplicaError> {
+        self.start_with_format(name, 1).await
+    }
+
+    pub(super) async fn start_with_format(
+        &mut self,
+        name: &'static str,
+        format: u32,
+    ) -> Result<(), ReplicaError> {
         let directory = self.directory(name);
         std::fs::create_dir_all(&directory).unwrap();
-        let store = TestStore::open(&directory.join("store.db"));
+        let mut store = TestStore::open(&directory.join("store.db"));
+        store.format = format;
         let member = Replica::open(&directory, Box::new(store), Arc::new(self.web.clone())).await?;
         self.web.0.lock().unwrap().insert(member.id(), member.clone());
         self.members.insert(name, member);

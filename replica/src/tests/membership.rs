@@ -225,7 +225,7 @@ async fn a_member_knows_who_answers_and_who_has_more() {
     until(&group["e"], |state| !state.members.is_empty()).await;
     let term = group["d"].state().term;
     let silent = || ["a", "b", "c"].map(str::to_owned).to_vec();
-    let expected = Survey { has_majority: false, silent: silent(), newer: None };
+    let expected = Survey { has_majority: false, silent: silent(), ..Survey::default() };
     assert_eq!(group["d"].survey().await, expected);
     assert_eq!(group["e"].survey().await, Survey { newer: Some("d".to_owned()), ..expected });
     assert_eq!(group["d"].state().term, term, "it was no election");

@@ -4,6 +4,7 @@ mod failures;
 mod group;
 mod membership;
 mod rates;
+mod releases;
 mod simulation;
 mod storage;
 mod store;

@@ -15,6 +15,7 @@ use crate::{Machine, StoreCopy};
 pub(super) const PANIC: &str = "panic";
 
 pub(super) struct TestStore {
+    pub(super) format: u32,
     path: PathBuf,
     connection: Connection,
 }
@@ -41,7 +42,7 @@ fn position(connection: &Connection) -> io::Result<Option<Vec<u8>>> {
 
 impl TestStore {
     pub(super) fn open(path: &Path) -> Self {
-        Self { path: path.to_owned(), connection: open(path).unwrap() }
+        Self { format: 1, path: path.to_owned(), connection: open(path).unwrap() }
     }
 }
 
@@ -54,6 +55,10 @@ pub(super) fn entries(path: &Path) -> Vec<String> {
 }
 
 impl Machine for TestStore {
+    fn format(&self) -> u32 {
+        self.format
+    }
+
     fn position(&mut self) -> io::Result<Option<Vec<u8>>> {
         position(&self.connection)
     }

@@ -14,7 +14,7 @@ use crate::{down, holder, up, verbs};
 
 /// A cluster of real daemons on loopback addresses, for trying things and for tests. Needs no root.
 #[derive(Debug, Parser)]
-#[command(name = "muster-devcluster", version)]
+#[command(name = "muster-devcluster", version = env!("MUSTER_LONG_VERSION"))]
 struct Args {
     /// The cluster's directory.
     #[arg(long, global = true, env = "MUSTER_DIR", default_value = "muster-dev")]

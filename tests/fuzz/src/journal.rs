@@ -1,6 +1,7 @@
 //! A node's journal of calls after damage: each line is one call's record.
 
-use muster_node::{CallId, CallStore, Journal, StoreError, StoredCall};
+use muster_host::FormatError;
+use muster_node::{CallId, CallStore, Journal, JournalError, StoreError, StoredCall};
 
 /// Days after anything that was journaled.
 const LATER_MS: u64 = 3_000_000_000_000;
@@ -44,7 +45,10 @@ pub(crate) fn read(data: &[u8]) {
     };
     let calls: Vec<StoredCall> = text.lines().enumerate().map(call).collect();
     let ids: Vec<CallId> = calls.iter().map(|call| call.id.clone()).collect();
-    let mut journal = Journal::open(Found(calls)).expect("damage is no reason not to start");
+    let mut journal = match Journal::open(Found(calls)) {
+        Err(JournalError::Format(FormatError::Newer(_))) => return,
+        opened => opened.expect("damage is no reason not to start"),
+    };
     journal.lost();
     for id in &ids {
         // An answer that is gone is an error.

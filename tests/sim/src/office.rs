@@ -316,6 +316,6 @@ impl Simulation {
 }
 
 /// A record that may not be there.
-fn record<T: Default + serde::de::DeserializeOwned>(records: &Records, key: &str) -> T {
+fn record<T: Default + serde::Serialize + serde::de::DeserializeOwned>(records: &Records, key: &str) -> T {
     records.get(key).map(|text| decode(key, text).expect("the store's records are whole")).unwrap_or_default()
 }

@@ -74,6 +74,7 @@ fn disk(state: &NodeState) -> Markup {
 pub(crate) fn words(node: &NodeInfo) -> (Mood, &'static str) {
     match node {
         NodeInfo { offline: true, .. } => (Mood::Off, "offline"),
+        NodeInfo { incompatible: true, .. } => (Mood::Bad, "runs an incompatible release"),
         NodeInfo { not_reached: Some(_), .. } => (Mood::Bad, "does not answer"),
         NodeInfo { drained: true, .. } => (Mood::Warning, "drained"),
         NodeInfo { state: None, .. } => (Mood::Warning, "no answer yet"),

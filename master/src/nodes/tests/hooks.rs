@@ -152,6 +152,23 @@ async fn r3_a_node_that_refuses_the_epoch_has_failed_and_is_named() {
 }
 
 #[tokio::test]
+async fn r3_a_node_with_another_protocol_has_failed_and_gets_no_calls() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("node.sock");
+    let node = TestNode::new();
+    *node.protocols.lock().unwrap() = Some(v1::ProtocolRange { oldest: 98, newest: 99 });
+    let _serving = node.serve(&socket);
+    let registry = registry(&socket, Limits::default());
+    let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
+    let failure = answered(&report).failure.as_deref().unwrap();
+    assert!(failure.contains("protocol 98") && failure.ends_with("upgrade the master"), "{failure}");
+    let call = NodeCall::DiskRemove { disk: Uuid::nil() };
+    let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
+    assert!(matches!(answer, CallAnswer::Failed(_)), "{answer:?}");
+    assert!(node.calls().iter().all(|call| call == "hello"), "{:?}", node.calls());
+}
+
+#[tokio::test]
 async fn a_refusal_of_this_masters_own_earlier_epoch_names_no_newer_master() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("node.sock");

@@ -59,6 +59,7 @@ pub(super) struct State {
     pub(super) image: Mutex<Vec<Result<v1::ImageChunk, Status>>>,
     pub(super) written: Mutex<Vec<Result<Vec<v1::ImageChunk>, &'static str>>>,
     pub(super) contexts: Mutex<Vec<v1::CallContext>>,
+    pub(super) protocols: Mutex<Option<v1::ProtocolRange>>,
     /// The serial of the facts that its scripts find.
     facts_serial: AtomicU64,
 }
@@ -107,6 +108,7 @@ impl TestNode {
             hangs: Mutex::default(),
             given_up: watch::Sender::new(Vec::new()),
             pushed: watch::Sender::new(v1::NodeState::default()),
+            protocols: Mutex::default(),
             image: Mutex::default(),
             written: Mutex::default(),
             contexts: Mutex::default(),
@@ -275,6 +277,7 @@ impl AgentService for TestNode {
         assert_eq!(guests.collect::<Vec<_>>(), expected);
         self.note("hello", "hello".to_owned(), request.context).await?;
         Ok(Response::new(v1::HelloResponse {
+            protocols: *self.protocols.lock().unwrap(),
             version: "0.9.0".to_owned(),
             // Ten seconds ahead.
             now_ms: request.now_ms + 10_000,

@@ -121,8 +121,11 @@ impl Qemu {
         let files = self.files(instance);
         let record = match Record::read(&files) {
             Ok(record) => record,
+            // With the stand-in below, the master could have a healthy guest killed.
+            Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) => {
-                tracing::error!(guest = %instance, %error, "a guest's record can't be read");
+                let error = muster_host::error_chain(&error);
+                tracing::error!(guest = %instance, error, "a guest's record can't be read");
                 Some(Record {
                     instance,
                     name: String::new(),

@@ -90,7 +90,7 @@ impl Sending {
     }
 
     fn read(files: &GuestFiles) -> Result<Option<Self>, HypervisorError> {
-        read_record(&files.sending).map_err(|source| file_error("read", &files.sending, source))
+        Ok(read_record(&files.sending)?)
     }
 
     fn forget(files: &GuestFiles) -> Result<(), HypervisorError> {
@@ -146,8 +146,7 @@ impl Qemu {
     /// The port at which a guest already awaits this peer.
     async fn awaits(guest: &Guest, peer: &str) -> Result<Option<u16>, HypervisorError> {
         let files = &guest.files;
-        let known: Option<Incoming> =
-            read_record(&files.incoming).map_err(|source| file_error("read", &files.incoming, source))?;
+        let known: Option<Incoming> = read_record(&files.incoming)?;
         let Some(known) = known else {
             return match guest.has_ended() {
                 true => Ok(None),

@@ -3,11 +3,14 @@
 use std::{io, path::Path};
 
 use muster_core::hypervisor::{Accel, NicMode};
-use muster_host::{MODE_PRIVATE, write_atomic};
+use muster_host::{FormatError, JsonFormat};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
 use super::files::GuestFiles;
+
+/// The format of the records of guests, mirrors and migrations.
+const FORMAT: JsonFormat = JsonFormat { version: 1 };
 
 /// A guest that was started and not stopped by the master.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,17 +41,12 @@ pub(crate) enum Ended {
 
 /// Writes a file that outlives the daemon.
 pub(crate) fn write_record(path: &Path, content: &impl Serialize) -> io::Result<()> {
-    let text = serde_json::to_vec_pretty(content).expect("plain data has a JSON form");
-    write_atomic(path, &text, MODE_PRIVATE).map_err(io::Error::other)
+    FORMAT.write(path, content).map_err(io::Error::other)
 }
 
 /// Reads such a file; `None` where there is none.
-pub(crate) fn read_record<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
-    match std::fs::read(path) {
-        Ok(text) => serde_json::from_slice(&text).map(Some).map_err(io::Error::other),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+pub(crate) fn read_record<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Option<T>, FormatError> {
+    FORMAT.read(path)
 }
 
 impl Record {
@@ -57,7 +55,7 @@ impl Record {
     }
 
     /// `None` where there is none.
-    pub(crate) fn read(files: &GuestFiles) -> io::Result<Option<Self>> {
+    pub(crate) fn read(files: &GuestFiles) -> Result<Option<Self>, FormatError> {
         read_record(&files.record)
     }
 }

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_host::{MODE_PRIVATE, write_atomic};
+use muster_host::{FormatError, JsonFormat, MODE_PRIVATE, read_if_there, write_atomic};
 use uuid::Uuid;
 
 use super::{
@@ -18,6 +18,8 @@ use crate::cancel::Cancel;
 
 /// The file that describes an export.
 const MANIFEST: &str = "manifest.json";
+/// The master writes the manifest. Its version covers the whole export.
+const MANIFEST_FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// Ends the name of an export that is not whole.
 const STAGING: &str = ".staging";
 
@@ -117,6 +119,10 @@ impl ExportStore for FileExports {
         let published = self.published(export);
         if !exists(&published)? {
             return Err(StorageError::NoExport { what: "export", export });
+        }
+        let manifest = published.join(MANIFEST);
+        if let Some(text) = read_if_there(&manifest).map_err(FormatError::from)? {
+            MANIFEST_FORMAT.check(manifest.display(), &text)?;
         }
         let path = published.join(CHECKSUMS);
         let damaged = |name: &str, why| StorageError::DamagedImage { export, name: name.to_owned(), why };

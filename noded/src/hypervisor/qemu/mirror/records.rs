@@ -63,7 +63,7 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    /// Reads all files; one that can't be read is as good as none.
+    /// Reads all files; a copy whose record is damaged counts as stale.
     pub(crate) fn open(
         folder: PathBuf,
         changed: Arc<dyn Fn() + Send + Sync>,
@@ -74,7 +74,10 @@ impl Records {
             let copy = name.strip_suffix(".json").and_then(file_uuid);
             match copy.map(|copy| (copy, read_record::<CopyRecord>(&folder.join(&name)))) {
                 Some((copy, Ok(Some(known)))) => drop(copies.insert(copy, known)),
-                Some((copy, Err(error))) => tracing::warn!(%copy, %error, "a copy's record can't be read"),
+                Some((copy, Err(error))) if error.is_damage() => {
+                    tracing::warn!(%copy, error = muster_host::error_chain(&error), "the copy counts as stale");
+                }
+                Some((_, Err(error))) => return Err(error.into()),
                 Some((_, Ok(None))) | None => {}
             }
         }

@@ -1,0 +1,77 @@
+//! Store formats, and the migration of records from each to the next.
+//!
+//! | format | release | |
+//! |---|---|---|
+//! | 2 | 5759b74 | one master, no Raft log; the CA in files beside the store |
+//! | 1 | 8560023 | Raft; the number was reset |
+//! | 3 | 0.2.0 | the records of format 1; log entries and messages carry the format |
+//!
+//! To change what is stored, raise [`FORMAT_VERSION`] and append a [`Step`] for the format before. The same steps convert live and
+//! archived records, backups, and the log entries and snapshots of an older leader. A step therefore sees one record at a time, and
+//! must give the same result on every host. It works on JSON, because the types of its day will change.
+
+mod before_raft;
+mod file;
+
+pub(super) use self::file::upgrade_file;
+use super::{batch::Batch, value::ValueError};
+
+/// The format that is written.
+pub const FORMAT_VERSION: u32 = 3;
+/// The format of release 5759b74.
+pub const FORMAT_BEFORE_RAFT: u32 = 2;
+/// The format of release 8560023, whose log entries do not name it.
+pub(super) const FORMAT_FIRST_RAFT: u32 = 1;
+
+/// Converts a record's value, given its key and value.
+pub(super) type Convert = fn(&str, &str) -> Result<String, ValueError>;
+
+/// The migration from one format to the next.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Step {
+    pub(super) from: u32,
+    /// `None` if the records stay as they are.
+    pub(super) convert: Option<Convert>,
+}
+
+/// The formats that a program knows.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Format {
+    /// The one that it writes.
+    pub(super) version: u32,
+    /// In the order of the releases.
+    pub(super) steps: &'static [Step],
+}
+
+pub(super) const FORMAT: Format = Format {
+    version: FORMAT_VERSION,
+    steps: &[
+        Step { from: FORMAT_BEFORE_RAFT, convert: Some(before_raft::convert) },
+        Step { from: FORMAT_FIRST_RAFT, convert: None },
+    ],
+};
+
+impl Format {
+    fn conversions(&self, from: u32) -> impl Iterator<Item = Convert> {
+        self.steps.iter().skip_while(move |step| step.from != from).filter_map(|step| step.convert)
+    }
+
+    /// Converts a value of format `from` to this format.
+    fn upgrade_value(&self, from: u32, key: &str, value: String) -> Result<String, ValueError> {
+        self.conversions(from).try_fold(value, |value, convert| convert(key, &value))
+    }
+
+    /// Converts a batch of format `from` to this format.
+    pub(super) fn upgrade_batch(&self, from: u32, mut batch: Batch) -> Result<Batch, ValueError> {
+        for (key, value) in &mut batch.puts {
+            *value = self.upgrade_value(from, key, std::mem::take(value))?;
+        }
+        Ok(batch)
+    }
+}
+
+/// Converts a value of release 5759b74 to the current format, as a migration does. For the fuzzer.
+pub fn upgrade_before_raft(key: &str, value: &str) -> Result<String, ValueError> {
+    let value = FORMAT.upgrade_value(FORMAT_BEFORE_RAFT, key, value.to_owned())?;
+    file::describe_calls(key, value, None)
+}

@@ -1,0 +1,218 @@
+//! Tests of the call journal on real files.
+
+use super::*;
+use crate::call_store::FileStore;
+
+struct Node {
+    dir: tempfile::TempDir,
+}
+
+impl Node {
+    fn new() -> Self {
+        Node { dir: tempfile::tempdir().unwrap() }
+    }
+
+    /// The journal as a daemon finds it that starts now, whatever happened to the one before.
+    fn open(&self) -> Journal<FileStore> {
+        Journal::open(FileStore::open(self.dir.path()).unwrap()).unwrap()
+    }
+
+    fn files(&self) -> Vec<String> {
+        let entries = std::fs::read_dir(self.dir.path()).unwrap();
+        let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
+        names.sort();
+        names
+    }
+}
+
+fn id(text: &str) -> CallId {
+    CallId::parse(text).unwrap()
+}
+
+fn call(text: &str, content: &str) -> Call {
+    let digest = RequestDigest::of(content.as_bytes());
+    Call { id: id(text), digest, job: 17, output_dir: None, on_lost: OnLost::Tell }
+}
+
+#[test]
+fn a_repeat_gets_the_first_answer_also_after_a_restart() {
+    let node = Node::new();
+    let call = call("17/pre/1", "x");
+    let mut journal = node.open();
+    assert_eq!(journal.begin(&call, 1).unwrap(), Begin::New);
+    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
+    journal.answer(&call.id, "\"first\"", 3).unwrap();
+    let answered = Begin::Repeated(CallState::Answered("\"first\"".to_owned()));
+    assert_eq!(journal.begin(&call, 4).unwrap(), answered);
+    assert_eq!(node.open().begin(&call, 5).unwrap(), answered);
+    assert!(matches!(journal.answer(&call.id, "second", 6), Err(JournalError::NotBegun { .. })));
+}
+
+#[test]
+fn the_same_id_with_other_content_is_refused_in_every_state() {
+    let node = Node::new();
+    let mut journal = node.open();
+    let refused = |journal: &mut Journal<FileStore>| {
+        let refusal = journal.begin(&call("17/pre/1", "y"), 9);
+        assert!(matches!(refusal, Err(JournalError::OtherContent { .. })), "{refusal:?}");
+    };
+    journal.begin(&call("17/pre/1", "x"), 1).unwrap();
+    refused(&mut journal);
+    refused(&mut node.open());
+    journal.answer(&id("17/pre/1"), "1", 2).unwrap();
+    refused(&mut journal);
+    refused(&mut node.open());
+}
+
+#[test]
+fn a_begun_call_is_lost_after_a_restart_and_only_told_so() {
+    let node = Node::new();
+    let call = Call { output_dir: Some("/out/17.pre.1".into()), ..call("17/pre/1", "x") };
+    node.open().begin(&call, 1).unwrap();
+    let mut journal = node.open();
+    let lost = LostCall { id: call.id.clone(), output_dir: call.output_dir.clone(), job: Some(17) };
+    assert_eq!(journal.lost(), [lost]);
+    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
+    assert_eq!(journal.ask(&call.id, 2).unwrap(), CallState::Lost);
+    assert!(matches!(journal.answer(&call.id, "1", 3), Err(JournalError::NotBegun { .. })));
+}
+
+#[test]
+fn a_lost_call_whose_work_goes_on_is_begun_again_and_answered() {
+    let node = Node::new();
+    let call = call("17/pre/1", "x");
+    node.open().begin(&call, 1).unwrap();
+    let mut journal = node.open();
+    assert!(journal.resume(&call.id));
+    assert!(!journal.resume(&call.id), "it is not lost any more");
+    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
+    assert_eq!(journal.lost(), []);
+    journal.answer(&call.id, "1", 3).unwrap();
+    assert_eq!(node.open().begin(&call, 4).unwrap(), Begin::Repeated(CallState::Answered("1".to_owned())));
+    assert!(!node.open().resume(&call.id));
+}
+
+#[test]
+fn a_lost_call_that_may_come_twice_is_done_again() {
+    let node = Node::new();
+    let call = Call { on_lost: OnLost::Repeat, ..call("17/3/1", "x") };
+    node.open().begin(&call, 1).unwrap();
+    let mut journal = node.open();
+    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::New);
+    journal.answer(&call.id, "1", 3).unwrap();
+    assert_eq!(journal.begin(&call, 4).unwrap(), Begin::Repeated(CallState::Answered("1".to_owned())));
+}
+
+#[test]
+fn an_id_said_to_be_unknown_never_starts() {
+    let node = Node::new();
+    let call = call("17/pre/1", "x");
+    let mut journal = node.open();
+    assert_eq!(journal.ask(&call.id, 1).unwrap(), CallState::Withdrawn);
+    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Withdrawn));
+    assert_eq!(node.open().begin(&call, 3).unwrap(), Begin::Repeated(CallState::Withdrawn));
+}
+
+#[test]
+fn a_lost_call_that_is_withdrawn_is_not_done_again() {
+    let node = Node::new();
+    let lost = Call { on_lost: OnLost::Repeat, ..call("17/0/1", "x") };
+    let answered = call("17/1/1", "x");
+    let mut journal = node.open();
+    journal.begin(&lost, 1).unwrap();
+    journal.begin(&answered, 1).unwrap();
+    journal.answer(&answered.id, "1", 1).unwrap();
+    assert_eq!(journal.withdraw(&lost.id, 2).unwrap(), CallState::Begun, "it goes on");
+    let mut journal = node.open();
+    assert_eq!(journal.withdraw(&lost.id, 3).unwrap(), CallState::Withdrawn);
+    assert_eq!(journal.withdraw(&answered.id, 3).unwrap(), CallState::Answered("1".to_owned()));
+    assert_eq!(journal.withdraw(&id("17/2/1"), 3).unwrap(), CallState::Withdrawn);
+    for mut journal in [journal, node.open()] {
+        assert_eq!(journal.begin(&lost, 4).unwrap(), Begin::Repeated(CallState::Withdrawn));
+    }
+}
+
+#[test]
+fn a_damaged_record_counts_as_lost() {
+    for damage in ["", "{", "{\"version\":1}", "null"] {
+        let node = Node::new();
+        let call = call("17/pre/1", "x");
+        node.open().begin(&call, 1).unwrap();
+        std::fs::write(node.dir.path().join("17.pre.1.call"), damage).unwrap();
+        assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost), "{damage:?}");
+        assert!(!node.open().resume(&call.id), "{damage:?}");
+        assert_eq!(node.open().lost()[0].job, None, "{damage:?}");
+    }
+}
+
+#[test]
+fn an_answer_that_is_not_whole_is_none() {
+    // The disk was full, or the power failed.
+    let node = Node::new();
+    let call = call("17/pre/1", "x");
+    node.open().begin(&call, 1).unwrap();
+    let path = node.dir.path().join("17.pre.1.call");
+    let begun = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, format!("{begun}\"half")).unwrap();
+    assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
+    std::fs::write(&path, format!("{begun}\"whole\"\n")).unwrap();
+    let answered = Begin::Repeated(CallState::Answered("\"whole\"".to_owned()));
+    assert_eq!(node.open().begin(&call, 2).unwrap(), answered);
+}
+
+#[test]
+fn old_calls_are_forgotten_and_begun_ones_never() {
+    let node = Node::new();
+    let mut journal = node.open();
+    journal.begin(&call("1/pre/1", "x"), 0).unwrap();
+    journal.answer(&id("1/pre/1"), "1", 0).unwrap();
+    journal.begin(&call("2/pre/1", "x"), 0).unwrap();
+    journal.ask(&id("3/pre/1"), 0).unwrap();
+    journal.begin(&call("4/pre/1", "x"), 0).unwrap();
+    journal.answer(&id("4/pre/1"), "1", 1).unwrap();
+    journal.prune(ENDED_AGE_MS_MAX + 1).unwrap();
+    assert_eq!(node.files(), ["2.pre.1.call", "4.pre.1.call"]);
+}
+
+#[test]
+fn clearing_forgets_all_but_what_runs() {
+    let node = Node::new();
+    let mut journal = node.open();
+    journal.begin(&call("1/pre/1", "x"), 0).unwrap();
+    journal.answer(&id("1/pre/1"), "1", 0).unwrap();
+    journal.begin(&call("2/pre/1", "x"), 0).unwrap();
+    journal.clear().unwrap();
+    assert_eq!(journal.begin(&call("1/pre/1", "other"), 1).unwrap(), Begin::New);
+    assert_eq!(journal.begin(&call("2/pre/1", "x"), 1).unwrap(), Begin::Repeated(CallState::Begun));
+}
+
+#[test]
+fn a_record_of_a_newer_release_is_refused_and_kept() {
+    let node = Node::new();
+    let path = node.dir.path().join("17.pre.1.call");
+    std::fs::write(&path, "{\"version\":2,\"state\":\"begun\"}\n").unwrap();
+    let error = Journal::open(FileStore::open(node.dir.path()).unwrap()).unwrap_err().to_string();
+    assert!(error.starts_with("the record of call 17/pre/1 has format version 2, "), "{error}");
+    assert!(std::fs::read_to_string(path).unwrap().contains("begun"));
+}
+
+#[test]
+fn calls_of_release_5759b74_keep_their_state_and_answer() {
+    let node = Node::new();
+    let digest = serde_json::to_string(&RequestDigest::of(b"x")).unwrap();
+    let write = |name: &str, text: &str| std::fs::write(node.dir.path().join(name), text).unwrap();
+    for (job, state) in [(1, r#"{"answered":{"bytes":7}}"#), (2, r#""begun""#), (3, r#""withdrawn""#)] {
+        let fields = format!(r#""at_ms":1,"job":{job},"digest":{digest},"output_dir":null,"state":{state}"#);
+        write(&format!("{job}.pre.1.call"), &format!(r#"{{"version":1,{fields}}}"#));
+    }
+    write("1.pre.1.answer", r#""first""#);
+    write("2.pre.1.process", "{}");
+    for _ in 0..2 {
+        let journal = node.open();
+        let state = |text| journal.find(&id(text), Some(&RequestDigest::of(b"x"))).unwrap().unwrap();
+        assert_eq!(state("1/pre/1"), CallState::Answered(r#""first""#.to_owned()));
+        assert_eq!([state("2/pre/1"), state("3/pre/1")], [CallState::Lost, CallState::Withdrawn]);
+        assert_eq!(journal.lost()[0].job, Some(2), "it is not taken for damaged");
+        assert_eq!(node.files(), ["1.pre.1.call", "2.pre.1.call", "3.pre.1.call"]);
+    }
+}
