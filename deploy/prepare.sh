@@ -70,6 +70,8 @@ if [ "$purpose" = tests ]; then
     if lacks openssl; then missing="$missing openssl"; fi
     if lacks ip; then missing="$missing iproute2"; fi
     if lacks pkill; then missing="$missing procps"; fi
+    if lacks xz; then missing="$missing xz-utils"; fi
+    if lacks shellcheck; then missing="$missing shellcheck"; fi
     if lacks faketime; then missing="$missing faketime"; fi
     if lacks chromedriver; then missing="$missing chromium chromium-driver"; fi
     # Ganeti's tools, which are unpacked below, need it.
@@ -116,7 +118,7 @@ fi
 
 if [ "$purpose" = tests ]; then
     venv=tests/.cache/venv
-    if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl' 2>/dev/null; then
+    if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff' 2>/dev/null; then
         echo "Making $venv for the Python client ..."
         rm -rf "$venv"
         mkdir -p tests/.cache

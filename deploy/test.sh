@@ -2,7 +2,7 @@
 # Installs what the tests need and runs them all.
 #
 #   deploy/test.sh          everything, with the usual counts
-#   deploy/test.sh --long   the same, with full counts where a test repeats something
+#   deploy/test.sh --long   the same, with full counts where a test repeats something, and upgrades from builds of the releases
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -41,6 +41,9 @@ deploy/prepare.sh tests
 step "format"
 cargo fmt --all --check
 
+step "lints of scripts"
+tests/lint.sh
+
 # One build for all that follows: the programs that the black-box suite runs, and the tests, with the same features.
 step "build"
 cargo build --workspace --all-targets
@@ -51,10 +54,20 @@ if [ "${RUSTC_WORKSPACE_WRAPPER-}" != clippy-driver ]; then
     cargo clippy --workspace --all-targets -- -D warnings
 fi
 
+# These tests run the programs of earlier releases, which take minutes to build.
+skipped=upgrade::real_releases
+if [ -n "${MUSTER_TEST_LONG-}" ]; then
+    step "earlier releases"
+    for release in tests/releases/*/listings.json; do
+        tests/releases/build.sh "$(basename "$(dirname "$release")")"
+    done
+    skipped=
+fi
+
 step "unit tests, laws, black-box suite"
 failed=
 if cargo nextest --version >/dev/null 2>&1; then
-    cargo nextest run --workspace || failed=1
+    cargo nextest run --workspace -- ${skipped:+--skip "$skipped"} || failed=1
     echo "The slowest tests, in seconds:"
     sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
         "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
@@ -66,7 +79,7 @@ if cargo nextest --version >/dev/null 2>&1; then
     fi
 else
     # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
-    RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast || failed=1
+    RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- ${skipped:+--skip "$skipped"} || failed=1
 fi
 [ -z "$failed" ]
 if [ -n "${MUSTER_TEST_LONG-}" ]; then

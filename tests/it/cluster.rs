@@ -197,6 +197,15 @@ impl Cluster {
         })
     }
 
+    /// As [`Cluster::with_prepared`], made by the programs of another build. Daemons that are started again are this build's.
+    pub(crate) fn of_build(programs: &Path, args: &[&str], prepare: impl FnOnce(&Self)) -> Self {
+        Self::made(args, prepare, |command| {
+            let mut other = Command::new(programs.join("muster-devcluster"));
+            other.args(command.get_args());
+            other
+        })
+    }
+
     fn made(args: &[&str], prepare: impl FnOnce(&Self), wrap: impl FnOnce(Command) -> Command) -> Self {
         // Socket paths are short, so the directory is not the target directory's.
         let cluster =

@@ -57,7 +57,7 @@ pub(crate) fn isolated_cluster(nodes: u32, setup: &str) -> Cluster {
     cluster
 }
 
-fn give_guest(cluster: &Cluster, nodes: u32) {
+pub(crate) fn give_guest(cluster: &Cluster, nodes: u32) {
     for node in 1..=nodes {
         let folder = cluster.node_dir(node).join("os");
         fs::create_dir_all(&folder).unwrap();

@@ -50,5 +50,6 @@ mod store_damage;
 mod tidy;
 mod told;
 mod tools;
+mod upgrade;
 mod verify;
 mod web;

@@ -1,6 +1,6 @@
 //! What tests of all subjects use: whether a process lives, and what to do where this machine can't run a test.
 
-use std::{fs, io::Write, path::Path};
+use std::{fs, io::Write, path::Path, process::Command};
 
 pub(crate) use muster_devcluster::is_alive;
 use rustix::process::Pid;
@@ -21,4 +21,11 @@ pub(crate) fn not_run(what: &str) {
 pub(crate) fn lives(pid_file: &Path) -> bool {
     let text = fs::read_to_string(pid_file).unwrap();
     is_alive(Pid::from_raw(text.trim().parse().unwrap()).unwrap())
+}
+
+/// Returns the path of Debian's libfaketime, which depends on the machine.
+pub(crate) fn faketime() -> String {
+    let output = Command::new("faketime").args(["now", "sh", "-c", "echo $LD_PRELOAD"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }

@@ -19,6 +19,7 @@ mod replay;
 mod requests;
 mod scripts;
 mod submit;
+mod upgrade;
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -41,7 +42,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 11] = [
+pub const TARGETS: [Target; 12] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
@@ -53,6 +54,7 @@ pub const TARGETS: [Target; 11] = [
     Target { name: "requests", read: requests::read, seeds: requests::seeds },
     Target { name: "scripts", read: scripts::read, seeds: scripts::seeds },
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
+    Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
 ];
 
 /// An example of an operation, with its cluster.

@@ -2,17 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use super::remote::remote;
 use crate::cluster::{Cluster, run, wait_for};
-
-/// Debian's libfaketime, whose place depends on the machine.
-fn faketime() -> String {
-    let mut ask = Command::new("faketime");
-    ask.args(["now", "sh", "-c", "echo $LD_PRELOAD"]);
-    run(ask).exits(0).stdout.trim().to_owned()
-}
+use crate::tools::faketime;
 
 /// Has a daemon that is started go by a clock which a file sets.
 fn start(cluster: &Cluster, daemon: &str, offset: &Path) {

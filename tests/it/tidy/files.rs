@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The repository's top directory.
-pub(super) fn top() -> PathBuf {
+pub(crate) fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
@@ -85,12 +85,12 @@ impl Source {
 }
 
 /// Reads a file of the repository.
-pub(super) fn read(path: &str) -> String {
+pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(top().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Fails with one line for each finding.
 #[track_caller]
-pub(super) fn nothing_found(findings: &[String]) {
+pub(crate) fn nothing_found(findings: &[String]) {
     assert!(findings.is_empty(), "{} found:\n{}", findings.len(), findings.join("\n"));
 }

@@ -2,7 +2,7 @@
 //! test. Lists of exceptions may only get shorter.
 
 mod circles;
-mod files;
+pub(crate) mod files;
 pub(crate) mod hook_reference;
 mod layout;
 mod operations;

@@ -1,0 +1,166 @@
+//! A migration survives `kill -9` at any point: the next start gives what an undisturbed one gives, and the old state is kept.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::process::ExitStatusExt,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use rusqlite::Connection;
+
+use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, recorded::unpack};
+use crate::{
+    cluster::{devcluster_program, run, wait_for},
+    python::tests_dir,
+};
+
+/// Points that are tried in the daily run, spread over all.
+const POINTS_DAILY: usize = 12;
+
+type Content = BTreeMap<String, Vec<u8>>;
+
+#[test]
+fn the_store_of_5759b74_survives_kills_during_its_migration() {
+    survives_kills(BEFORE_RAFT, "master", store);
+}
+
+#[test]
+fn the_store_of_8560023_survives_kills_during_its_migration() {
+    survives_kills(FIRST_RAFT, "master", store);
+}
+
+#[test]
+fn a_node_of_5759b74_survives_kills_during_its_migration() {
+    survives_kills(BEFORE_RAFT, "node", |directory| {
+        let mut files = files(directory);
+        // A write that was cut short leaves its temporary file.
+        files.retain(|name, _| !name.ends_with(".new"));
+        files
+    });
+}
+
+fn survives_kills(release: &str, daemon: &'static str, content: fn(&Path) -> Content) {
+    let host = Host::new(release, daemon);
+    host.reset();
+    let old = content(&host.state(daemon));
+    assert!(!host.start(None));
+    let (migrated, copy) = (content(&host.state(daemon)), format!("{daemon}.before-{VERSION}"));
+    let kept = content(&host.state(&copy));
+    assert!(migrated != old && !kept.is_empty() && kept.iter().all(|(name, value)| old[name] == *value));
+
+    let is_killed = |point| {
+        host.reset();
+        host.start(Some(point))
+    };
+    let beyond = (4..).map(|power| 1 << power).find(|point| !is_killed(*point)).unwrap();
+    let step = if std::env::var_os("MUSTER_TEST_LONG").is_some() { 1 } else { beyond / POINTS_DAILY };
+    let mut kills = 0;
+    for point in (1..beyond).step_by(step).take_while(|point| is_killed(*point)) {
+        kills += 1;
+        assert!(!host.start(None));
+        assert!(content(&host.state(daemon)) == migrated, "the state differs after a kill at point {point}");
+        assert!(content(&host.state(&copy)) == kept, "the copy differs after a kill at point {point}");
+    }
+    assert!(kills >= POINTS_DAILY / 2, "{kills} kills");
+}
+
+/// Reads the records that no starting master changes, live and archived, and the store's format.
+fn store(directory: &Path) -> Content {
+    // Opening would merge the write-ahead log, so a copy is opened.
+    let temp = tempfile::tempdir().unwrap();
+    for name in ["cluster.db", "cluster.db-wal"].into_iter().filter(|name| directory.join(name).exists()) {
+        fs::copy(directory.join(name), temp.path().join(name)).unwrap();
+    }
+    let store = Connection::open(temp.path().join("cluster.db")).unwrap();
+    let sql = "SELECT key, value FROM records WHERE key GLOB '[cegin]*' AND key NOT GLOB 'cl[eu]*' AND key != 'next_job'
+               UNION ALL SELECT key, value FROM records WHERE key >= 'finished/' AND key < 'finished/00000000000000000060'
+               UNION ALL SELECT key, value FROM archive WHERE key < 'job/00000000000000000060'
+               UNION ALL SELECT 'ca', value ->> '$.data.ca' FROM records WHERE key = 'cluster_keys'
+               UNION ALL SELECT 'format', format('%d', value ->> '$.data.format') FROM records WHERE key = 'meta'";
+    let mut select = store.prepare(sql).unwrap();
+    let rows = select.query_map([], |row| Ok((row.get(0)?, row.get::<_, String>(1)?.into_bytes()))).unwrap();
+    rows.map(Result::unwrap).collect()
+}
+
+fn files(directory: &Path) -> Content {
+    let mut found = Content::new();
+    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        let (name, kind) = (entry.file_name().into_string().unwrap(), entry.file_type().unwrap());
+        if kind.is_dir() {
+            found.extend(
+                files(&entry.path()).into_iter().map(|(inner, bytes)| (format!("{name}/{inner}"), bytes)),
+            );
+        } else if kind.is_file() {
+            found.insert(name, fs::read(entry.path()).unwrap());
+        }
+    }
+    found
+}
+
+/// One daemon of node1, without a network.
+struct Host {
+    temp: tempfile::TempDir,
+    daemon: &'static str,
+}
+
+impl Host {
+    fn new(release: &str, daemon: &'static str) -> Self {
+        let host =
+            Host { temp: tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap(), daemon };
+        unpack(release, host.temp.path());
+        let mut compile = Command::new("cc");
+        compile
+            .args(["-shared", "-fPIC", "-o"])
+            .arg(host.path("kill_at.so"))
+            .arg(tests_dir().join("it/upgrade/kill_at.c"));
+        run(compile).exits(0);
+        let places = ["state", "run", "hooks", "storage", "os", "export"];
+        let places = places.map(|name| format!("{name}_dir = {:?}\n", host.path("host").join(name)));
+        fs::write(host.path("config.toml"), format!("name = 'node1'\n{}", places.concat())).unwrap();
+        host
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.temp.path().join(name)
+    }
+
+    fn state(&self, name: &str) -> PathBuf {
+        self.path("host/state").join(name)
+    }
+
+    /// Puts the release's files back.
+    fn reset(&self) {
+        let mut copy = Command::new("sh");
+        copy.current_dir(self.temp.path()).args(["-ec", "rm -rf host; cp -a node1 host"]);
+        run(copy).exits(0);
+    }
+
+    /// Runs the daemon until it listens or kills itself at `point`, and returns whether it did the latter.
+    fn start(&self, point: Option<usize>) -> bool {
+        let socket = self.path("host/run").join(format!("{}.sock", self.daemon));
+        fs::remove_file(&socket).ok();
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--net", "env"]);
+        if let Some(point) = point {
+            command.args([
+                format!("KILL_AT={point}"),
+                format!("LD_PRELOAD={}", self.path("kill_at.so").display()),
+            ]);
+        }
+        command.arg(devcluster_program().with_file_name(format!("muster-{}d", self.daemon)));
+        command.arg("--config").arg(self.path("config.toml"));
+        let mut child = command
+            .stdout(Stdio::null())
+            .stderr(fs::File::create(self.path("log")).unwrap())
+            .spawn()
+            .unwrap();
+        wait_for("the daemon listens or ends", || socket.exists() || child.try_wait().unwrap().is_some());
+        let listens = socket.exists();
+        child.kill().unwrap();
+        let status = child.wait().unwrap();
+        assert_eq!(status.signal(), Some(libc::SIGKILL), "{}", fs::read_to_string(self.path("log")).unwrap());
+        !listens
+    }
+}

@@ -1,0 +1,16 @@
+//! Upgrades from the released commits. `tests/releases` has what each release wrote, and the scripts that record it.
+
+mod crashes;
+mod incompatible;
+mod interface;
+mod listings;
+mod newer;
+mod real_releases;
+mod recorded;
+mod state;
+
+/// The release before Raft, with store format 2.
+const BEFORE_RAFT: &str = "5759b74";
+/// The first release with Raft, with store format 1.
+const FIRST_RAFT: &str = "8560023";
+const VERSION: &str = env!("CARGO_PKG_VERSION");

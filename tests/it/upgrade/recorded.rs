@@ -1,0 +1,142 @@
+//! A recorded cluster of an earlier release, unpacked for the daemons of this build.
+
+use std::{
+    fs,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixListener},
+    },
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use rustix::time::{ClockId, clock_gettime};
+use serde_json::Value;
+
+use super::BEFORE_RAFT;
+use crate::{
+    cluster::{Cluster, Output, run, start, wait_for, wait_until},
+    python::tests_dir,
+    tools::faketime,
+};
+
+/// The other tests of a release have finished with its addresses by then.
+const TURN_LIMIT: Duration = Duration::from_secs(1200);
+
+pub(super) fn release_dir(release: &str) -> PathBuf {
+    tests_dir().join("releases").join(release)
+}
+
+pub(super) fn unpack(release: &str, into: &Path) {
+    let mut tar = Command::new("tar");
+    tar.arg("--no-same-owner").arg("-xJf").arg(release_dir(release).join("state.tar.xz")).arg("-C").arg(into);
+    run(tar).exits(0);
+}
+
+/// Waits until no other test uses a loopback network. Recorded addresses can't be changed.
+pub(super) fn lock_network(network: &str) -> UnixListener {
+    let name = SocketAddr::from_abstract_name(format!("muster-devcluster/{network}")).unwrap();
+    let mut lock = None;
+    wait_until(TURN_LIMIT, || {
+        lock = UnixListener::bind_addr(&name).ok();
+        lock.is_some()
+    });
+    lock.expect("the network is free")
+}
+
+pub(super) struct Recorded {
+    pub(super) cluster: Cluster,
+    pub(super) release: &'static str,
+    /// The content of `listings.json`.
+    pub(super) recording: Value,
+    /// Seconds that the programs' clocks are ahead of the real one.
+    offset_s: i64,
+    /// Dropped after the cluster.
+    _network: UnixListener,
+}
+
+impl Recorded {
+    /// Unpacks a release's hosts, whose daemons do not run yet. Their clocks will be `later_s` seconds after the recording,
+    /// whatever today's date is.
+    pub(super) fn unpack(release: &'static str, later_s: i64) -> Self {
+        let recording = fs::read(release_dir(release).join("listings.json")).unwrap();
+        let recording: Value = serde_json::from_slice(&recording).unwrap();
+        let network = recording["network"].as_str().unwrap();
+        let lock = lock_network(network);
+        let cluster = Cluster::with(&["--nodes", "4", "--masters", "3", "--bare", "--hosts", network]);
+        for daemon in ["master", "master2", "master3", "node1", "node2", "node3", "node4"] {
+            cluster.devcluster(&["kill", daemon]).exits(0);
+        }
+        for node in 1..=4 {
+            fs::remove_dir_all(cluster.node_dir(node).join("state")).unwrap();
+            let config = cluster.node_dir(node).join("noded.toml");
+            let root = cluster.dir().join("root");
+            fs::write(&config, format!("{}host_root = {root:?}\n", fs::read_to_string(&config).unwrap()))
+                .unwrap();
+        }
+        unpack(release, cluster.dir());
+        // Not through the C library, in case this test itself runs under a faked clock.
+        let offset_s =
+            recording["time"].as_i64().unwrap() + later_s - clock_gettime(ClockId::Realtime).tv_sec;
+        Self { cluster, release, recording, offset_s, _network: lock }
+    }
+
+    /// Gives a command the cluster's clock.
+    pub(super) fn at_its_time(&self, mut command: Command) -> Command {
+        command.env("LD_PRELOAD", faketime()).env("FAKETIME", format!("{:+}", self.offset_s));
+        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        command
+    }
+
+    /// Starts daemons side by side, since master candidates wait for each other.
+    pub(super) fn start(&self, daemons: &[&str]) {
+        let begin =
+            |daemon: &&str| start(self.at_its_time(self.cluster.devcluster_command(&["start", daemon])), "");
+        for starting in daemons.iter().map(begin).collect::<Vec<_>>() {
+            starting.finish().exits(0);
+        }
+    }
+
+    /// Starts all daemons, and waits until node1 is the master, as it was, and has heard from all nodes.
+    pub(super) fn start_all(&self) {
+        self.start(&["node1", "node2", "node3", "node4"]);
+        self.start(&["master", "master2", "master3"]);
+        self.wait_for_nodes();
+    }
+
+    pub(super) fn wait_for_nodes(&self) {
+        wait_for("all nodes report", || {
+            let nodes = self.cluster.gnt("node list --live --no-headers -o state");
+            nodes.stdout.split_whitespace().eq(["online"; 3])
+        });
+    }
+
+    /// Resumes the queue, and waits for the jobs that the release left unfinished. Returns their statuses.
+    pub(super) fn finish_jobs(&self) -> Vec<String> {
+        self.cluster.ok("cluster queue info --json").says(&["\"paused\": true"]);
+        self.cluster.ok("cluster queue resume");
+        let unfinished = self.cluster.jobs().into_iter().filter(|job| job.reason == "unfinished");
+        let statuses = unfinished.map(|job| format!("{:?}", self.cluster.job_end(job.id).status()));
+        let statuses = statuses.collect();
+        if self.release != BEFORE_RAFT {
+            wait_for("node1 is the master", || {
+                self.cluster.gnt("cluster master-failover -f").status.success()
+            });
+            self.wait_for_nodes();
+        }
+        statuses
+    }
+
+    /// Runs `gnt` over the network with one of the recorded client certificates.
+    pub(super) fn remote(&self, client: &str, line: &str) -> Output {
+        let mut command = self.cluster.gnt_command(&line.split_whitespace().collect::<Vec<_>>());
+        let files = self.cluster.dir().join(client);
+        command.env_remove("MUSTER_SOCKET").env("MUSTER_MASTER", format!("{}:1810", self.cluster.address(1)));
+        command
+            .env("MUSTER_CERT", files.with_extension("pem"))
+            .env("MUSTER_KEY", files.with_extension("key"));
+        command.env("MUSTER_CA", self.cluster.dir().join("clients/ca.pem"));
+        run(self.at_its_time(command))
+    }
+}

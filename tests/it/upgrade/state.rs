@@ -1,0 +1,159 @@
+//! The directories and backups of each release, opened by this build.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, listings::compare, recorded::Recorded};
+use crate::{
+    cluster::{Cluster, wait_for},
+    guests::disk_file,
+};
+
+const SOON_S: i64 = 30;
+/// Certificates last for months, and the CA for ten years.
+const AFTER_ALL_CERTIFICATES_S: i64 = 30 * 365 * 86_400;
+
+#[test]
+fn a_cluster_of_5759b74_opens_whole_and_works() {
+    let recorded = opens_whole_and_works(BEFORE_RAFT);
+    let cluster = &recorded.cluster;
+    assert!(cluster.log("master2").contains("had handed the master role to node1"));
+    let advice = "gnt-node modify --master-candidate yes node2";
+    assert!(cluster.log("master").contains(advice));
+    cluster.ok("cluster verify").says(&[advice]);
+    cluster.ok("node modify --master-candidate yes node2");
+    cluster.gnt_at(2, "cluster master-failover -f").exits(0);
+    cluster.gnt_at(2, "cluster verify").exits(0).does_not_say("ENODE");
+    for (node, directory) in [(1, "master"), (2, "master"), (3, "node")] {
+        let state = cluster.node_dir(node).join("state");
+        assert!(state.join(format!("{directory}.before-{VERSION}/ca.pem")).exists());
+        assert!(!state.join("master/ca.key").exists());
+    }
+}
+
+#[test]
+fn a_cluster_of_8560023_opens_whole_and_works() {
+    let recorded = opens_whole_and_works(FIRST_RAFT);
+    let copy = |node| recorded.cluster.node_dir(node).join(format!("state/master.before-{VERSION}"));
+    assert!((1..=3).all(|node| copy(node).join("log.db").exists()));
+    recorded.cluster.ok("node modify --master-candidate no node3");
+    wait_for("a former candidate keeps no keys", || !copy(3).exists());
+}
+
+fn opens_whole_and_works(release: &'static str) -> Recorded {
+    let recorded = Recorded::unpack(release, SOON_S);
+    let cluster = &recorded.cluster;
+    recorded.start_all();
+    assert_eq!(recorded.finish_jobs(), ["Success", "Success"]);
+    cluster.ok("cluster remove-tags waited");
+    compare(&recorded, |_| true, &[]);
+
+    recorded.remote("clients/ci", "instance list").exits(0).says(&["web1"]);
+    assert!(!recorded.remote("revoked/gone", "instance list").status.success());
+    a_pre_hook_denies_and_then_allows(cluster);
+    what_was_left_undone_is_repaired(&recorded);
+    the_export_is_imported(cluster);
+    cluster.ok("instance failover -f db1");
+    cluster.ok("node add --node-group default node4");
+    cluster.ok("cluster renew-certs");
+    cluster.ok("hooks diff");
+    cluster.ok("cluster verify");
+    for daemon in ["master", "master2", "master3", "node1", "node2", "node3", "node4"] {
+        assert!(!cluster.log(daemon).contains("damaged"), "{daemon}");
+    }
+    recorded
+}
+
+fn a_pre_hook_denies_and_then_allows(cluster: &Cluster) {
+    // This script is in the hook set that the release distributed.
+    cluster
+        .gnt("instance add -t diskless -n node2 -o none denied1")
+        .exits(1)
+        .says(&["10-names", "not this name"]);
+    let add = "instance add -t diskless -n node2 -o none new1";
+    cluster.script(2, "instance-add-pre.d", "20-room", "echo 'no room'; exit 1");
+    cluster.gnt(add).exits(1).says(&["denied", "node2", "no room"]);
+    cluster.gnt("instance info new1").exits(1);
+    cluster.script(2, "instance-add-pre.d", "20-room", "exit 0");
+    cluster.ok(add);
+    assert_eq!(cluster.instance("new1").status, "running");
+}
+
+fn what_was_left_undone_is_repaired(recorded: &Recorded) {
+    let cluster = &recorded.cluster;
+    let broken = cluster.jobs().into_iter().find(|job| job.summary.contains("broken1")).unwrap().id;
+    let findings = cluster.gnt("cluster verify").exits(1);
+    findings.says(&["ECLEANUP", "EUNDO", "of broken1 on node3", &format!("gnt-job repair {broken}")]);
+    cluster.faults(3, "");
+    cluster.ok(&format!("job repair {broken}"));
+    // The master tries a cleanup again when its node comes back.
+    cluster.devcluster(&["kill", "node3"]).exits(0);
+    recorded.start(&["node3"]);
+    wait_for("the cleanup is done", || cluster.gnt("cluster verify").status.success());
+}
+
+fn the_export_is_imported(cluster: &Cluster) {
+    let export = &cluster.exports()[0].uuid;
+    cluster.ok(&format!("backup import -t file -n node1 --src-node node3 --src-dir {export} copy2"));
+    let disk = fs::read(disk_file(cluster, "node1", &cluster.instance("copy2").disks[0].uuid)).unwrap();
+    assert!(disk.starts_with(b"disk of web1"));
+}
+
+#[test]
+fn a_cluster_of_5759b74_opens_whole_after_its_certificates_have_expired() {
+    opens_after_expiry(BEFORE_RAFT);
+}
+
+#[test]
+fn a_cluster_of_8560023_opens_whole_after_its_certificates_have_expired() {
+    opens_after_expiry(FIRST_RAFT);
+}
+
+fn opens_after_expiry(release: &'static str) {
+    let recorded = Recorded::unpack(release, AFTER_ALL_CERTIFICATES_S);
+    recorded.start_all();
+    recorded.finish_jobs();
+    recorded.cluster.gnt("cluster remove-tags waited");
+    let cluster: Value = serde_json::from_str(&recorded.cluster.ok("cluster info --json").stdout).unwrap();
+    assert!(cluster["ca_days"].as_i64().unwrap() < 0, "{cluster}");
+    // The request to join has expired, and the master renews the nodes' certificates by itself.
+    compare(
+        &recorded,
+        |command| !command.starts_with("node pending"),
+        &["fingerprints", "certificate_fingerprint"],
+    );
+}
+
+#[test]
+fn a_backup_of_5759b74_is_restored() {
+    backup_is_restored(BEFORE_RAFT);
+}
+
+#[test]
+fn a_backup_of_8560023_is_restored() {
+    backup_is_restored(FIRST_RAFT);
+}
+
+fn backup_is_restored(release: &'static str) {
+    let recorded = Recorded::unpack(release, SOON_S);
+    let cluster = &recorded.cluster;
+    let backup = cluster.dir().join("backup.db");
+    let before = fs::read(&backup).unwrap();
+    if release == BEFORE_RAFT {
+        // The CA files that its backups need are still there.
+        fs::remove_file(cluster.node_dir(1).join("state/master/cluster.db")).unwrap();
+    }
+    let restored = cluster.program("masterd", 1, &["--restore", backup.to_str().unwrap()]).exits(0);
+    restored
+        .says(&["restored cluster released", "3 instances", "4 archived jobs"])
+        .does_not_say("trust-master");
+    assert_eq!(fs::read(&backup).unwrap(), before);
+    recorded.start(&["node1", "node2", "node3"]);
+    // The nodes have seen commits that came after the backup.
+    cluster.accept_loss(1);
+    recorded.start(&["master"]);
+    recorded.wait_for_nodes();
+    compare(&recorded, |_| true, &[]);
+    recorded.remote("clients/ci", "instance reboot db1").exits(0);
+}

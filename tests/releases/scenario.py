@@ -1,0 +1,161 @@
+"""The cluster that is recorded: one of every kind of record, and a job of nearly every operation.
+
+Every line must work with every release. tests/it/upgrade relies on the names.
+"""
+
+import re
+
+from hosts import wait_for
+
+OPERATIONS = """
+cluster modify --hook-warn-limit 2m --allow-command /bin/true --allow-file /etc/motd
+cluster rename -f released
+cluster add-tags prod gone
+cluster remove-tags gone
+group add first
+group rename first rack2
+group modify --alloc-policy last_resort rack2
+group assign-nodes rack2 node3
+group add-tags rack2 upstairs
+group add spare
+group remove spare
+network add --network 192.0.2.0/24 --gateway 192.0.2.1 --tags office lan
+network modify --add-reserved-ips 192.0.2.9 lan
+network connect --nic-parameters mode=bridged,link=br0 lan default rack2
+network add --network 198.51.100.0/24 spare
+network connect --nic-parameters mode=bridged,link=br1 spare default
+network disconnect spare default
+network remove spare
+node add-tags node2 ssd
+instance add -t file -n node2 -s 2M -o marker --network lan --ip pool --tags www web1
+instance add -t mirror -n node1:node2 -s 2M --swap-size 1M -o marker db1
+instance add -t diskless -n node3 -o none --no-start old1
+instance rename old1 idle1
+instance modify -m 256M -p 2 idle1
+instance add-tags db1 sql
+instance reboot web1
+instance shutdown web1 db1
+instance grow-disk web1 sda 1M
+instance reinstall -f web1
+instance move -f -n node1 web1
+instance move -f -n node2 web1
+instance remove-mirror --disk sda --disk-id 1 db1
+instance add-mirror --disk sda -n node2 db1
+instance replace-disks -n node3 db1
+instance start web1 db1
+instance failover -f db1
+node evacuate -f --primary-only --ignore-unmovable node3
+backup export -n node3 web1
+backup import -t file -n node3 --src-node node3 --src-dir EXPORT copy1
+instance remove -f copy1
+cluster client-cert sign --role operator --out clients ci
+cluster client-cert sign --role reader --out revoked gone
+cluster client-cert revoke gone
+cluster renew-certs node2
+node modify --drained yes node3
+node modify --drained no node3
+hooks policy set instance-add-pre.d on_error=continue
+cluster modify --hooks-version 2
+cluster verify
+instance add --dry-run -t diskless -n node1 -o none dry1
+cluster modify --hooks-version 1
+"""
+
+LISTS = ["node list", "node pending", "instance list", "backup list", "job list", "group list", "network list", "os list", "os diagnose"]
+LISTS += ["hooks list", "hooks history", "hooks diff", "hooks policy list", "cluster client-cert list"]
+REPORTS = ["cluster info", "cluster getmaster", "cluster list-tags", "cluster search-tags .", "node info", "instance info", "group info"]
+REPORTS += ["network info", "os info", "node list-tags node2", "instance list-tags db1", "group list-tags rack2", "network list-tags lan"]
+
+
+def fields(hosts, command):
+    """Returns the fields of a list, which the refusal of an unknown one names."""
+    refusal = hosts.run("gnt", *command.split(), "-o", "no_such_field").stderr
+    return re.search(r"Known fields: ([\w./, -]+)", refusal).group(1).split(", ")
+
+
+def build(hosts):
+    write_site(hosts)
+    for number in [1, 2, 3, 4]:
+        hosts.start("noded", number)
+    hosts.start("masterd", 1)
+    hosts.gnt("cluster init --hypervisor fake dev")
+    for number in [2, 3, 4]:
+        token = hosts.gnt("node token create")["token"]
+        hosts.run("muster-noded", "join", "--config", hosts.node(number) / "noded.toml", "--token-file", "-", stdin=token).check_returncode()
+    hosts.gnt("node add node2")
+    hosts.gnt("node add node3")
+    change_masters(hosts)
+    hosts.gnt("hooks sync")
+    for line in OPERATIONS.strip().splitlines():
+        hosts.gnt(line.replace("EXPORT", hosts.gnt("backup list -o uuid")[0]["uuid"]) if "EXPORT" in line else line)
+    fail(hosts)
+    hosts.gnt("node token create")
+    hosts.gnt("job archive 1 2 3 4")
+    hosts.gnt("cluster backup backup.db")
+    for line in ["job wait 5", "job watch 5", "job autoarchive 100d", "cluster queue drain", "cluster queue undrain", "cluster queue info"]:
+        hosts.gnt(line)
+    for line in ["cluster command -n node1 /bin/true", "hooks lint hooks-source", "hooks init --dir examples", "hooks explain instance shutdown web1"]:
+        hosts.gnt(line)
+
+
+def write_site(hosts):
+    hosts.write("root/etc/os-release", 'ID=debian\nVERSION_ID="12"\n')
+    hosts.write("root/proc/cpuinfo", "processor\t: 0\nmodel name\t: Example CPU\n")
+    hosts.write("root/proc/meminfo", "MemTotal: 8388608 kB\n")
+    hosts.script("hooks-source/instance-add-pre.d/10-names", '[ "$GANETI_INSTANCE_NAME" != denied1 ] || { echo "not this name"; exit 1; }')
+    hosts.script("hooks-source/instance-add-post.d/90-note", 'echo "added $GANETI_INSTANCE_NAME"')
+    for number in [1, 2, 3, 4]:
+        hosts.write(f"node{number}/os/marker/ganeti_api_version", "20\n")
+        hosts.script(f"node{number}/os/marker/create", 'printf "disk of %s" "$INSTANCE_NAME" | dd of="$DISK_0_PATH" conv=notrunc status=none')
+        for name in ["import", "export", "rename"]:
+            hosts.script(f"node{number}/os/marker/{name}", "exit 0")
+    for name in ["clients", "revoked"]:
+        (hosts.directory / name).mkdir()
+
+
+def change_masters(hosts):
+    """Makes node2 the master and node1 again, so that node2 keeps whatever a former master keeps."""
+    has_raft = hosts.offers("gnt", "--no-voting", "cluster", "master-failover")
+    for number in [2, 3] if has_raft else [2]:
+        hosts.start("masterd", number, *([] if has_raft else ["--standby"]))
+        hosts.gnt(f"node modify --master-candidate yes node{number}")
+    hosts.gnt("cluster master-failover -f", node=2)
+    if not has_raft:
+        hosts.stop(("masterd", 1))
+        hosts.start("masterd", 1, "--standby")
+    wait_for("node1 knows the master", lambda: not has_raft or hosts.run("gnt", "node", "list").returncode == 0)
+    hosts.gnt("cluster master-failover -f")
+
+
+def fail(hosts):
+    """Leaves a denied job, a failed undo that was repaired, one that was not, and a cleanup that keeps failing."""
+    hosts.gnt("instance add -t diskless -n node2 -o none denied1", code=1)
+    faults = '[guest_start]\nfail = "no memory"\n[disk_remove]\nfail = "device busy"\n'
+    hosts.write("node1/state/node/faults.toml", faults)
+    job = hosts.gnt("instance add -t file -n node1 -s 1M -o none repaired1", code=1)
+    (hosts.node(1) / "state/node/faults.toml").unlink()
+    hosts.gnt(f"job repair {job['id']}")
+    hosts.gnt("instance add -t file -n node3 -s 1M -o none --no-start removed1")
+    hosts.write("node3/state/node/faults.toml", faults)
+    hosts.gnt("instance add -t file -n node3 -s 1M -o none broken1", code=1)
+    hosts.run("gnt", "instance", "remove", "-f", "removed1")
+    hosts.gnt("cluster verify", code=1)
+
+
+def listings(hosts):
+    """Returns what each listing prints, with all of its fields."""
+    hosts.gnt("node list --live")
+    last_job = max(job["id"] for job in hosts.gnt("job list -o id"))
+    commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in LISTS]
+    commands += REPORTS + [f"job info {job}" for job in range(1, last_job + 1)]
+    return {command: hosts.gnt(command) for command in commands}
+
+
+def leave_jobs_unfinished(hosts):
+    """Leaves a job in a step, and one that waits in a paused queue."""
+    hosts.write("node2/state/node/faults.toml", "[guest_reboot]\ndelay_ms = 600000\n")
+    job = hosts.gnt("instance reboot --submit --reason unfinished web1")["id"]
+    wait_for("the reboot has reached its node", lambda: any((hosts.node(2) / "state/node/calls/node").glob(f"{job}-*")))
+    (hosts.node(2) / "state/node/faults.toml").unlink()
+    hosts.gnt("cluster queue pause")
+    hosts.gnt("cluster add-tags --submit --reason unfinished waited")
