@@ -153,6 +153,9 @@ fn pages_name_files_that_are_there() {
         "ARCHITECTURE.md",
         "docs/guide.md",
         "docs/master-is-gone.md",
+        "docs/upgrading.md",
+        "CHANGELOG.md",
+        "tests/releases/README.md",
         "deploy/examples/hooks/README.md",
     ] {
         let text = read(page);
