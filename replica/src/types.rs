@@ -1,4 +1,4 @@
-//! What the library has to know of this crate's types, and the checksum of log rows.
+//! The type configuration of openraft, and the checksum of log rows.
 
 use std::{fmt, sync::Arc};
 
