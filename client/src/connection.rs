@@ -87,7 +87,7 @@ fn endpoints(flags: &Connection, env: impl Fn(&str) -> Option<OsString>) -> Resu
         key: key.clone(),
         ca: ca.clone(),
     };
-    Ok(address.split(',').map(at).collect())
+    Ok(address.split(',').map(str::trim).map(at).collect())
 }
 
 /// The master's name by the facts of this host's node, where its own socket is what would be asked.

@@ -5,6 +5,7 @@
 pub mod calls;
 pub mod certificates;
 pub mod disk_template;
+pub mod duration;
 pub mod edit;
 pub mod engine;
 pub mod explain;

@@ -46,6 +46,8 @@ pub enum LockName<'a> {
     Exports(&'a NodeName),
     /// An address that an instance gets.
     Ip(IpAddr),
+    /// A MAC address that an import restores.
+    Mac(&'a str),
     /// The cluster's own tags.
     ClusterTags,
     /// A node's tags.
@@ -76,6 +78,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Export(export, node) => write!(f, "export:{export}@{node}"),
             LockName::Exports(node) => write!(f, "exports:{node}"),
             LockName::Ip(ip) => write!(f, "ip:{ip}"),
+            LockName::Mac(mac) => write!(f, "mac:{mac}"),
             LockName::ClusterTags => f.write_str("cluster-tags"),
             LockName::NodeTags(name) => write!(f, "node-tags:{name}"),
             LockName::ClusterParameters => f.write_str("cluster-parameters"),

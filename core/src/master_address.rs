@@ -56,7 +56,7 @@ impl FromStr for MasterIp {
     fn from_str(text: &str) -> Result<Self, MasterIpError> {
         let parse = || {
             let (ip, prefix) = text.split_once('/').map_or((text, None), |(ip, prefix)| (ip, Some(prefix)));
-            let ip: IpAddr = ip.parse().ok()?;
+            let ip = ip.parse::<IpAddr>().ok()?.to_canonical();
             let prefix = match prefix {
                 None => bits(ip),
                 Some(prefix) => prefix.parse().ok().filter(|prefix| (1..=bits(ip)).contains(prefix))?,

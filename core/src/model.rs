@@ -17,7 +17,7 @@ use crate::{
     hooks::HookPolicy,
     hypervisor::HypervisorParams,
     master_address::MasterAddress,
-    names::{ClientName, ClusterName, DiskName, InstanceName, NodeName, OsName},
+    names::{ClientName, ClusterName, DiskName, InstanceName, NetworkName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
     shared_map::SharedMap,
@@ -252,6 +252,28 @@ pub struct Export {
     pub created_ms: u64,
     /// The guest was not running while it was copied.
     pub did_shutdown: bool,
+    /// The instance's NIC; `None` in exports of releases before 0.2.0, which saved neither it nor the tags.
+    #[serde(default)]
+    pub nic: Option<ExportedNic>,
+    #[serde(default)]
+    pub tags: Tags,
+}
+
+/// The NIC of an exported instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportedNic {
+    pub mac: String,
+    pub ip: Option<IpAddr>,
+    /// The UUID finds a network that was renamed since, and the name one that was recreated.
+    pub network: Option<(Uuid, NetworkName)>,
+}
+
+impl ExportedNic {
+    /// Describes an instance's present NIC.
+    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
+        let network = cluster.network_of(instance).map(|network| (network.uuid, network.name.clone()));
+        ExportedNic { mac: instance.mac.clone(), ip: instance.ip, network }
+    }
 }
 
 /// A remote client that may use the cluster.

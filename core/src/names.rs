@@ -26,16 +26,16 @@ impl NameError {
     }
 }
 
-fn name_check(what: &'static str, text: &str) -> Result<(), NameError> {
-    let why = if text.is_empty() {
+fn check(what: &'static str, text: &str, name: &str) -> Result<(), NameError> {
+    let why = if name.is_empty() {
         "it is empty"
-    } else if text.len() > NAME_BYTES_MAX {
+    } else if name.len() > NAME_BYTES_MAX {
         "it is longer than 253 characters"
-    } else if !text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.') {
-        "only lower-case letters, digits, hyphens and dots are allowed"
-    } else if text.split('.').any(str::is_empty) {
+    } else if !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)) {
+        "only letters, digits, hyphens, underscores and dots are allowed"
+    } else if name.split('.').any(str::is_empty) {
         "it starts or ends with a dot, or has two dots in a row"
-    } else if text.starts_with('-') {
+    } else if name.starts_with('-') {
         "it starts with a hyphen"
     } else {
         return Ok(());
@@ -43,8 +43,26 @@ fn name_check(what: &'static str, text: &str) -> Result<(), NameError> {
     Err(NameError { what, text: text.chars().take(ERROR_TEXT_CHARS_MAX).collect(), why })
 }
 
+/// Normalises a host name as DNS compares it: lower case, without a trailing dot.
+fn host_name(what: &'static str, text: &str) -> Result<String, NameError> {
+    let name = text.strip_suffix('.').filter(|name| !name.is_empty()).unwrap_or(text);
+    check(what, text, name)?;
+    Ok(name.to_ascii_lowercase())
+}
+
+/// Checks a name that keeps its case.
+fn label(what: &'static str, text: &str) -> Result<String, NameError> {
+    check(what, text, text)?;
+    Ok(text.to_owned())
+}
+
+/// Whether a value is the keyword `none`, in any case.
+pub fn is_none(text: &str) -> bool {
+    text.eq_ignore_ascii_case("none")
+}
+
 macro_rules! name_type {
-    ($(#[$doc:meta])* $name:ident, $what:literal) => {
+    ($(#[$doc:meta])* $name:ident, $what:literal, $normalize:ident) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String")]
@@ -56,8 +74,7 @@ macro_rules! name_type {
             /// # Errors
             /// When the text breaks the rules for names.
             pub fn parse(text: &str) -> Result<Self, NameError> {
-                name_check($what, text)?;
-                Ok($name(text.to_owned()))
+                $normalize($what, text).map($name)
             }
 
             /// The name as text.
@@ -86,8 +103,7 @@ macro_rules! name_type {
         impl TryFrom<String> for $name {
             type Error = NameError;
             fn try_from(text: String) -> Result<Self, NameError> {
-                name_check($what, &text)?;
-                Ok($name(text))
+                Self::parse(&text)
             }
         }
 
@@ -102,30 +118,35 @@ macro_rules! name_type {
 name_type!(
     /// A node's name: a label, never resolved by DNS.
     NodeName,
-    "node name"
+    "node name",
+    host_name
 );
-name_type!(InstanceName, "instance name");
-name_type!(ClusterName, "cluster name");
+name_type!(InstanceName, "instance name", host_name);
+name_type!(ClusterName, "cluster name", host_name);
 name_type!(
     /// The name of an OS definition; `none` makes empty disks.
     OsName,
-    "OS name"
+    "OS name",
+    label
 );
 name_type!(
     /// The name of a remote client's certificate.
     ClientName,
-    "client name"
+    "client name",
+    label
 );
 
 name_type!(
     /// The name of a group of nodes.
     GroupName,
-    "group name"
+    "group name",
+    label
 );
 name_type!(
     /// The name of a network.
     NetworkName,
-    "network name"
+    "network name",
+    label
 );
 
 impl OsName {
@@ -155,7 +176,9 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>)
 /// The known name nearest to an unknown one, if any is near enough to be meant.
 pub fn nearest<'a>(unknown: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let limit = (unknown.chars().count() / 3).max(2);
-    known.map(|name| (distance(unknown, name), name)).filter(|(d, _)| *d <= limit).min().map(|(_, name)| name)
+    let unknown = unknown.to_ascii_lowercase();
+    let distances = known.map(|name| (distance(&unknown, &name.to_ascii_lowercase()), name));
+    distances.filter(|(d, _)| *d <= limit).min().map(|(_, name)| name)
 }
 
 /// Number of single-character edits between two texts.
@@ -215,9 +238,20 @@ mod tests {
             assert!(NodeName::parse(good).is_ok(), "{good}");
         }
         let long = "a".repeat(254);
-        for bad in ["", "-a", ".a", "a.", "a..b", "A", "a b", "a\n", "a\0", "ä", long.as_str()] {
+        for bad in ["", ".", "-a", ".a", "a..", "a..b", "a b", "a\n", "a\0", "ä", long.as_str()] {
             assert!(NodeName::parse(bad).is_err(), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn host_names_are_normalized_and_other_names_keep_their_case() {
+        assert_eq!(InstanceName::parse("DB_1.Example.org.").unwrap().as_str(), "db_1.example.org");
+        assert_eq!(NodeName::parse("Node1.").unwrap().as_str(), "node1");
+        assert_eq!(GroupName::parse("Rack_1").unwrap().as_str(), "Rack_1");
+        assert_eq!(NetworkName::parse("officeNAT").unwrap().as_str(), "officeNAT");
+        assert_eq!(OsName::parse("My_os").unwrap().as_str(), "My_os");
+        assert!(OsName::parse("..").is_err() && GroupName::parse("a.").is_err());
+        assert_eq!(nearest("OFFICENAT", ["officeNAT"].into_iter()), Some("officeNAT"));
     }
 
     #[test]

@@ -158,7 +158,7 @@ impl MacPrefix {
     /// # Errors
     /// When it is none, or one of addresses of many receivers.
     pub fn parse(text: &str) -> Result<Self, RangeError> {
-        let octets: Vec<&str> = text.split(':').collect();
+        let octets: Vec<&str> = text.split([':', '-']).collect();
         let octet = |octet: &&str| octet.len() == 2 && octet.bytes().all(|b| b.is_ascii_hexdigit());
         if octets.len() != 3 || !octets.iter().all(octet) {
             return Err(wrong(text, "it must be three octets, for example aa:00:55"));
@@ -166,7 +166,7 @@ impl MacPrefix {
         if u8::from_str_radix(octets[0], 16).is_ok_and(|first| first & 1 == 1) {
             return Err(wrong(text, "the first octet must be even, because odd ones are for multicast"));
         }
-        Ok(MacPrefix(text.to_ascii_lowercase()))
+        Ok(MacPrefix(octets.join(":").to_ascii_lowercase()))
     }
 
     /// The octets as text.

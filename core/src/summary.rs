@@ -5,7 +5,7 @@ use crate::{
     engine::{Job, LogEntry, Outcome},
     hooks::{HookPhase, NodeReport, timestamp},
     names::NodeName,
-    text::{counted, visible},
+    text::{counted, visible, visible_line},
 };
 
 /// Width of the names of parts, so that the numbers stand below each other.
@@ -90,8 +90,7 @@ fn bash_array(names: &[&NodeName]) -> String {
 
 /// The first line of a file: which job it is about. One line, whatever the job's words hold.
 fn comment(job: &Job) -> String {
-    let line: String = end_line(job).chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-    format!("# {line}\n")
+    format!("# {}\n", visible_line(&end_line(job)))
 }
 
 fn end_word(job: &Job) -> String {

@@ -1,4 +1,4 @@
-//! Values as people read them: durations, counts, and names in the place of uuids.
+//! Text for display: durations, sizes, counts, and escapes for untrusted text.
 
 use crate::names::NodeName;
 
@@ -60,37 +60,60 @@ pub fn hooks_line(phase: &str, nodes: u32, scripts: u32, duration_ms: u64) -> St
     format!("{phase} hooks: {scripts} on {nodes}, {}", duration(duration_ms))
 }
 
-/// Bytes as text: control bytes (but newline and tab) and bytes that are no UTF-8 as `\xNN`.
-pub(crate) fn visible_bytes(bytes: &[u8]) -> String {
+/// Converts bytes to text without changing it. Only bytes that are not UTF-8 become `\xNN`.
+pub(crate) fn from_bytes(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            match c {
-                '\n' | '\t' => text.push(c),
-                c if c.is_control() => text.push_str(&c.escape_default().to_string()),
-                c => text.push(c),
-            }
-        }
-        for byte in chunk.invalid() {
-            text.push_str(&format!("\\x{byte:02x}"));
-        }
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")));
     }
     text
 }
 
-/// Text from elsewhere, its control characters made visible; newlines and tabs stay.
-pub fn visible(text: &str) -> String {
-    visible_bytes(text.as_bytes())
+/// Whether a character changes the direction of the text around it, or is a Unicode line break.
+pub fn is_layout_control(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The same on one line: newlines and tabs are made visible too.
+/// Replaces the characters that `is_escaped` selects by escapes such as `\r` or `\u{202e}`.
+pub fn escape(text: &str, is_escaped: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_escaped(c) { escaped.extend(c.escape_default()) } else { escaped.push(c) }
+    }
+    escaped
+}
+
+/// Escapes control characters and direction overrides for display. Tabs and line ends stay; CR LF is a line end.
+pub fn visible(text: &str) -> String {
+    let is_escaped = |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || is_layout_control(c);
+    escape(&text.replace("\r\n", "\n"), is_escaped)
+}
+
+/// Escapes text for display on one line: tabs and line ends too.
 pub fn visible_line(text: &str) -> String {
-    visible(text).replace('\n', "\\n").replace('\t', "\\t")
+    escape(text, |c| c.is_control() || is_layout_control(c))
+}
+
+/// Separates a message from the output of a program. Nothing after it is ever rewritten.
+pub(crate) const OUTPUT_MARKER: &str = "; output: ";
+
+/// Formats a program's output as the end of an error message; empty if there was none.
+pub fn output_suffix(output: &str) -> String {
+    if output.is_empty() { String::new() } else { format!("{OUTPUT_MARKER}{output}") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn controls_and_direction_overrides_are_escaped_for_display() {
+        assert_eq!(visible("a\r\nb\tc\rd\x1b"), "a\nb\tc\\rd\\u{1b}");
+        assert_eq!(visible("no\u{202e}sey\u{2066} \u{5d0}"), "no\\u{202e}sey\\u{2066} \u{5d0}");
+        assert_eq!(visible_line("a\r\nb\u{202e}"), "a\\r\\nb\\u{202e}");
+        assert_eq!(from_bytes(b"caf\xe9\r\n\x1b"), "caf\\xe9\r\n\x1b");
+    }
 
     #[test]
     fn sizes_for_people() {

@@ -9,16 +9,17 @@ use crate::{
     edit::Edit,
     model::{Cluster, Disk, Export, Instance},
     ops::Plan,
+    text::OUTPUT_MARKER,
 };
 
 /// Length of a uuid as text.
 const UUID_CHARS: usize = 36;
 
-/// The text with the names of what it is about: nodes know disks and instances by their uuids alone, people by their names.
-/// What a job's plan makes of an instance counts before what the configuration says.
+/// Replaces UUIDs by names, because nodes know disks and instances only by UUID. Paths, file names and the output of programs
+/// (see [`crate::text::output_suffix`]) stay as they are. The plan's edits take precedence over the configuration.
 pub fn with_names<'a>(text: &'a str, plan: Option<&Plan>, cluster: Option<&Cluster>) -> Cow<'a, str> {
     let mut named = String::new();
-    let mut rest = text;
+    let (mut rest, output) = text.split_at(text.find(OUTPUT_MARKER).unwrap_or(text.len()));
     while let Some((before, uuid, after)) = next_uuid(rest) {
         named.push_str(before);
         match name_of(uuid, plan, cluster) {
@@ -27,14 +28,13 @@ pub fn with_names<'a>(text: &'a str, plan: Option<&Plan>, cluster: Option<&Clust
         }
         rest = after;
     }
-    if named.is_empty() && rest.len() == text.len() {
+    if named.is_empty() {
         return Cow::Borrowed(text);
     }
-    named.push_str(rest);
-    Cow::Owned(named)
+    Cow::Owned(named + rest + output)
 }
 
-/// The first uuid, with the text before and after it.
+/// Finds the first UUID that is a word of its own, and returns it with the text before and after it.
 fn next_uuid(text: &str) -> Option<(&str, Uuid, &str)> {
     let dashes = text.match_indices('-').map(|(index, _)| index);
     // The first dash of a uuid follows eight digits.
@@ -42,7 +42,11 @@ fn next_uuid(text: &str) -> Option<(&str, Uuid, &str)> {
     starts.into_iter().find_map(|start| {
         let end = start + UUID_CHARS;
         let uuid = text.get(start..end).and_then(|part| Uuid::try_parse(part).ok())?;
-        Some((&text[..start], uuid, &text[end..]))
+        let (before, after) = (&text[..start], &text[end..]);
+        let starts_word = before.is_empty() || before.ends_with([' ', '(']);
+        let next = after.trim_start_matches(['.', ',', ':', ';', ')']);
+        let ends_word = next.is_empty() || next.starts_with(char::is_whitespace);
+        (starts_word && ends_word).then_some((before, uuid, after))
     })
 }
 
@@ -87,6 +91,16 @@ fn name_in(uuid: Uuid, instance: &Instance) -> Option<String> {
 mod tests {
     use super::*;
     use crate::ops::examples;
+
+    #[test]
+    fn paths_and_output_are_not_rewritten() {
+        let cluster = examples::cluster();
+        let disk = cluster.instances[&examples::instance_name("mail1")].disks[0].uuid;
+        let output = crate::text::output_suffix(&format!("no disk {disk} here"));
+        let kept = format!("/srv/{disk}.raw, /srv/{disk} and {disk}.raw, {disk}/log, id={disk}{output}");
+        let text = format!("disk {disk}: {kept}");
+        assert_eq!(with_names(&text, None, Some(&cluster)), format!("disk sda of mail1: {kept}"));
+    }
 
     #[test]
     fn people_read_names() {

@@ -4,7 +4,7 @@
 //! refused.
 
 use std::{
-    fs, io,
+    fs,
     net::{IpAddr, SocketAddr},
     num::NonZeroU32,
     ops::RangeInclusive,
@@ -14,14 +14,12 @@ use std::{
 use muster_core::names::{NameError, NodeName};
 use serde::Deserialize;
 
-use crate::{FileError, failed};
+use crate::{FileError, UserFile, UserFileError, failed};
 
 /// The kernel's limit for a unix socket's path, the ending zero not counted.
 pub const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// The name, in a node's directory, of the link to its data certificate.
 pub const DATA_CERTIFICATES: &str = "data";
-/// A configuration has a dozen lines; a file longer than this is another file.
-pub const CONFIG_BYTES_MAX: u64 = 64 * 1024;
 /// The host's name as the kernel knows it.
 const HOST_NAME_FILE: &str = "/proc/sys/kernel/hostname";
 
@@ -29,36 +27,12 @@ const HOST_NAME_FILE: &str = "/proc/sys/kernel/hostname";
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The file, or the host's name, can't be read.
+    /// The host's name can't be read.
     #[error(transparent)]
     Read(#[from] FileError),
-    /// The file is longer than [`CONFIG_BYTES_MAX`].
-    #[error("{path} is longer than {CONFIG_BYTES_MAX} bytes, so it can't be a configuration file")]
-    TooLong {
-        /// The file.
-        path: PathBuf,
-    },
-    /// The file isn't TOML, or has an unknown key.
-    #[error("{path} is not valid")]
-    Syntax {
-        /// The file.
-        path: PathBuf,
-        /// Where and why.
-        #[source]
-        source: Box<toml::de::Error>,
-    },
-    /// A value is not what the key needs.
-    #[error("{path}: {key} = {value:?}: {why}")]
-    Value {
-        /// The file.
-        path: PathBuf,
-        /// The key.
-        key: &'static str,
-        /// The value.
-        value: String,
-        /// What is wrong with it.
-        why: String,
-    },
+    /// The file can't be read, or a line of it is wrong.
+    #[error(transparent)]
+    File(#[from] UserFileError),
     /// No name is given, and the host's own does not serve.
     #[error("the host's name can't be this node's name; set `name` in {path}")]
     HostName {
@@ -167,20 +141,14 @@ impl Config {
     /// When the file can't be read, or something in it is wrong or unknown.
     pub fn load(daemon: Daemon, named: Option<&Path>) -> Result<Self, ConfigError> {
         let path = named.unwrap_or(daemon.config_file());
-        let text = match read(path) {
-            Err(ConfigError::Read(error)) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
-                String::new()
-            }
-            read => read?,
-        };
+        let file = UserFile::read_config(named, daemon.config_file())?;
         let host = fs::read_to_string(HOST_NAME_FILE).map_err(failed("read", Path::new(HOST_NAME_FILE)))?;
-        Self::parse(daemon, path, &text, &host.trim().to_ascii_lowercase())
+        Self::parse(daemon, path, &file, host.trim())
     }
 
-    fn parse(daemon: Daemon, path: &Path, text: &str, host: &str) -> Result<Self, ConfigError> {
-        let written: Written = toml::from_str(text)
-            .map_err(|source| ConfigError::Syntax { path: path.to_owned(), source: Box::new(source) })?;
-        let check = Check { path };
+    fn parse(daemon: Daemon, path: &Path, file: &UserFile, host: &str) -> Result<Self, ConfigError> {
+        let written: Written = file.toml()?;
+        let check = Check { file };
         let name = match &written.name {
             Some(name) => check.value("name", name, NodeName::parse(name))?,
             None => NodeName::parse(host)
@@ -278,15 +246,8 @@ impl Config {
     }
 }
 
-fn read(path: &Path) -> Result<String, ConfigError> {
-    if fs::metadata(path).map_err(failed("read", path))?.len() > CONFIG_BYTES_MAX {
-        return Err(ConfigError::TooLong { path: path.to_owned() });
-    }
-    Ok(fs::read_to_string(path).map_err(failed("read", path))?)
-}
-
 struct Check<'a> {
-    path: &'a Path,
+    file: &'a UserFile,
 }
 
 impl Check<'_> {
@@ -300,7 +261,7 @@ impl Check<'_> {
     }
 
     fn wrong(&self, key: &'static str, text: &str, why: String) -> ConfigError {
-        ConfigError::Value { path: self.path.to_owned(), key, value: text.to_owned(), why }
+        self.file.error_at_key(key, format!("{key} = {text:?}: {why}")).into()
     }
 }
 
@@ -315,7 +276,7 @@ fn parse_advertise(text: &str) -> Result<IpAddr, &'static str> {
     let ip: IpAddr = text.parse().map_err(|_| "an IP address is needed, without a port")?;
     match ip.is_unspecified() || ip.is_multicast() {
         true => Err("this is not the address of one host"),
-        false => Ok(ip),
+        false => Ok(ip.to_canonical()),
     }
 }
 
@@ -343,7 +304,12 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Config, ConfigError> {
-        Config::parse(Daemon::Master, Path::new("masterd.toml"), text, "host1")
+        parse_on(Daemon::Master, text, "Host1")
+    }
+
+    fn parse_on(daemon: Daemon, text: &str, host: &str) -> Result<Config, ConfigError> {
+        let path = Path::new("masterd.toml");
+        Config::parse(daemon, path, &UserFile::decode(path, text.into()).unwrap(), host)
     }
 
     #[test]
@@ -357,7 +323,7 @@ mod tests {
         assert_eq!(config.master_socket(), Path::new("/run/muster/master.sock"));
         assert_eq!(config.node_socket(), Path::new("/run/muster/node.sock"));
         assert_eq!(config.log, None);
-        let node = Config::parse(Daemon::Node, Path::new("noded.toml"), "", "host1").unwrap();
+        let node = parse_on(Daemon::Node, "", "host1").unwrap();
         assert_eq!(node.listen, "0.0.0.0:1811".parse().unwrap());
         assert_eq!((config.hooks_source, config.hooks_on_change), (None, false));
     }
@@ -392,7 +358,7 @@ mod tests {
     fn a_wrong_value_is_named_with_its_key() {
         let long = format!("run_dir = '/{}'", "x".repeat(120));
         for (text, why) in [
-            ("name = 'Node1'", "only lower-case letters"),
+            ("name = 'node 1'", "only letters"),
             ("listen = '1810'", "an IP address and a port"),
             ("listen = 'localhost:1810'", "an IP address and a port"),
             ("listen = '127.0.0.1:0'", "can't be 0"),
@@ -409,8 +375,11 @@ mod tests {
             (&long, "at most 107 are possible"),
         ] {
             let key = text.split(' ').next().unwrap();
-            let error = parse(text).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("masterd.toml: {key} = ")) && error.contains(why), "{error}");
+            let error = parse(&format!("# settings\n{text}")).unwrap_err().to_string();
+            assert!(
+                error.starts_with(&format!("masterd.toml, line 2: {key} = ")) && error.contains(why),
+                "{error}"
+            );
         }
     }
 
@@ -419,16 +388,14 @@ mod tests {
         for (text, why) in
             [("hook_dir = '/a'", "unknown field `hook_dir`"), ("listen = 1810", "expected a string")]
         {
-            let ConfigError::Syntax { source, .. } = parse(text).unwrap_err() else {
-                panic!("{text} was read")
-            };
-            assert!(source.to_string().contains(why), "{source}");
+            let error = parse(text).unwrap_err().to_string();
+            assert!(error.starts_with("masterd.toml, line 1: ") && error.contains(why), "{error}");
         }
     }
 
     #[test]
     fn a_host_whose_name_is_no_node_name_is_told_what_to_set() {
-        let error = Config::parse(Daemon::Master, Path::new("masterd.toml"), "", "host_1").unwrap_err();
+        let error = parse_on(Daemon::Master, "", "(none)").unwrap_err();
         assert_eq!(
             error.to_string(),
             "the host's name can't be this node's name; set `name` in masterd.toml"
@@ -439,10 +406,13 @@ mod tests {
     fn only_a_file_that_was_named_must_exist() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("masterd.toml");
-        assert!(matches!(Config::load(Daemon::Node, Some(&path)), Err(ConfigError::Read(_))));
+        assert!(matches!(Config::load(Daemon::Node, Some(&path)), Err(ConfigError::File(_))));
         fs::write(&path, "name = 'node7'").unwrap();
         assert_eq!(Config::load(Daemon::Node, Some(&path)).unwrap().name.as_str(), "node7");
         fs::write(&path, "#".repeat(70_000)).unwrap();
-        assert!(matches!(Config::load(Daemon::Node, Some(&path)), Err(ConfigError::TooLong { .. })));
+        assert!(matches!(
+            Config::load(Daemon::Node, Some(&path)),
+            Err(ConfigError::File(UserFileError::TooLarge { .. }))
+        ));
     }
 }

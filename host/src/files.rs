@@ -46,7 +46,7 @@ pub fn write_whole(path: &Path, content: &[u8], mode: u32) -> Result<(), FileErr
     replace(path, content, mode, |_| Ok(())).map_err(failed("write", path))
 }
 
-/// Reads a small text file.
+/// Reads a small text file that a program wrote. For those that users write, see [`crate::UserFile`].
 pub fn read_text(path: &Path) -> Result<String, FileError> {
     fs::read_to_string(path).map_err(failed("read", path))
 }

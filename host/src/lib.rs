@@ -18,12 +18,13 @@ mod program;
 mod refusals;
 mod spawn;
 mod unexecutable;
+mod user_file;
 mod version;
 mod versioned;
 
 pub use self::{
     clock::{boot_clock, wall_clock_ms},
-    config::{CONFIG_BYTES_MAX, Config, ConfigError, DATA_CERTIFICATES, Daemon, SOCKET_PATH_BYTES_MAX},
+    config::{Config, ConfigError, DATA_CERTIFICATES, Daemon, SOCKET_PATH_BYTES_MAX},
     error_chain::error_chain,
     files::{
         FileError, MODE_PRIVATE, MODE_PUBLIC, failed, make_dir, make_private_dir, read_if_there, read_text,
@@ -46,6 +47,7 @@ pub use self::{
     refusals::log_refusal,
     spawn::{Exit, Fork, PreparedProcess, Process, Program, exited, fork, prepare_process, spawn},
     unexecutable::reason as why_not_executable,
+    user_file::{CONFIG_BYTES_MAX, Line, PEM_BYTES_MAX, UserFile, UserFileError},
     version::{VERSION, is_older_release},
     versioned::{FormatError, JsonFormat, MEMBER_FILE, NODE_FILE, NewerFormat, decode_whole},
 };

@@ -7,7 +7,10 @@ use muster_core::{
     engine::Job,
     model::{Cluster, Node},
 };
-use muster_host::{Config, FileError, FormatError, error_chain, make_dir, read_text, wall_clock_ms};
+use muster_host::{
+    Config, FileError, FormatError, PEM_BYTES_MAX, UserFile, UserFileError, error_chain, make_dir,
+    wall_clock_ms,
+};
 use muster_proto::transport::Fingerprint;
 use uuid::Uuid;
 
@@ -27,9 +30,12 @@ pub enum RestoreFailure {
     /// A master uses the store.
     #[error("muster-masterd is using {0}: stop it first, here and on all other master candidates")]
     Running(PathBuf),
-    /// The state directory can't be made, or the file with the cluster's keys can't be read.
+    /// The state directory can't be made.
     #[error(transparent)]
     File(#[from] FileError),
+    /// The file with the cluster's keys can't be read.
+    #[error(transparent)]
+    Keys(#[from] UserFileError),
     /// This host's node has the state of a newer release.
     #[error(transparent)]
     Format(#[from] FormatError),
@@ -61,7 +67,8 @@ impl From<RestoreError> for RestoreFailure {
 pub fn run(config: &Config, file: &Path, key_file: Option<&Path>) -> Result<String, RestoreFailure> {
     make_dir(&config.state_dir, 0o755)?;
     lost::check_format(&config.state_dir)?;
-    let given = key_file.map(|path| Ok::<_, FileError>((path, read_text(path)?))).transpose()?;
+    let read = |path| UserFile::read(path, PEM_BYTES_MAX).map(|keys| (path, keys.text().to_owned()));
+    let given = key_file.map(read).transpose()?;
     let node = lost::node_cluster(&config.state_dir);
     let obeyed = lost::node_master_key(&config.state_dir);
     let mut untold = None;

@@ -143,7 +143,7 @@ fn start(dir: &Path, what: &Fencing) -> io::Result<(Output, Process)> {
     Ok((output, process))
 }
 
-/// The last lines of an output in one, after a colon; empty where nothing was said.
+/// Formats the last lines of the output as the end of an error message.
 fn tail(output: &Output) -> String {
     let mut bytes = Vec::new();
     // What can't be read is not shown.
@@ -153,10 +153,9 @@ fn tail(output: &Output) -> String {
     });
     read.unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    let lines = text.lines().map(|line| line.trim().replace(char::is_control, " "));
-    let mut last: Vec<String> = lines.rev().filter(|line| !line.is_empty()).take(TAIL_LINES_MAX).collect();
+    let mut last: Vec<&str> = text.trim().lines().rev().take(TAIL_LINES_MAX).collect();
     last.reverse();
-    if last.is_empty() { String::new() } else { format!(": {}", last.join("; ")) }
+    muster_core::text::output_suffix(&last.join("\n"))
 }
 
 #[cfg(test)]

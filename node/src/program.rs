@@ -2,15 +2,17 @@
 
 use std::{
     error::Error,
-    fs,
-    io::{self, Read, Write},
+    io::{self, Write},
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use muster_host::{Config, Daemon, LogFormat, PreparedProcess, error_chain, init_logging, take_lock};
+use muster_host::{
+    CONFIG_BYTES_MAX, Config, Daemon, LogFormat, PreparedProcess, UserFile, error_chain, init_logging,
+    take_lock,
+};
 use muster_proto::transport::Fingerprint;
 use tokio::{
     runtime::Runtime,
@@ -26,8 +28,6 @@ const EXIT_FAILED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
 /// The master can't be reached.
 const EXIT_UNREACHED: u8 = 3;
-/// Far longer than a token.
-const TOKEN_BYTES_MAX: u64 = 4096;
 
 #[derive(Parser)]
 #[command(disable_help_subcommand = true)]
@@ -139,7 +139,7 @@ fn stop_at_signals() -> io::Result<CancellationToken> {
 
 fn join_form(config: Option<&Path>, token_file: &Path, runs_guests: bool) -> Result<(), Failure> {
     let config = Config::load(Daemon::Node, config)?;
-    let token: Token = read_token(token_file)?.parse()?;
+    let token = read_token(token_file)?;
     let joined = Runtime::new()?.block_on(join(&config, &token, runs_guests))?;
     let (name, cluster) = (&joined.name, &joined.cluster_name);
     let key = joined.key();
@@ -168,13 +168,13 @@ fn trust_form(config: Option<&Path>, key: Fingerprint) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read_token(path: &Path) -> Result<String, Failure> {
-    let mut text = String::new();
-    if path == Path::new("-") {
-        io::stdin().take(TOKEN_BYTES_MAX).read_to_string(&mut text)?;
-    } else {
-        let file = fs::File::open(path).map_err(|error| format!("token file {}: {error}", path.display()))?;
-        file.take(TOKEN_BYTES_MAX).read_to_string(&mut text)?;
+fn read_token(path: &Path) -> Result<Token, Failure> {
+    let file = UserFile::read_or_stdin(path, CONFIG_BYTES_MAX)?;
+    let mut lines = file.lines();
+    let line = lines.next().ok_or_else(|| format!("there is no token in {}", path.display()))?;
+    let token = line.content()?.parse().map_err(|why| line.error(error_chain(&why)))?;
+    match lines.next() {
+        Some(second) => Err(second.error("a token file must hold one token, on one line").into()),
+        None => Ok(token),
     }
-    Ok(text)
 }

@@ -186,7 +186,8 @@ fn programs(own: &Path) -> Vec<PathBuf> {
 
 /// The directory that a master's configuration names as the source of hooks, where there is one.
 fn hooks_source(file: &Path) -> Option<PathBuf> {
-    let table: toml::Table = fs::read_to_string(file).ok()?.parse().ok()?;
+    let table: toml::Table =
+        muster_host::UserFile::read(file, muster_host::CONFIG_BYTES_MAX).ok()?.toml().ok()?;
     table.get("hooks_source")?.as_str().map(PathBuf::from)
 }
 

@@ -28,9 +28,9 @@ pub(crate) fn cut(log: &Path) -> io::Result<()> {
     }
 }
 
-/// What a log ends with, from a line's start on where there is one; nothing where it can't be read.
+/// Formats the last whole lines of a log as the end of an error message; empty if there are none or it can't be read.
 pub(crate) fn tail(log: &Path) -> String {
-    read(log).unwrap_or_default()
+    muster_core::text::output_suffix(&read(log).unwrap_or_default())
 }
 
 fn read(log: &Path) -> io::Result<String> {
@@ -72,10 +72,10 @@ mod tests {
         let log = folder.path().join("log");
         assert_eq!(tail(&log), "");
         std::fs::write(&log, "one\ntwo\n").unwrap();
-        assert_eq!(tail(&log), "one\ntwo");
+        assert_eq!(tail(&log), "; output: one\ntwo");
         std::fs::write(&log, format!("{}\nlast\n", "x".repeat(3000))).unwrap();
-        assert_eq!(tail(&log), "last");
+        assert_eq!(tail(&log), "; output: last");
         std::fs::write(&log, "y".repeat(3000)).unwrap();
-        assert_eq!(tail(&log).len(), 2000);
+        assert_eq!(read(&log).unwrap().len(), 2000);
     }
 }

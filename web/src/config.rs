@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_host::{ConfigError, read_if_there, read_text};
+use muster_host::{UserFile, UserFileError};
 use serde::Deserialize;
 
 const FILE: &str = "/etc/muster/web.toml";
@@ -48,13 +48,7 @@ impl Default for Config {
 
 impl Config {
     /// Reads the file that was named, which must exist, or the usual one, which need not.
-    pub(crate) fn load(named: Option<&Path>) -> Result<Self, ConfigError> {
-        let path = named.unwrap_or(Path::new(FILE));
-        let text = match named {
-            Some(path) => read_text(path)?,
-            None => String::from_utf8_lossy(&read_if_there(path)?.unwrap_or_default()).into_owned(),
-        };
-        toml::from_str(&text)
-            .map_err(|source| ConfigError::Syntax { path: path.to_owned(), source: Box::new(source) })
+    pub(crate) fn load(named: Option<&Path>) -> Result<Self, UserFileError> {
+        UserFile::read_config(named, Path::new(FILE))?.toml()
     }
 }

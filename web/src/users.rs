@@ -2,27 +2,27 @@
 
 use std::{
     collections::HashMap,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Arc, Mutex},
-    time::SystemTime,
 };
 
 use md5::Md5;
-use muster_host::{FileError, failed, hex_of, lock, read_text};
+use muster_host::{Line, UserFile, UserFileError, error_chain, hex_of, lock};
 use muster_proto::transport::Role;
 use sha2::{Digest, Sha256};
 
 /// What clients are asked for; it is part of a hashed password.
 pub(crate) const REALM: &str = "Ganeti Remote API";
 
-/// Why the file can't be used.
+/// Room for over 10,000 users. The file is read for each login.
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// At most this many bad lines are logged at each change.
+const LOGGED_MAX: usize = 100;
+
+/// A users file that cannot be read at all.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum UsersError {
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("{path}, line {line}: {why}")]
-    Line { path: String, line: usize, why: String },
-}
+#[error("{}", error_chain(.0))]
+pub(crate) struct UsersError(UserFileError);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Password {
@@ -50,10 +50,10 @@ impl User {
 
 type Known = Arc<HashMap<String, User>>;
 
-/// The file with the users, which is read again when it has changed.
+/// The users file. Its content is compared at each use, because a copy can keep the old size and modification time.
 pub(crate) struct Users {
     path: PathBuf,
-    known: Mutex<Option<(SystemTime, Known)>>,
+    known: Mutex<Option<(UserFile, Known)>>,
 }
 
 impl Users {
@@ -67,19 +67,22 @@ impl Users {
     }
 
     fn known(&self) -> Result<Known, UsersError> {
-        let missing = |error: &std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
-        let changed = match std::fs::metadata(&self.path).and_then(|file| file.modified()) {
-            Err(error) if missing(&error) => return Ok(Known::default()),
-            changed => changed.map_err(failed("read", &self.path))?,
+        let file = match UserFile::read(&self.path, FILE_BYTES_MAX) {
+            Err(error) if error.is_missing() => return Ok(Known::default()),
+            file => file.map_err(UsersError)?,
         };
         let mut last = lock(&self.known);
         if let Some((read, known)) = &*last
-            && *read == changed
+            && *read == file
         {
             return Ok(known.clone());
         }
-        let known = Arc::new(parse(&self.path, &read_text(&self.path)?)?);
-        *last = Some((changed, known.clone()));
+        let (users, errors) = parse(&file);
+        for error in errors.iter().take(LOGGED_MAX) {
+            tracing::warn!("skipped a user: {error}");
+        }
+        let known = Arc::new(users);
+        *last = Some((file, known.clone()));
         Ok(known)
     }
 
@@ -109,40 +112,48 @@ fn are_equal(one: &str, other: &str) -> bool {
     Sha256::digest(one) == Sha256::digest(other)
 }
 
-fn parse(path: &Path, text: &str) -> Result<HashMap<String, User>, UsersError> {
-    let mut users = HashMap::new();
-    for (number, line) in text.lines().enumerate() {
-        let wrong =
-            |why: String| UsersError::Line { path: path.display().to_string(), line: number + 1, why };
-        let line = line.trim();
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let mut words = line.split_whitespace();
-        let (Some(name), Some(password), rights, None) =
-            (words.next(), words.next(), words.next().unwrap_or("read"), words.next())
-        else {
-            return Err(wrong("a line is: name password rights".to_owned()));
-        };
-        let role = rights.split(',').map(role_of).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
-        let role = role.into_iter().max().unwrap_or(Role::Reader);
-        if users
-            .insert(name.to_owned(), User { password: password_of(password).map_err(wrong)?, role })
-            .is_some()
-        {
-            return Err(wrong(format!("{name} has a line already")));
+/// Returns the users, and an error for each line that was skipped. A user's last line counts.
+fn parse(file: &UserFile) -> (HashMap<String, User>, Vec<UserFileError>) {
+    let (mut users, mut errors) = (HashMap::new(), Vec::new());
+    for line in file.lines() {
+        match user_of(line) {
+            Ok(Some(user)) => drop(users.insert(line.first_word().to_owned(), user)),
+            Ok(None) => errors.push(line.error("it has no password; a line is: name password rights")),
+            Err(error) => {
+                // It may have been meant to take rights away, so no earlier line counts in its place.
+                users.remove(line.first_word());
+                errors.push(error);
+            }
         }
     }
-    Ok(users)
+    (users, errors)
 }
 
-fn role_of(right: &str) -> Result<Role, String> {
-    match right {
+/// Parses a line; `None` for one with a single word, which Ganeti skips.
+fn user_of(line: Line<'_>) -> Result<Option<User>, UserFileError> {
+    let mut words = line.content_after(2)?.split_whitespace().skip(1);
+    let Some(password) = words.next() else { return Ok(None) };
+    let rights: Vec<&str> = words.collect();
+    let is_rights = |word: &str| matches!(role_of(&[word]), Ok(Some(_)));
+    // `carol write` and `carol read, write` lack the password, and anyone could guess the word in its place.
+    if is_rights(password) && (rights.is_empty() || password.ends_with(',')) {
+        return Err(line.error("it has rights but no password; a line is: name password rights"));
+    }
+    let role = role_of(&rights).map_err(|why| line.error(why))?.unwrap_or(Role::Reader);
+    Ok(Some(User { password: password_of(password).map_err(|why| line.error(why))?, role }))
+}
+
+/// Returns the highest of the rights, which are separated by commas or blanks.
+fn role_of(words: &[&str]) -> Result<Option<Role>, &'static str> {
+    let rights = words.iter().flat_map(|word| word.split(',')).filter(|right| !right.is_empty());
+    let roles = rights.map(|right| match right.to_ascii_lowercase().as_str() {
         "read" => Ok(Role::Reader),
         "write" => Ok(Role::Operator),
         "admin" => Ok(Role::Admin),
-        _ => Err(format!("{right:?} is not a right; there are read, write and admin")),
-    }
+        // The word is not repeated: it may be the second half of a password.
+        _ => Err("the rights after the password must be read, write or admin"),
+    });
+    Ok(roles.collect::<Result<Vec<_>, _>>()?.into_iter().max())
 }
 
 fn password_of(text: &str) -> Result<Password, String> {
@@ -151,7 +162,10 @@ fn password_of(text: &str) -> Result<Password, String> {
     };
     match scheme.to_ascii_uppercase().as_str() {
         "CLEARTEXT" => Ok(Password::Plain(rest.to_owned())),
-        "HA1" => Ok(Password::Hashed(rest.to_owned())),
+        "HA1" if rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+            Ok(Password::Hashed(rest.to_owned()))
+        }
+        "HA1" => Err("{HA1} must be followed by 32 hexadecimal digits".to_owned()),
         _ => Err(format!("{{{scheme}}} is not a kind of password; there are {{CLEARTEXT}} and {{HA1}}")),
     }
 }
@@ -190,18 +204,66 @@ mod tests {
         }
     }
 
+    fn role(users: &Users, name: &str, password: &str) -> Option<Role> {
+        users.login(name, password).unwrap().map(|(role, _)| role)
+    }
+
     #[test]
-    fn a_wrong_line_is_named() {
-        for (line, why) in [
-            ("alice", "a line is: name password rights"),
-            ("alice one write now", "a line is"),
-            ("alice one rite", "\"rite\" is not a right; there are read, write and admin"),
-            ("alice {sha}one", "{sha} is not a kind of password"),
-            ("alice one\nalice two", "alice has a line already"),
+    fn lines_are_read_as_people_write_them() {
+        let (folder, users) = users("");
+        let text = b"\xef\xbb\xbfalice one write\r\n# M\xfcller\r\nbob two Read, WRITE # M\xfcller \r\n\
+            carol #three admin\ndave old admin\ndave new\ndave\n";
+        std::fs::write(folder.path().join("users"), text).unwrap();
+        assert_eq!(role(&users, "alice", "one"), Some(Role::Operator));
+        assert_eq!(role(&users, "bob", "two"), Some(Role::Operator));
+        assert_eq!(role(&users, "carol", "#three"), Some(Role::Admin));
+        assert_eq!((role(&users, "dave", "old"), role(&users, "dave", "new")), (None, Some(Role::Reader)));
+    }
+
+    #[test]
+    fn a_bad_line_is_named_and_affects_only_its_user() {
+        for (lines, why) in [
+            (&b"\nalice"[..], "it has no password"),
+            (b"\nalice write", "rights but no password"),
+            (b"\nalice read, write", "rights but no password"),
+            (b"alice one admin\nalice one rite", "must be read, write or admin"),
+            (b"\nalice {sha}one", "{sha} is not a kind of password"),
+            (b"\nalice {HA1}one", "32 hexadecimal digits"),
+            (b"\nalice m\xfcller write", "not UTF-8"),
         ] {
-            let (_folder, users) = users(line);
-            let error = users.check().unwrap_err().to_string();
-            assert!(error.contains("line ") && error.contains(why), "{error}");
+            let file = UserFile::decode("users".as_ref(), [lines, b"\nbob two write"].concat()).unwrap();
+            let (users, errors) = parse(&file);
+            assert_eq!(users.keys().collect::<Vec<_>>(), ["bob"]);
+            let [error] = &errors[..] else { panic!("{errors:?}") };
+            let error = error.to_string();
+            assert!(error.starts_with("users, line 2: ") && error.contains(why), "{error}");
         }
+    }
+
+    #[test]
+    fn a_change_counts_although_size_and_modification_time_are_the_same() {
+        let (folder, users) = users("alice one write\n");
+        assert_eq!(role(&users, "alice", "one"), Some(Role::Operator));
+        let path = folder.path().join("users");
+        let modified = path.metadata().unwrap().modified().unwrap();
+        std::fs::write(&path, "carol two write\n").unwrap();
+        std::fs::File::options().write(true).open(&path).unwrap().set_modified(modified).unwrap();
+        assert_eq!(
+            (role(&users, "alice", "one"), role(&users, "carol", "two")),
+            (None, Some(Role::Operator))
+        );
+    }
+
+    #[test]
+    fn a_huge_file_is_refused_by_its_size() {
+        let (folder, users) = users("");
+        std::fs::File::create(folder.path().join("users")).unwrap().set_len(100 << 20).unwrap();
+        assert!(
+            users
+                .check()
+                .unwrap_err()
+                .to_string()
+                .ends_with("users is larger than the limit of 1048576 bytes")
+        );
     }
 }

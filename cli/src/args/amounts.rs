@@ -2,7 +2,11 @@
 
 use std::{str::FromStr, time::Duration};
 
-use muster_core::ops::{DISK_MIB_MAX, SHUTDOWN_TIMEOUT_S_MAX, VCPUS_MAX};
+use muster_core::{
+    duration::{DurationError, parse_ms},
+    names::is_none,
+    ops::{DISK_MIB_MAX, SHUTDOWN_TIMEOUT_S_MAX, VCPUS_MAX},
+};
 
 /// Why a text is no amount.
 #[derive(Debug, PartialEq, Eq)]
@@ -43,7 +47,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
         "t" | "tb" | "tib" => Some(1 << 20),
         _ => None,
     };
-    match amount(text, mib_of_one) {
+    match amount(text.trim(), mib_of_one) {
         Ok(0) | Err(AmountError::Form) => {
             Err("it must be a size above zero, for example 512M, 1.5G or 2T (without a unit: MiB)".to_owned())
         }
@@ -59,43 +63,40 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Age(pub(crate) Duration);
 
-/// `3600`, `30m`, `1.5h`, `7d`, `2w`; `all` is any age. Plain numbers are seconds, as in Ganeti.
+/// Parses a duration that may be zero, into milliseconds. A plain number counts seconds, as in Ganeti.
+fn seconds_or_duration(text: &str) -> Result<u64, DurationError> {
+    let text = text.trim();
+    match amount(text, |unit| unit.is_empty().then_some(1_000)) {
+        Ok(ms) => Ok(ms),
+        Err(AmountError::TooLarge) => Err(DurationError::TooLong),
+        // Zero is the same in every unit.
+        Err(_) if amount(text, |unit| parse_ms(&format!("1{unit}")).ok()) == Ok(0) => Ok(0),
+        Err(AmountError::Form | AmountError::Fraction) => parse_ms(text),
+    }
+}
+
+/// Parses `3600`, `30m`, `1.5h` or `2w`; `all` is any age.
 pub(super) fn age(text: &str) -> Result<Age, String> {
-    let seconds_of_one = |unit: &str| match unit {
-        "" | "s" => Some(1),
-        "m" => Some(60),
-        "h" => Some(3_600),
-        "d" => Some(86_400),
-        "w" => Some(604_800),
-        _ => None,
-    };
-    if text == "all" {
+    if text.eq_ignore_ascii_case("all") {
         return Ok(Age(Duration::ZERO));
     }
-    match amount(text, seconds_of_one) {
-        // On the wire it is counted in milliseconds.
-        Ok(seconds) if seconds.checked_mul(1_000).is_some() => Ok(Age(Duration::from_secs(seconds))),
-        Ok(_) | Err(AmountError::TooLarge) => Err("no job is that old".to_owned()),
-        Err(AmountError::Form | AmountError::Fraction) => {
-            Err("it must be an age, for example 30m, 12h or 7d (without a unit: seconds), or all".to_owned())
+    seconds_or_duration(text).map(Duration::from_millis).map(Age).map_err(|error| match error {
+        DurationError::Ambiguous => error.to_string(),
+        DurationError::TooLong => "no job is that old".to_owned(),
+        DurationError::Invalid => {
+            "it must be an age, for example 30m, 12h or 7d (without a unit: seconds), or all".to_owned()
         }
-    }
+    })
 }
 
-/// A span of time above zero: `90s`, `10m`, `1h 30m`.
+/// Parses a duration above zero: `90s`, `10m`, `1h 30m`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    match humantime::parse_duration(text) {
-        Ok(span) if span.as_millis() > 0 => Ok(span),
-        // Its own errors speak of positions in the text.
-        Ok(_) | Err(_) => {
-            Err("it must be a duration above zero with its unit, for example 90s, 10m or 24h".to_owned())
-        }
-    }
+    parse_ms(text).map(Duration::from_millis).map_err(|error| error.to_string())
 }
 
-/// The same, or zero for `none`.
+/// Parses the same, or `none` as zero.
 pub(super) fn duration_or_none(text: &str) -> Result<Duration, String> {
-    if text == "none" { Ok(Duration::ZERO) } else { duration(text).map_err(|why| format!("{why} (or none)")) }
+    if is_none(text) { Ok(Duration::ZERO) } else { duration(text).map_err(|why| format!("{why} (or none)")) }
 }
 
 /// Digits alone: `parse` would take a plus.
@@ -122,8 +123,16 @@ pub(super) fn rows(text: &str) -> Result<u32, String> {
 
 /// How many seconds an instance has to shut down.
 pub(super) fn shutdown_timeout(text: &str) -> Result<u32, String> {
-    in_range(text, 0, SHUTDOWN_TIMEOUT_S_MAX)
-        .map_err(|_| format!("it must be a whole number of seconds, at most {SHUTDOWN_TIMEOUT_S_MAX}"))
+    let ms = match seconds_or_duration(text) {
+        Err(error @ DurationError::Ambiguous) => return Err(error.to_string()),
+        ms => ms.ok().filter(|ms| ms.is_multiple_of(1_000)),
+    };
+    let seconds = ms.and_then(|ms| u32::try_from(ms / 1_000).ok());
+    seconds.filter(|seconds| *seconds <= SHUTDOWN_TIMEOUT_S_MAX).ok_or_else(|| {
+        format!(
+            "it must be a whole number of seconds, at most {SHUTDOWN_TIMEOUT_S_MAX}, or a duration such as 2m"
+        )
+    })
 }
 
 /// The number of a disk's copy.
@@ -196,13 +205,17 @@ mod tests {
             ("1.5h", 5_400),
             ("7d", 604_800),
             ("2w", 1_209_600),
+            ("0d", 0),
+            ("2H", 7_200),
+            ("1h30m", 5_400),
+            ("7 days", 604_800),
         ] {
             assert_eq!(age(text), Ok(Age(Duration::from_secs(seconds))), "{text}");
         }
-        for text in ["", "-5", "d", "7y", "0.5s", "alle"] {
+        for text in ["", "-5", "d", "7x", "0x", "alle"] {
             assert!(age(text).unwrap_err().contains("for example 30m, 12h or 7d"), "{text:?}");
         }
-        for text in ["99999999999999999999", "18446744073709551615", "9999999999999999w"] {
+        for text in ["99999999999999999999", "18446744073709551615", "99999999999w"] {
             assert!(age(text).unwrap_err().contains("no job is that old"), "{text:?}");
         }
     }
@@ -211,10 +224,16 @@ mod tests {
     fn durations_have_units() {
         assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(duration("1h 30m"), Ok(Duration::from_secs(5_400)));
-        for wrong in ["0s", "5", "", "-1s", "1ns", "soon", "1h30", "99999999999999999999h"] {
-            assert!(duration(wrong).unwrap_err().contains("for example 90s, 10m or 24h"), "{wrong}");
+        for wrong in ["0s", "5", "", "-1s", "soon", "1h30", "99999999999999999999h"] {
+            assert!(duration(wrong).unwrap_err().contains("for example 90s, 10m"), "{wrong}");
         }
-        assert_eq!(duration_or_none("none"), Ok(Duration::ZERO));
+        for error in
+            [duration("5M").unwrap_err(), age("5M").unwrap_err(), shutdown_timeout("5M").unwrap_err()]
+        {
+            assert!(error.contains("M is ambiguous"), "{error}");
+        }
+        assert_eq!((shutdown_timeout("2m"), shutdown_timeout("90")), (Ok(120), Ok(90)));
+        assert_eq!(duration_or_none("None"), Ok(Duration::ZERO));
         assert!(duration_or_none("x").unwrap_err().ends_with("(or none)"));
     }
 

@@ -42,6 +42,8 @@ pub(crate) enum BackupOperation {
         operation: OperationFlags,
     },
     /// Create an instance from an export
+    ///
+    /// The exported MAC address, IP address, network and tags are restored, unless you name others. An address that is in use is left out, with a warning.
     #[command(after_help = "Example: gnt-backup import -t file -n node1 --src-node node2 web1")]
     Import {
         #[command(flatten)]
@@ -54,6 +56,9 @@ pub(crate) enum BackupOperation {
         /// The export: the name of the exported instance, or the export's uuid [default: the new instance's name]
         #[arg(long, value_name = "EXPORT", value_parser = values::export)]
         src_dir: Option<String>,
+        /// Do not restore the exported tags
+        #[arg(long, conflicts_with = "tags")]
+        no_tags: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -7,7 +7,8 @@ use muster_core::names::NodeName;
 
 use super::{
     common::AsJson,
-    hook_runs::{ScriptPath, Since, script_path, since},
+    hook_runs::{ScriptPath, script_path},
+    since::{Since, since},
     values,
 };
 
@@ -16,7 +17,7 @@ const LAST_DEFAULT: &str = "30d";
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct CaseFlags {
-    /// Only jobs that were submitted since then: an age such as 12h or 30d, or a time such as 2026-11-30T08:00:00Z
+    /// Only jobs that were submitted since then: an age such as 12h or 30d, or 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset follows)
     #[arg(long, value_name = "TIME", value_parser = since, default_value = LAST_DEFAULT, allow_hyphen_values = true)]
     pub(crate) last: Since,
     /// Only this job, however old it is

@@ -1,14 +1,12 @@
 //! `gnt-hooks run` and `gnt-hooks history`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use clap::Args;
 use muster_core::names::NodeName;
 use muster_core::{history::ScriptPattern, hooks::HookPhase};
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
     common::{AsJson, ListFlags},
+    since::{Since, since},
     values,
 };
 
@@ -55,7 +53,7 @@ pub(crate) struct HistoryFlags {
     /// Only failures: error exit codes, time limits, signals, scripts that could not run, nodes that did not answer
     #[arg(long)]
     pub(crate) failed: bool,
-    /// Only what began at this time or later: 2026-11-30T08:00:00Z, or an age such as 90s, 12h, 7d
+    /// Only what began at this time or later: 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset follows), or an age such as 90s, 12h, 7d
     #[arg(long, value_name = "TIME", value_parser = since, allow_hyphen_values = true)]
     pub(crate) since: Option<Since>,
     /// Print at most N rows, the newest first
@@ -63,28 +61,6 @@ pub(crate) struct HistoryFlags {
     pub(crate) limit: u32,
     #[command(flatten)]
     pub(crate) list: ListFlags,
-}
-
-/// A moment, or how long ago it was.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Since {
-    /// In ms since 1970.
-    At(u64),
-    /// In ms.
-    Ago(u64),
-}
-
-impl Since {
-    /// In ms since 1970.
-    pub(crate) fn ms(self) -> u64 {
-        match self {
-            Since::At(ms) => ms,
-            Since::Ago(ms) => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                u64::try_from(now.as_millis()).unwrap_or(u64::MAX).saturating_sub(ms)
-            }
-        }
-    }
 }
 
 pub(super) fn script_path(text: &str) -> Result<ScriptPath, String> {
@@ -105,17 +81,6 @@ fn pattern(text: &str) -> Result<String, String> {
     ScriptPattern::parse(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
 }
 
-pub(super) fn since(text: &str) -> Result<Since, String> {
-    let wrong =
-        |_| "it must be a time such as 2026-11-30T08:00:00Z, or an age such as 90s, 12h or 7d".to_owned();
-    if let Ok(moment) = OffsetDateTime::parse(text, &Rfc3339) {
-        let ms = moment.unix_timestamp_nanos() / 1_000_000;
-        return u64::try_from(ms).map(Since::At).map_err(|_| wrong(String::new()));
-    }
-    let age = values::age(text).map_err(wrong)?;
-    Ok(Since::Ago(u64::try_from(age.0.as_millis()).unwrap_or(u64::MAX)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -134,18 +99,6 @@ mod tests {
         ] {
             assert!(script_path(wrong).unwrap_err().contains(part), "{wrong}");
         }
-    }
-
-    #[test]
-    fn a_moment_is_one_of_the_calendar_or_an_age() {
-        assert_eq!(since("1970-01-01T00:00:01.5Z"), Ok(Since::At(1_500)));
-        assert_eq!(since("1970-01-01T01:00:01+01:00"), Ok(Since::At(1_000)));
-        assert_eq!(since("90s"), Ok(Since::Ago(90_000)));
-        assert_eq!(since("2h"), Ok(Since::Ago(7_200_000)));
-        for wrong in ["", "yesterday", "1969-01-01T00:00:00Z", "2026-11-30", "-5"] {
-            assert!(since(wrong).is_err(), "{wrong}");
-        }
-        assert!(Since::Ago(0).ms() > 1_600_000_000_000 && Since::Ago(u64::MAX).ms() == 0);
     }
 
     #[test]

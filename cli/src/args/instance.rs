@@ -4,7 +4,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     disk_template::DiskTemplate,
     names::{DiskName, InstanceName, NetworkName, NodeName, OsName},
-    ops::{Change, IpChange, RebootKind},
+    ops::{Change, IpChange},
     tags::Tag,
 };
 
@@ -102,8 +102,8 @@ pub(crate) enum InstanceOperation {
         #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
         names: Vec<InstanceName>,
         /// How to restart them [default: soft]
-        #[arg(short = 't', long = "type", value_name = "TYPE", value_parser = values::reboot_kind())]
-        kind: Option<RebootKind>,
+        #[arg(short = 't', long = "type", value_name = "TYPE", value_parser = values::reboot_type())]
+        kind: Option<values::RebootType>,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -315,12 +315,12 @@ pub(crate) struct NewInstance {
     /// Primary node and, for mirror, secondary node
     #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
     pub(crate) node: Placement,
-    /// IP address; pool takes the first free one of its network
+    /// IP address, or none; pool takes the first free one of its network
     #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
     pub(crate) ip: Option<IpChange>,
-    /// Network to connect it to
-    #[arg(long, value_name = "NETWORK", value_parser = values::network)]
-    pub(crate) network: Option<NetworkName>,
+    /// Network to connect it to, or none
+    #[arg(long, value_name = "NETWORK", value_parser = values::network_or_none)]
+    pub(crate) network: Option<Change<NetworkName>>,
     /// Tags, separated by commas
     #[arg(long, value_name = "TAGS", value_delimiter = ',', value_parser = values::tag)]
     pub(crate) tags: Vec<Tag>,

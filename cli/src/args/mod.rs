@@ -4,6 +4,7 @@
 //! for the second. `gnt GROUP VERB` and a link named `gnt-GROUP` lead to the same types.
 
 mod amounts;
+mod any_case;
 mod backup;
 mod cluster;
 mod common;
@@ -20,6 +21,7 @@ mod node;
 mod os;
 mod policy_setting;
 mod program;
+mod since;
 mod site;
 mod tags;
 mod values;
@@ -40,7 +42,7 @@ pub(crate) use hook_cases::{CaseFlags, RehearseFlags};
 pub(crate) use hook_policy::{PolicyOperation, PolicyVerb};
 #[cfg(test)]
 pub(crate) use hook_runs::ScriptPath;
-pub(crate) use hook_runs::{HistoryFlags, RunFlags, Since};
+pub(crate) use hook_runs::{HistoryFlags, RunFlags};
 pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFlag};
 pub(crate) use instance::{
     DiskVerb, Hardware, ImportedHardware, InstanceOperation, InstanceVerb, NewInstance,
@@ -50,6 +52,7 @@ pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwo
 pub(crate) use node::{NodeOperation, NodeVerb, TokenVerb};
 pub(crate) use os::OsVerb;
 pub(crate) use program::{ProgramVerb, ShellValue};
+pub(crate) use since::Since;
 pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
 pub(crate) use tags::{ClusterTagsVerb, TagWords, TagsVerb};
 

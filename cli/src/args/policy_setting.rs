@@ -13,6 +13,7 @@ pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
     const KEYS: &str = "exit_codes, on_error, unreachable, timeout, warn_limit, kill_limit, phase_budget";
     let (key, value) =
         text.split_once('=').ok_or_else(|| format!("it must be KEY=VALUE; keys are {KEYS}"))?;
+    let (key, value) = (key.trim(), value.trim());
     let wrong = |right: &str| format!("{key} must be {right}");
     let limit = || -> Result<Option<u64>, String> {
         let ms = duration(value).map_err(|why| format!("{key}: {why}"))?.as_millis();
@@ -20,7 +21,7 @@ pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
     };
     let nothing = DirectoryPolicy::default();
     // The cluster's parameters of the same meaning have longer names.
-    let set = match (key.strip_prefix("hook_").unwrap_or(key), value) {
+    let set = match (key.strip_prefix("hook_").unwrap_or(key), value.to_ascii_lowercase().as_str()) {
         ("exit_codes", "strict") => DirectoryPolicy { exit_codes: Some(ExitCodes::Strict), ..nothing },
         ("exit_codes", "graded") => DirectoryPolicy { exit_codes: Some(ExitCodes::Graded), ..nothing },
         ("exit_codes", _) => return Err(wrong("strict or graded")),

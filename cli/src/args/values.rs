@@ -11,21 +11,24 @@ use muster_core::{
     hooks::{ExitCodes, HooksVersion, OnError},
     hypervisor::{Accel, HypervisorKind, NicMode, is_interface},
     master_address::{MasterIp, MasterIpError},
-    names::{ClientName, ClusterName, DiskName, GroupName, InstanceName, NetworkName, NodeName, OsName},
+    names::{
+        ClientName, ClusterName, DiskName, GroupName, InstanceName, NetworkName, NodeName, OsName, is_none,
+    },
     networks::{LinkMode, MacPrefix, Subnet, Subnet6},
     node_access::{CommandPattern, FilePath},
     ops::{Change, IpChange, OnErrorChange, RebootKind},
     tags::{TAG_BYTES_MAX, Tag},
 };
 
+use muster_proto::convert::operation::REASON_BYTES_MAX;
+
 pub(super) use super::amounts::{
     Age, age, disk_id, duration, duration_or_none, job, rows, shutdown_timeout, size, user_id, vcpus,
 };
+use super::any_case::AnyCase;
 
 /// The longest pattern: a tag's own bytes, and a sign between any two of them.
 const PATTERN_BYTES_MAX: usize = 2 * TAG_BYTES_MAX + 1;
-/// The longest reason in bytes; the master's own limit.
-const REASON_BYTES_MAX: usize = 1024;
 
 /// A node's name and, after a colon, another's.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +67,7 @@ pub(super) fn ip(text: &str) -> Result<IpAddr, String> {
 
 /// An IP address, `none` or `pool`.
 pub(super) fn ip_or_word(text: &str) -> Result<IpChange, String> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "none" => Ok(IpChange::Clear),
         "pool" => Ok(IpChange::Pool),
         _ => text
@@ -76,7 +79,7 @@ pub(super) fn ip_or_word(text: &str) -> Result<IpChange, String> {
 
 /// An IPv4 address.
 pub(super) fn ipv4(text: &str) -> Result<Ipv4Addr, String> {
-    text.parse().map_err(|_| "it must be an IPv4 address, for example 192.0.2.10".to_owned())
+    text.trim().parse().map_err(|_| "it must be an IPv4 address, for example 192.0.2.10".to_owned())
 }
 
 /// An IPv6 address.
@@ -106,9 +109,9 @@ pub(super) fn or_none<T>(
 where
     T: 'static,
 {
-    move |text| match text {
-        "none" => Ok(Change::Clear),
-        _ => parse(text).map(Change::Set).map_err(|why| format!("{why} (or none)")),
+    move |text| match is_none(text) {
+        true => Ok(Change::Clear),
+        false => parse(text).map(Change::Set).map_err(|why| format!("{why} (or none)")),
     }
 }
 
@@ -121,7 +124,8 @@ fn word<T: Clone + Send + Sync + 'static>(
         "" => PossibleValue::new(*word),
         meaning => PossibleValue::new(*word).help(meaning),
     });
-    PossibleValuesParser::new(words).try_map(move |word| parse(&word).ok_or("this word is not known"))
+    AnyCase(PossibleValuesParser::new(words))
+        .try_map(move |word| parse(&word).ok_or("this word is not known"))
 }
 
 /// Values of `--alloc-policy`.
@@ -147,20 +151,32 @@ pub(super) fn disk_template() -> impl TypedValueParser<Value = DiskTemplate> {
     word(WORDS, DiskTemplate::parse)
 }
 
-/// How an instance is restarted.
-pub(super) fn reboot_kind() -> impl TypedValueParser<Value = RebootKind> {
+/// A value of `reboot --type`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RebootType {
+    pub(crate) kind: RebootKind,
+    /// It was given as `hard`, which means something else in Ganeti.
+    pub(crate) is_ambiguous: bool,
+}
+
+/// Values of `reboot --type`.
+pub(super) fn reboot_type() -> impl TypedValueParser<Value = RebootType> {
     const WORDS: &[(&str, &str)] = &[
         ("soft", "Ask the guest to shut down, and start it again in the same process"),
-        ("hard", "Reset it without asking the guest"),
+        ("reset", "Reset it without asking the guest, which loses its unwritten data"),
+        ("hard", "The same as reset. Ganeti's hard is full here"),
         ("full", "Shut it down and start it, so that changed parameters take effect"),
     ];
-    word(WORDS, RebootKind::parse)
+    word(WORDS, |text| {
+        let kind = if text == "reset" { RebootKind::Hard } else { RebootKind::parse(text)? };
+        Some(RebootType { kind, is_ambiguous: text == "hard" })
+    })
 }
 
 /// A disk's name, or its number as Ganeti counts them.
 pub(super) fn disk() -> impl TypedValueParser<Value = DiskName> {
     let names = [PossibleValue::new("sda").alias("0"), PossibleValue::new("sdb").alias("1")];
-    PossibleValuesParser::new(names).map(|word| match word.as_str() {
+    AnyCase(PossibleValuesParser::new(names)).map(|word| match word.as_str() {
         "sda" | "0" => DiskName::Sda,
         _ => DiskName::Sdb,
     })
@@ -224,7 +240,7 @@ pub(super) fn nic_parameters(text: &str) -> Result<NicParameters, String> {
     const RIGHT: &str = "it must be mode=MODE,link=LINK, for example mode=bridged,link=br0";
     let (mut mode, mut link) = (None, None);
     for part in text.split(',') {
-        let slot = match part.split_once('=') {
+        let slot = match part.split_once('=').map(|(name, word)| (name.trim(), word.trim())) {
             Some(("mode", word)) => (&mut mode, word),
             Some(("link", word)) => (&mut link, word),
             Some((name, _)) => return Err(format!("unknown parameter {name:?}; {RIGHT}")),
@@ -235,7 +251,7 @@ pub(super) fn nic_parameters(text: &str) -> Result<NicParameters, String> {
         }
     }
     let link = link.ok_or_else(|| format!("the link is missing; {RIGHT}"))?;
-    let mode = match mode.map(|word| LinkMode::parse(word).ok_or(word)) {
+    let mode = match mode.map(|word| LinkMode::parse(&word.to_ascii_lowercase()).ok_or(word)) {
         None => LinkMode::Bridged,
         Some(Ok(mode)) => mode,
         Some(Err(word)) => return Err(format!("unknown mode {word:?}: it must be bridged or routed")),
@@ -250,7 +266,7 @@ pub(super) fn nic_parameters(text: &str) -> Result<NicParameters, String> {
 
 /// A tag.
 pub(super) fn tag(text: &str) -> Result<Tag, String> {
-    Tag::parse(text).map_err(|error| error.why().to_owned())
+    Tag::parse(text.trim()).map_err(|error| error.why().to_owned())
 }
 
 /// What tags are searched by. A pattern that no tag can match is refused: it is a regular expression, as Ganeti takes them.
@@ -269,16 +285,16 @@ pub(super) fn tag_pattern(text: &str) -> Result<String, String> {
     }
 }
 
-/// The name of something that has tags; all names have the same rules.
+/// The name of something that has tags, as it was typed: only the master knows whether its case matters.
 pub(super) fn tagged(text: &str) -> Result<String, String> {
-    instance(text).map(String::from)
+    instance(text).map(|_| text.to_owned())
 }
 
-/// `yes` or `no`.
+/// `yes` or `no`, or another usual word for them, in any case.
 pub(super) fn yes_no(text: &str) -> Result<bool, String> {
-    match text {
-        "yes" => Ok(true),
-        "no" => Ok(false),
+    match text.trim().to_ascii_lowercase().as_str() {
+        "yes" | "y" | "true" | "on" | "1" => Ok(true),
+        "no" | "n" | "false" | "off" | "0" => Ok(false),
         _ => Err("it must be yes or no".to_owned()),
     }
 }
@@ -320,10 +336,10 @@ pub(super) fn netdev(text: &str) -> Result<String, String> {
 pub(super) fn dependency(text: &str) -> Result<Dependency, String> {
     const RIGHT: &str = "it must be JOB or JOB:STATES, for example 12 or 12:success,error; states are success, error and canceled";
     let (number, states) = text.split_once(':').unwrap_or((text, "success"));
-    let endings = states.split(',').map(|state| match state {
+    let endings = states.split(',').map(|state| match state.trim().to_ascii_lowercase().as_str() {
         "success" => Some(Ending::Success),
         "error" => Some(Ending::Error),
-        "canceled" => Some(Ending::Canceled),
+        "canceled" | "cancelled" => Some(Ending::Canceled),
         _ => None,
     });
     let endings = endings.collect::<Option<_>>().ok_or(RIGHT)?;
@@ -339,7 +355,7 @@ pub(super) fn priority(text: &str) -> Result<Priority, String> {
             Priority::LAST.value()
         )
     };
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "low" => Ok(Priority::LOW),
         "normal" => Ok(Priority::default()),
         "high" => Ok(Priority::HIGH),
@@ -350,7 +366,7 @@ pub(super) fn priority(text: &str) -> Result<Priority, String> {
 /// A text for `--reason`.
 pub(super) fn reason(text: &str) -> Result<String, String> {
     if text.len() > REASON_BYTES_MAX {
-        return Err(format!("it is {} bytes long, and {REASON_BYTES_MAX} are the most", text.len()));
+        return Err(format!("it is {} bytes long; the limit is {REASON_BYTES_MAX}", text.len()));
     }
     Ok(text.to_owned())
 }
@@ -383,7 +399,7 @@ pub(super) fn group(text: &str) -> Result<GroupName, String> {
 
 /// A network's name; `none` is the word for no network.
 pub(super) fn network(text: &str) -> Result<NetworkName, String> {
-    if text == "none" {
+    if is_none(text) {
         return Err("none means no network, and is not the name of one".to_owned());
     }
     NetworkName::parse(text).map_err(|error| error.why().to_owned())
@@ -391,7 +407,7 @@ pub(super) fn network(text: &str) -> Result<NetworkName, String> {
 
 /// A network's name, or `none`.
 pub(super) fn network_or_none(text: &str) -> Result<Change<NetworkName>, String> {
-    if text == "none" { Ok(Change::Clear) } else { network(text).map(Change::Set) }
+    if is_none(text) { Ok(Change::Clear) } else { network(text).map(Change::Set) }
 }
 
 /// The name of an OS definition.
@@ -416,7 +432,7 @@ mod tests {
         };
         assert_eq!(placement("node1"), Ok(place("node1", None)));
         assert_eq!(placement("node1:node2"), Ok(place("node1", Some("node2"))));
-        for wrong in ["", ":", "node1:", ":node2", "node1:node2:node3", "Node1"] {
+        for wrong in ["", ":", "node1:", ":node2", "node1:node2:node3", "node 1"] {
             assert!(placement(wrong).is_err(), "{wrong:?}");
         }
     }
@@ -427,21 +443,12 @@ mod tests {
             |job, endings: &[Ending]| Dependency { job, endings: endings.iter().copied().collect() };
         assert_eq!(dependency("12"), Ok(depends(12, &[Ending::Success])));
         assert_eq!(
-            dependency("12:error,canceled,error"),
+            dependency("12:Error, canceled,error"),
             Ok(depends(12, &[Ending::Error, Ending::Canceled]))
         );
-        for text in [
-            "",
-            "0",
-            "-3",
-            "+3",
-            "x:success",
-            "99999999999999999999",
-            "12:",
-            "12:done",
-            "12:success, error",
-            "12:success:error",
-        ] {
+        for text in
+            ["", "0", "-3", "+3", "x:success", "99999999999999999999", "12:", "12:done", "12:success:error"]
+        {
             assert!(
                 dependency(text).unwrap_err().contains("states are success, error and canceled"),
                 "{text:?}"
@@ -452,11 +459,11 @@ mod tests {
     #[test]
     fn priorities_are_words_or_numbers() {
         for (text, number) in
-            [("low", 10), ("normal", 0), ("high", -10), ("-20", -20), ("19", 19), ("0", 0), ("-0", 0)]
+            [("low", 10), ("normal", 0), ("High", -10), ("-20", -20), ("19", 19), ("0", 0), ("-0", 0)]
         {
             assert_eq!(priority(text).map(Priority::value), Ok(number), "{text}");
         }
-        for wrong in ["", "-21", "20", "hihg", "High", "1.5", "--submit", "99999999999999999999"] {
+        for wrong in ["", "-21", "20", "hihg", "1.5", "--submit", "99999999999999999999"] {
             assert!(priority(wrong).unwrap_err().contains("-20 (first) to 19 (last)"), "{wrong}");
         }
     }
@@ -466,7 +473,7 @@ mod tests {
         let right = |text: &str| nic_parameters(text).map(|found| (found.mode, found.link));
         let (bridged, routed) = (LinkMode::Bridged, LinkMode::Routed);
         assert_eq!(right("link=br0"), Ok((bridged, "br0".to_owned())));
-        assert_eq!(right("link=eth0,mode=routed"), Ok((routed, "eth0".to_owned())));
+        assert_eq!(right("link=eth0, mode=Routed"), Ok((routed, "eth0".to_owned())));
         for (text, word) in [
             ("", "for example mode=bridged,link=br0"),
             ("mode=bridged", "the link is missing"),
@@ -483,7 +490,7 @@ mod tests {
     #[test]
     fn other_values() {
         assert!(network("none").is_err() && network_or_none("none").is_ok());
-        assert!(tagged("A b").unwrap_err().starts_with("only lower-case letters"));
+        assert!(tagged("A b").unwrap_err().starts_with("only letters"));
         assert!(or_none(ipv4)("none").is_ok() && or_none(ipv4)("::1").unwrap_err().ends_with("(or none)"));
         assert_eq!(ip_or_word("none"), Ok(IpChange::Clear));
         assert_eq!(ip_or_word("pool"), Ok(IpChange::Pool));

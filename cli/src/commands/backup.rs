@@ -3,7 +3,7 @@
 use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
-    ops::{BackupExport, BackupRemove, ImportSource},
+    ops::{BackupExport, BackupRemove, Change, ImportSource, IpChange, Omitted},
     shared_map::SharedMap,
 };
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
@@ -80,9 +80,12 @@ fn operation(verb: BackupOperation) -> Result<Asked, Failure> {
         BackupOperation::Export { name, node, noshutdown, operation } => {
             Asked::one(BackupExport { instance: name, node, no_shutdown: noshutdown }, operation)
         }
-        BackupOperation::Import { new, hardware, src_node, src_dir, operation } => {
+        BackupOperation::Import { new, hardware, src_node, src_dir, no_tags, operation } => {
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
-            let add = instance::import(*new, hardware, ImportSource { node: src_node, export });
+            let (network, ip) = (new.network == Some(Change::Clear), new.ip == Some(IpChange::Clear));
+            let omitted = Omitted { network, ip, tags: no_tags };
+            let source = ImportSource { omitted, ..ImportSource::new(src_node, export) };
+            let add = instance::import(*new, hardware, source);
             Asked::one(add, operation)
         }
     })

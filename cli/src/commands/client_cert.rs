@@ -1,12 +1,12 @@
 //! `gnt-cluster client-cert`. The key is made here and never leaves this host.
 
 use muster_client::Master;
-use muster_host::{MODE_PUBLIC, error_chain, write_atomic};
+use muster_host::{MODE_PUBLIC, PEM_BYTES_MAX, UserFile, error_chain, write_atomic};
 use std::path::{Path, PathBuf};
 
 use muster_core::ops::ClientCertificateRevoke;
 use muster_proto::{
-    transport::{PrivateKeyPem, new_key_and_csr},
+    transport::{PrivateKeyPem, is_ca_of, new_key_and_csr},
     v1::{self, ClientCertificateSign, Job, Operation},
 };
 
@@ -34,6 +34,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClientCertVerb) -> R
         ClientCertVerb::Sign { name, role, gateway, out, operation } => {
             let files = Files::new(&out, name.as_str())?;
             let master = Master::connect(connection).await?;
+            files.check_ca(&cluster::get(&master).await?.uuid)?;
             let (name, role) = (name.to_string(), role.as_str().to_owned());
             let wanted = ClientCertificateSign { name, role, gateway, csr_der: Vec::new() };
             sign(&master, wanted, &files, &operation).await
@@ -78,6 +79,18 @@ impl Files {
             }
         }
         Ok(files)
+    }
+
+    /// Refuses to replace a `ca.pem` that holds anything but certificates of this cluster's present or earlier CAs.
+    fn check_ca(&self, cluster: &str) -> Result<(), Failure> {
+        let is_ours = |file: UserFile| is_ca_of(file.text(), cluster);
+        if self.ca.symlink_metadata().is_err() || UserFile::read(&self.ca, PEM_BYTES_MAX).is_ok_and(is_ours) {
+            return Ok(());
+        }
+        Err(Failure::Refused(format!(
+            "{} exists and is not this cluster's CA certificate; move it away or give another --out DIR",
+            self.ca.display()
+        )))
     }
 
     /// Writes what a signed certificate needs beside its key.

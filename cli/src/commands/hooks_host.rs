@@ -1,7 +1,7 @@
 //! What this host's node daemon is told by its configuration: where hooks are, and as whom it runs.
 
 use std::{
-    fs, io,
+    fs,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
@@ -10,6 +10,8 @@ use muster_core::{
     hooks::{HOOKS_VERSION_FILE, HooksVersion},
     names::NodeName,
 };
+
+use muster_host::{UserFile, UserFileError, error_chain};
 
 use crate::{args::HostFlags, exit::Failure};
 
@@ -35,23 +37,19 @@ pub(super) struct Host {
 impl Host {
     /// Reads the file that was named, which must be there, or the default one, which need not.
     pub(super) fn load(flags: &HostFlags) -> Result<Self, Failure> {
-        let path = flags.config.as_deref().unwrap_or(Path::new(CONFIG_FILE));
-        let text = match fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) if flags.config.is_none() && error.kind() == io::ErrorKind::NotFound => String::new(),
-            Err(error) => {
-                return Err(Failure::Usage(format!("{} can't be read: {error}", path.display())));
-            }
-        };
-        Self::parse(&text).map_err(|why| Failure::Usage(format!("{}: {why}", path.display())))
+        let file = UserFile::read_config(flags.config.as_deref(), Path::new(CONFIG_FILE));
+        file.and_then(|file| Self::parse(&file)).map_err(|error| Failure::Usage(error_chain(&error)))
     }
 
     /// Looks at three keys; whether all of the file is right is the daemon's business.
-    fn parse(text: &str) -> Result<Self, String> {
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
+    fn parse(file: &UserFile) -> Result<Self, UserFileError> {
+        let table: toml::Table = file.toml()?;
         let path = |key: &str, default: &str| match table.get(key) {
             None => Ok(PathBuf::from(default)),
-            Some(value) => value.as_str().map(PathBuf::from).ok_or_else(|| format!("`{key}` is not text")),
+            Some(value) => value
+                .as_str()
+                .map(PathBuf::from)
+                .ok_or_else(|| file.error_at_key(key, format!("{key} must be a string"))),
         };
         let name =
             table.get("name").and_then(toml::Value::as_str).and_then(|name| NodeName::parse(name).ok());
@@ -96,14 +94,19 @@ impl Host {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<Host, String> {
+        Host::parse(&UserFile::decode(Path::new("noded.toml"), text.into()).unwrap())
+            .map_err(|error| error.to_string())
+    }
+
     #[test]
     fn the_daemons_file_is_read_and_need_not_be_there() {
-        assert_eq!(Host::parse("").unwrap().hooks_dir, Path::new(HOOKS_DIR));
-        let host = Host::parse("name = \"node1\"\nhooks_dir = \"/h\"\nstate_dir = \"/s\"").unwrap();
+        assert_eq!(parse("").unwrap().hooks_dir, Path::new(HOOKS_DIR));
+        let host = parse("name = \"node1\"\nhooks_dir = \"/h\"\nstate_dir = \"/s\"").unwrap();
         assert_eq!((host.hooks_dir.as_path(), host.state_dir.as_path()), (Path::new("/h"), Path::new("/s")));
         assert_eq!(host.name, NodeName::parse("node1").ok());
-        assert!(Host::parse("hooks_dir = 1").unwrap_err().contains("hooks_dir"));
-        assert!(Host::parse("hooks_dir").is_err());
+        assert!(parse("hooks_dir = 1").unwrap_err().contains("hooks_dir"));
+        assert!(parse("hooks_dir").is_err());
         let flags = HostFlags { config: Some("/nonexistent/noded.toml".into()) };
         assert_eq!(Host::load(&flags).unwrap_err().code(), 2);
     }

@@ -4,9 +4,9 @@ use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
     ops::{
-        DiskGrow, DisksRecreate, DisksReplace, ImportSource, InstanceAdd, InstanceFailover, InstanceMigrate,
-        InstanceModify, InstanceMove, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
-        InstanceShutdown, InstanceStart, IpChange, MirrorAdd, MirrorRemove, MirrorsSync,
+        Change, DiskGrow, DisksRecreate, DisksReplace, ImportSource, InstanceAdd, InstanceFailover,
+        InstanceMigrate, InstanceModify, InstanceMove, InstanceReboot, InstanceReinstall, InstanceRemove,
+        InstanceRename, InstanceShutdown, InstanceStart, IpChange, MirrorAdd, MirrorRemove, MirrorsSync,
     },
 };
 use muster_proto::v1::ListInstancesRequest;
@@ -99,7 +99,13 @@ fn operation(verb: InstanceOperation) -> Asked {
             Asked::one(reinstall, operation).after(question, force).about(subject)
         }
         InstanceOperation::Reboot { names, kind, operation } => {
-            let reboot = |instance| InstanceReboot { instance, kind: kind.unwrap_or_default() };
+            if kind.is_some_and(|kind| kind.is_ambiguous) {
+                crate::output::note(
+                    "warning: -t hard resets the guest without a shutdown, unlike Ganeti's; use -t reset for that, or -t full for Ganeti's hard",
+                );
+            }
+            let kind = kind.map(|kind| kind.kind).unwrap_or_default();
+            let reboot = |instance| InstanceReboot { instance, kind };
             Asked::all(names.into_iter().map(reboot), operation)
         }
         InstanceOperation::Modify { name, memory, vcpus, ip, network, operation } => {
@@ -171,7 +177,7 @@ fn new_instance(new: NewInstance, hardware: ImportedHardware, source: Option<Imp
         vcpus: hardware.vcpus.unwrap_or(0),
         ip: if let Some(IpChange::Set(ip)) = new.ip { Some(ip) } else { None },
         ip_pool: new.ip == Some(IpChange::Pool),
-        network: new.network,
+        network: if let Some(Change::Set(network)) = new.network { Some(network) } else { None },
         os: hardware.os,
         no_start: new.no_start,
         no_wait_for_sync: new.no_wait_for_sync,

@@ -12,7 +12,7 @@ use muster_core::{
     names::NodeName,
     rehearse::{HookCase, RecordedCases, Report},
 };
-use muster_host::FormatError;
+use muster_host::{FormatError, UserFile, error_chain};
 use muster_proto::{
     convert::rehearsal::report_from_wire,
     v1::{
@@ -37,6 +37,8 @@ const REPORTS_MAX: usize = 64;
 const NODES_AT_ONCE_MAX: usize = 16;
 /// The newest cases of a node: a thousand jobs and more.
 const CASES_MAX: usize = 5000;
+/// Four times what a node accepts in one rehearsal.
+const CASES_FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// What a node has found, or why it could not go on.
 type Found = (NodeName, Result<Report, Status>);
@@ -80,7 +82,9 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
 /// What the flags ask for on this host.
 fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
     let wrong = |error: String| Failure::Usage(format!("{}: {error}", file.display()));
-    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let unreadable = |error| Failure::Usage(error_chain(&error));
+    let read = UserFile::read(file, CASES_FILE_BYTES_MAX).map_err(unreadable)?;
+    let text = read.text();
     let decoded = super::hook_cases::CASES_FORMAT.decode(file.display(), text.as_bytes());
     let RecordedCases { cases, data } = decoded.map_err(|error| match error {
         FormatError::Damaged { source, .. } => {

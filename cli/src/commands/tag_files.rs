@@ -1,12 +1,7 @@
 //! `--from FILE` of the verbs that add and take tags: tags by the line, before anything else is done.
 
-use std::{
-    fs::File,
-    io::{self, Read},
-    path::Path,
-};
-
-use muster_core::tags::{TAG_BYTES_MAX, TAGS_MAX, Tag};
+use muster_core::tags::Tag;
+use muster_host::{Line, UserFile, error_chain};
 
 use crate::{
     args::{
@@ -16,18 +11,19 @@ use crate::{
     exit::Failure,
 };
 
-/// The most that is read: twice what an object's tags take at their longest, for blanks and empty lines.
-const FILE_BYTES_MAX: usize = 2 * TAGS_MAX * (TAG_BYTES_MAX + 1);
+/// Many times what an object's tags may take, which leaves room for comments.
+const FILE_BYTES_MAX: u64 = 2 << 20;
 
 /// Puts the tags of a file to those that were typed.
 pub(super) fn read(group: &mut Group) -> Result<(), Failure> {
     let Some(words) = words(group) else { return Ok(()) };
     let Some(path) = words.from.take() else { return Ok(()) };
-    let wrong = |why: String| Failure::Usage(format!("--from {}: {why}", path.display()));
-    let text = contents(&path).map_err(|error| wrong(error.to_string()))?;
-    words.tags.extend(tags(&text).map_err(wrong)?);
+    let wrong = |error| Failure::Usage(format!("--from: {}", error_chain(&error)));
+    let file = UserFile::read_or_stdin(&path, FILE_BYTES_MAX).map_err(wrong)?;
+    let tag = |line: Line<'_>| Tag::parse(line.content()?).map_err(|why| line.error(why));
+    words.tags.extend(file.lines().map(tag).collect::<Result<Vec<_>, _>>().map_err(wrong)?);
     if words.tags.is_empty() {
-        return Err(wrong("there is no tag in it".to_owned()));
+        return Err(Failure::Usage(format!("--from {}: there is no tag in it", path.display())));
     }
     Ok(())
 }
@@ -59,26 +55,6 @@ fn words(group: &mut Group) -> Option<&mut TagWords> {
     }
 }
 
-fn contents(path: &Path) -> io::Result<String> {
-    let source: Box<dyn Read> =
-        if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
-    let mut text = String::new();
-    let bound = u64::try_from(FILE_BYTES_MAX).expect("this fits") + 1;
-    source.take(bound).read_to_string(&mut text)?;
-    if text.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other("it is larger than the tags of an object can be"));
-    }
-    Ok(text)
-}
-
-/// One a line; empty lines count for nothing.
-fn tags(text: &str) -> Result<Vec<Tag>, String> {
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    let tag =
-        |(at, line): (usize, &str)| Tag::parse(line.trim()).map_err(|why| format!("line {}: {why}", at + 1));
-    lines.map(tag).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,11 +78,11 @@ mod tests {
             Ok::<_, String>(super::super::texts(words(&mut group).unwrap().tags.clone()))
         };
         assert_eq!(found("gnt-node add-tags node1 a", "b\n\n  c \nd").unwrap(), ["a", "b", "c", "d"]);
-        assert_eq!(found("gnt-cluster remove-tags", "b\n").unwrap(), ["b"]);
+        assert_eq!(found("gnt-cluster remove-tags", "\u{feff}b # old\r\n# end\r\n").unwrap(), ["b"]);
         let why = found("gnt-instance add-tags web1", "good\nnot good\n").unwrap_err();
         assert!(why.contains("line 2") && why.contains("\"not good\""), "{why}");
         assert!(found("gnt-network add-tags lan", "\n").unwrap_err().contains("no tag in it"));
-        let long = "a\n".repeat(FILE_BYTES_MAX / 2 + 1);
+        let long = "a\n".repeat(2 << 20);
         assert!(found("gnt-group add-tags rack1", &long).unwrap_err().contains("larger"));
         let mut none = group("gnt-node add-tags node1 --from /nonexistent/tags");
         assert!(read(&mut none).unwrap_err().to_string().contains("/nonexistent/tags"));

@@ -13,7 +13,7 @@ use crate::{
     exit::Failure,
     output::{
         cluster as render,
-        denial::{script_text, succeeded},
+        denial::{script_text_raw, succeeded},
         print, print_json,
         progress::Detail,
     },
@@ -81,7 +81,7 @@ fn objection_finding(objection: &Objection, folder: &str) -> VerifyFinding {
             let remark = if reason.is_empty() { reason } else { format!("    {reason}\n") };
             // One of the global directory has the directory before its name.
             let place = if script.name.contains('/') { String::new() } else { format!("{folder}/") };
-            format!("{place}{}{remark}", script_text(script, &objection.node))
+            format!("{place}{}{remark}", script_text_raw(script, &objection.node))
         }
         None => format!("{folder}: {reason}"),
     };

@@ -62,7 +62,7 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "accel": cluster.accel,
         "nic": cluster.nic,
         "fence_command": cluster.fence_command,
-        "resume_limit": cluster.resume_limit_ms / 1_000,
+        "resume_limit": seconds(cluster.resume_limit_ms),
         "master_netdev": cluster.master_netdev,
         "master_ip": cluster.master_ip,
         "allowed_commands": cluster.allowed_commands,
@@ -148,6 +148,15 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
         lines.extend(allowed.iter().map(|allowed| (name, allowed.clone())));
     }
     lines.iter().map(|(name, value)| format!("{:<22}{}\n", format!("{name}:"), visible_line(value))).collect()
+}
+
+/// Converts to seconds in JSON: an integer where that is exact.
+fn seconds(ms: u64) -> Json {
+    if ms.is_multiple_of(1_000) {
+        json!(ms / 1_000)
+    } else {
+        json!(std::time::Duration::from_millis(ms).as_secs_f64())
+    }
 }
 
 /// The fields of `gnt-cluster client-cert list` without `-o`.

@@ -161,7 +161,7 @@ pub(crate) fn select<T>(
             None => (Vec::new(), Some(output)),
         },
     };
-    for name in wanted.into_iter().flat_map(|wanted| wanted.split(',')) {
+    for name in wanted.into_iter().flat_map(|wanted| wanted.split(',')).map(str::trim) {
         let known = all.iter().find(|field| field.name == name).ok_or_else(|| unknown_field(all, name))?;
         if !(matches!(form, Form::Json) && fields.iter().any(|field| field.name == name)) {
             fields.push(known);

@@ -51,13 +51,25 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 
 /// Writes the one JSON document of a command to stdout.
 pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
-    print(&format!("{value:#}"))
+    print(&terminal_safe_json(&format!("{value:#}")))
 }
 
-/// Writes a line to stderr. Nobody there to read it is no reason to stop: the job goes on all the same.
+/// Writes the controls that JSON allows unescaped as `\uXXXX`. A parser gets the same value, and a terminal does not act on them.
+pub(crate) fn terminal_safe_json(json: &str) -> String {
+    let mut safe = String::with_capacity(json.len());
+    for c in json.chars() {
+        match ('\u{7f}'..='\u{9f}').contains(&c) || muster_core::text::is_layout_control(c) {
+            true => safe.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => safe.push(c),
+        }
+    }
+    safe
+}
+
+/// Writes a line to stderr, escaped for display. Nobody there to read it is no reason to stop: the job goes on all the same.
 pub(crate) fn note(line: &str) {
     let mut err = io::stderr().lock();
-    match err.write_all(line.as_bytes()).and_then(|()| err.write_all(b"\n")) {
+    match err.write_all(text::visible(line).as_bytes()).and_then(|()| err.write_all(b"\n")) {
         Ok(()) | Err(_) => {}
     }
 }

@@ -5,7 +5,7 @@ use muster_proto::v1::{Captured, NodeReport, Objection, ScriptResult};
 use serde_json::{Value as Json, json};
 
 use super::{
-    text::{captured, is_cut},
+    text::{captured_raw, is_cut},
     words,
 };
 
@@ -29,7 +29,7 @@ pub(crate) fn script_json(script: &ScriptResult) -> Json {
 fn captured_json(output: Option<&Captured>) -> Json {
     output.map_or(Json::Null, |output| {
         json!({
-            "text": captured(output),
+            "text": captured_raw(output),
             "cut": is_cut(output),
             "total_bytes": output.total_bytes,
             "path": output.path,

@@ -5,7 +5,7 @@ use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobError, JobStatu
 
 use super::{
     scripts::outcome_text,
-    text::{captured, duration, is_cut, visible, visible_line},
+    text::{captured_raw, duration, is_cut, visible, visible_line},
 };
 
 /// Most lines of one output stream that are shown here, half of them from its end, where scripts say why; `gnt-job info
@@ -106,6 +106,11 @@ fn objection_text(objection: &Objection) -> String {
 
 /// A script's result in lines; the first is to follow the node's name.
 pub fn script_text(script: &ScriptResult, node: &str) -> String {
+    visible(&script_text_raw(script, node))
+}
+
+/// Returns the same lines with the script's output unescaped. Not for display.
+pub fn script_text_raw(script: &ScriptResult, node: &str) -> String {
     let mut text = format!(
         "{}: {}, after {}\n",
         visible_line(&script.name),
@@ -129,7 +134,7 @@ pub fn script_text(script: &ScriptResult, node: &str) -> String {
 
 /// One output stream, each line marked with the stream's name.
 fn stream_text(name: &str, output: &Captured, node: &str) -> String {
-    let whole = captured(output);
+    let whole = captured_raw(output);
     let mut lines: Vec<&str> = whole.lines().collect();
     let is_long = lines.len() > LINES_MAX;
     if is_long {

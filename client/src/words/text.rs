@@ -17,7 +17,17 @@ pub fn shortened(line: &str, chars_max: usize) -> String {
     format!("{begin} ... {end}")
 }
 
-/// A script's output as text, a cut noted.
+/// Escapes direction overrides and Unicode line breaks, for text whose other characters are safe already.
+pub fn without_layout_controls(text: &str) -> String {
+    muster_core::text::escape(text, muster_core::text::is_layout_control)
+}
+
+/// Returns a script's output as it was written, a cut noted. Not for display.
+pub fn captured_raw(output: &v1::Captured) -> String {
+    Captured::from(output.clone()).text()
+}
+
+/// Returns a script's output escaped for display, a cut noted.
 pub fn captured(output: &v1::Captured) -> String {
     Captured::from(output.clone()).visible()
 }

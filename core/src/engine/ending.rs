@@ -104,7 +104,7 @@ impl JobError {
                 text.push_str(&script.line(node));
                 text.push('\n');
                 for stream in [&script.stdout, &script.stderr] {
-                    let output = stream.visible();
+                    let output = stream.text();
                     text.push_str(&output);
                     text.push_str(if output.is_empty() || output.ends_with('\n') { "" } else { "\n" });
                 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::visible_bytes;
+use crate::text::{from_bytes, visible};
 
 /// How one script ended; a closed set (HOOKS.md R1, R4, X4, X8, X9).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,15 +69,20 @@ impl Captured {
         u64::try_from(self.head.len() + self.tail.len()).unwrap_or(u64::MAX) < self.total_bytes
     }
 
-    /// The text for people: invalid UTF-8 and control bytes made visible, a cut noted.
+    /// Escapes the output for display.
     pub fn visible(&self) -> String {
+        visible(&self.text())
+    }
+
+    /// Returns the output as it was written, but for `\xNN` in place of invalid UTF-8 and a note where it was cut.
+    pub fn text(&self) -> String {
         if self.cut() {
             let missing = self
                 .total_bytes
                 .saturating_sub(u64::try_from(self.head.len() + self.tail.len()).unwrap_or(u64::MAX));
-            format!("{}\n[cut: {missing} bytes]\n{}", visible_bytes(&self.head), visible_bytes(&self.tail))
+            format!("{}\n[cut: {missing} bytes]\n{}", from_bytes(&self.head), from_bytes(&self.tail))
         } else {
-            visible_bytes(&[&self.head[..], &self.tail[..]].concat())
+            from_bytes(&[&self.head[..], &self.tail[..]].concat())
         }
     }
 }

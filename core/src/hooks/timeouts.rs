@@ -1,5 +1,7 @@
 //! The time limits that a script sets for itself in its first characters (HOOKS.md X8).
 
+use crate::duration;
+
 /// A script that takes longer is remarked on, in milliseconds.
 pub const WARN_DEFAULT_MS: u64 = 30_000;
 /// A script that takes longer is ended, in milliseconds.
@@ -79,30 +81,7 @@ pub fn script_limits(head: &[u8], bounds: LimitBounds) -> ScriptLimits {
 fn line_value(line: &str, key: &str) -> Option<Result<u64, String>> {
     let (_, rest) = line.rsplit_once(key)?;
     let value = rest.trim_start().strip_prefix('=')?.trim();
-    Some(duration_ms(value))
-}
-
-/// A duration in milliseconds, rounded up so that none becomes zero.
-fn duration_ms(text: &str) -> Result<u64, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let count: u64 = number.parse().map_err(|_| format!("`{text}` is not a whole number with a unit"))?;
-    if count == 0 {
-        return Err(format!("`{text}` is zero"));
-    }
-    let micros: u64 = match unit.trim() {
-        "micro" | "micros" => 1,
-        "ms" | "millisecond" | "milliseconds" => 1_000,
-        "s" | "second" | "seconds" => 1_000_000,
-        "m" | "minute" | "minutes" => 60_000_000,
-        "h" | "hour" | "hours" => 3_600_000_000,
-        other => {
-            return Err(format!(
-                "`{other}` is not a unit: micro(s), ms, millisecond(s), s, second(s), m, minute(s), h, hour(s)"
-            ));
-        }
-    };
-    Ok(count.saturating_mul(micros).div_ceil(1_000))
+    Some(duration::parse_ms(value).map_err(|why| format!("`{value}`: {why}")))
 }
 
 #[cfg(test)]
@@ -129,6 +108,9 @@ mod tests {
             0,
         );
         check("# HOOK_KILL_TIMEOUT=1 micro\n", WARN_DEFAULT_MS, 1, 0);
+        check("# HOOK_WARN_TIMEOUT = 1.5h\r\n# HOOK_KILL_TIMEOUT = 1h30m\r\n", 5_400_000, 5_400_000, 0);
+        check("# HOOK_KILL_TIMEOUT = 20 Minutes\n", WARN_DEFAULT_MS, 1_200_000, 0);
+        check("# HOOK_KILL_TIMEOUT = 20M\n", WARN_DEFAULT_MS, KILL_DEFAULT_MS, 1);
         check("# HOOK_KILL_TIMEOUT=0 s\n", WARN_DEFAULT_MS, KILL_DEFAULT_MS, 1);
         check("# HOOK_KILL_TIMEOUT=5 fortnights\n", WARN_DEFAULT_MS, KILL_DEFAULT_MS, 1);
         check("# HOOK_KILL_TIMEOUT=99 h\n", WARN_DEFAULT_MS, TIMEOUT_MAX_DEFAULT_MS, 0);

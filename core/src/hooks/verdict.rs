@@ -167,7 +167,7 @@ const WARNING_CHARS_MAX: usize = 200;
 impl ScriptResult {
     /// A warning: what happened, and the first line of what the script said.
     fn warning(&self, node: &NodeName) -> String {
-        let said = [&self.stderr, &self.stdout].map(|stream| stream.visible());
+        let said = [&self.stderr, &self.stdout].map(|stream| stream.text());
         let first = said.iter().flat_map(|text| text.lines()).map(str::trim).find(|line| !line.is_empty());
         match first {
             Some(first) => {

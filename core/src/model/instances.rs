@@ -25,7 +25,13 @@ impl Instances {
     }
 
     pub fn with_ip(&self, ip: IpAddr) -> Option<&Instance> {
-        self.by_name.get(self.by_ip.get(&ip)?)
+        let ip = ip.to_canonical();
+        // Earlier releases stored IPv4-mapped addresses as they were typed.
+        let mapped = match ip {
+            IpAddr::V4(v4) => IpAddr::V6(v4.to_ipv6_mapped()),
+            IpAddr::V6(_) => ip,
+        };
+        self.by_name.get(self.by_ip.get(&ip).or_else(|| self.by_ip.get(&mapped))?)
     }
 
     /// To change anything but its addresses: an instance that has others is inserted anew.

@@ -89,7 +89,8 @@ impl Cluster {
     /// The addresses of a network that instances may have and nobody has, in order.
     pub fn free_addresses<'a>(&'a self, network: &'a Network) -> impl Iterator<Item = Ipv4Addr> + 'a {
         let of_nodes = self.nodes.values().flat_map(|node| [node.primary_ip, node.secondary_ip]);
-        let of_nodes: BTreeSet<IpAddr> = of_nodes.collect();
+        let of_master = self.master_address.iter().map(|address| address.ip.ip());
+        let of_nodes: BTreeSet<IpAddr> = of_nodes.chain(of_master).map(|ip| ip.to_canonical()).collect();
         let is_free = move |ip| !of_nodes.contains(&ip) && self.instances.with_ip(ip).is_none();
         network.pool().filter(move |ip| is_free(IpAddr::V4(*ip)))
     }

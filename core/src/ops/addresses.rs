@@ -54,7 +54,7 @@ fn not_the_masters(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
 
 fn no_nodes(cluster: &Cluster, ip: IpAddr, but: Option<&NodeName>) -> Result<(), Refusal> {
     let mut others = cluster.nodes.values().filter(|node| Some(&node.name) != but);
-    match others.find(|node| node.primary_ip == ip || node.secondary_ip == ip) {
+    match others.find(|node| node.addresses().iter().any(|own| own.to_canonical() == ip)) {
         Some(other) => Err(Refusal(format!("node {} has the address {ip} already", other.name))),
         None => Ok(()),
     }

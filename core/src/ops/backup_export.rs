@@ -14,7 +14,7 @@ use crate::{
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
-    model::{Cluster, Export, Instance},
+    model::{Cluster, Export, ExportedNic, Instance},
     names::{InstanceName, NodeName},
 };
 
@@ -37,7 +37,7 @@ pub struct Checked {
 
 /// The manifest: JSON, for people and other programs that find the export.
 fn manifest(export: &Export, instance: &Instance) -> String {
-    // Every value is a number, a uuid or a label: none holds a character that JSON would have to escape.
+    // Every value is a number, a UUID, an address, a name or a tag: none holds a character that JSON would have to escape.
     let disks: Vec<String> = export
         .disks
         .iter()
@@ -49,10 +49,17 @@ fn manifest(export: &Export, instance: &Instance) -> String {
     let disks = if disks.is_empty() { "[]".to_owned() } else { format!("[\n{}\n  ]", disks.join(",\n")) };
     let Export { uuid, memory_mib, vcpus, os, created_ms, did_shutdown, .. } = export;
     let (name, instance_uuid, template) = (&instance.name, instance.uuid, instance.template.as_str());
+    let quoted = |text: &str| format!("\"{text}\"");
+    let or_null = |text: Option<String>| text.map_or_else(|| "null".to_owned(), |text| quoted(&text));
+    let network = export.nic.as_ref().and_then(|nic| nic.network.as_ref());
+    let network = or_null(network.map(|(_, name)| name.to_string()));
+    let (mac, ip) = (&instance.mac, or_null(instance.ip.map(|ip| ip.to_string())));
+    let tags = export.tags.to_texts().iter().map(|tag| quoted(tag)).collect::<Vec<_>>().join(", ");
     format!(
         "{{\n  \"version\": 1,\n  \"export\": \"{uuid}\",\n  \"instance\": \"{name}\",\n  \
          \"instance_uuid\": \"{instance_uuid}\",\n  \"disk_template\": \"{template}\",\n  \
          \"memory_mib\": {memory_mib},\n  \"vcpus\": {vcpus},\n  \"os\": \"{os}\",\n  \
+         \"mac\": \"{mac}\",\n  \"ip\": {ip},\n  \"network\": {network},\n  \"tags\": [{tags}],\n  \
          \"created_ms\": {created_ms},\n  \"did_shutdown\": {did_shutdown},\n  \"disks\": {disks}\n}}\n"
     )
 }
@@ -128,6 +135,8 @@ impl Operation for BackupExport {
             os: instance.os.clone(),
             created_ms: given.context.now_ms,
             did_shutdown: !instance.up || !self.no_shutdown,
+            nic: Some(ExportedNic::of(given.cluster, instance)),
+            tags: instance.tags.clone(),
         };
         Ok(Checked { instance: instance.clone(), export, older: older.cloned().collect() })
     }
@@ -257,6 +266,7 @@ mod tests {
             let text = manifest(&checked.export, &checked.instance);
             let json: serde_json::Value = serde_json::from_str(&text).unwrap();
             assert_eq!(json["instance"], op.instance.as_str());
+            assert_eq!(json["mac"], checked.instance.mac);
             assert_eq!(json["disks"].as_array().unwrap().len(), checked.instance.disks.len());
         }
     }

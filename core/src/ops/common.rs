@@ -1,7 +1,5 @@
 //! What operations share: preparation, look-ups, the variables of instance operations.
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     CheckInput, HookNodes, ObjectKind, Operation, Plan, Prepared, ROWS, Refusal, groups, hook_points,
     point_directories,
@@ -135,15 +133,6 @@ fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> HookNodes 
         set.dedup();
     }
     nodes
-}
-
-/// Where an import takes its disks from.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ImportSource {
-    /// The node that has the export.
-    pub node: NodeName,
-    /// The exported instance's name, or the export's uuid.
-    pub export: String,
 }
 
 /// Refuses an unknown name, with what may have been meant.

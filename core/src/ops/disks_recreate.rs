@@ -36,6 +36,7 @@ pub struct Checked {
     lost: Vec<(NodeName, Uuid)>,
     /// New files with their nodes and sizes in MiB.
     made: Vec<(NodeName, Uuid, u64)>,
+    warning: Option<String>,
 }
 
 /// The primary node and the secondary, where the template has one.
@@ -127,6 +128,10 @@ impl Operation for DisksRecreate {
         plan_parts::refuse_up(before)?;
         let chosen = check_disks(self, before)?;
         let (primary, secondary) = check_nodes(self, given.cluster, before)?;
+        let warning = match primary == before.primary {
+            true => None,
+            false => plan_parts::may_take_over(given.cluster, before, &primary)?,
+        };
         let moved = u64::from(primary != before.primary);
         let mut after = Instance { primary, generation: before.generation + moved, ..before.clone() };
         let (mut lost, mut made) = (Vec::new(), Vec::new());
@@ -153,7 +158,7 @@ impl Operation for DisksRecreate {
         after.disks = disks;
         // Nobody can say what is on a node that can't be asked; what is there stays there.
         lost.retain(|(node, _)| common::node_online(given.cluster, node).is_ok());
-        Ok(Checked { after, lost, made })
+        Ok(Checked { after, lost, made, warning })
     }
 
     fn hooks(&self, given: CheckInput<'_>, _checked: &Checked) -> Hooks {
@@ -161,11 +166,12 @@ impl Operation for DisksRecreate {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { after, lost, made } = checked;
+        let Checked { after, lost, made, warning } = checked;
         let absent = |plan: Plan, (node, disk): &(NodeName, Uuid)| {
             plan.harmless(Call::Node(node.clone(), NodeCall::DiskAbsent { disk: *disk }))
         };
         let mut plan = lost.iter().fold(Plan::new(), absent);
+        plan.warnings.extend(warning.clone());
         for (node, uuid, size_mib) in made {
             plan = plan_parts::plan_disk(plan, after.template, node, *uuid, *size_mib);
         }

@@ -149,6 +149,8 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         os: OsName::parse("debian").expect("examples use good names"),
         created_ms: 1_700_000_000_000,
         did_shutdown: true,
+        nic: None,
+        tags: Tags::default(),
     }
 }
 

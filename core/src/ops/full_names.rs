@@ -3,7 +3,7 @@
 
 use uuid::Uuid;
 
-use super::Op;
+use super::{ImportSource, Op};
 use crate::{
     model::Cluster,
     names::{InstanceName, NodeName},
@@ -17,8 +17,8 @@ pub enum KnownName<'a> {
     Instance(&'a mut InstanceName),
     /// An instance that was exported, and may be gone since.
     Exported(&'a mut InstanceName),
-    /// The same where an export's uuid may stand instead.
-    Export(&'a mut String),
+    /// The export of an import, by such a name or by its UUID.
+    Import(&'a mut ImportSource),
     Node(&'a mut NodeName),
 }
 
@@ -32,12 +32,15 @@ impl KnownName<'_> {
                 let known = name.meant(&exported).or_else(|| name.meant(&cluster.instances));
                 *name = known.unwrap_or(name).clone();
             }
-            KnownName::Export(text) if Uuid::try_parse(text).is_ok() => {}
-            KnownName::Export(text) => {
-                if let Ok(mut name) = InstanceName::parse(text) {
+            KnownName::Import(source) => {
+                KnownName::Node(&mut source.node).write_out(cluster);
+                if Uuid::try_parse(&source.export).is_err()
+                    && let Ok(mut name) = InstanceName::parse(&source.export)
+                {
                     KnownName::Exported(&mut name).write_out(cluster);
-                    *text = name.to_string();
+                    source.export = name.to_string();
                 }
+                source.expect_nics(cluster);
             }
             KnownName::Node(name) => *name = name.meant(&cluster.nodes).unwrap_or(name).clone(),
         }
@@ -54,7 +57,7 @@ impl KnownName<'_> {
 }
 
 impl Op {
-    /// Writes out the names of instances and nodes that the cluster has.
+    /// Writes out the names of instances and nodes that the cluster has, and of the network and addresses that an import locks.
     pub fn write_out_names(&mut self, cluster: &Cluster) {
         self.known_names().into_iter().for_each(|name| name.write_out(cluster));
     }

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use super::{
     CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-    Submitter, backup_remove, bounds, common, examples, hooks,
+    Submitter, bounds, common, examples, hooks,
+    import::{self, Restored},
     mirroring::{self, Starting},
     networks::{self, NetworkCard, Wanted},
     plan_parts,
@@ -64,6 +64,7 @@ pub struct InstanceAdd {
 pub struct Checked {
     instance: Instance,
     export: Option<Export>,
+    warnings: Vec<String>,
 }
 
 /// Memory, processors and OS, the export's own where an import names none.
@@ -134,38 +135,32 @@ fn check_nodes(op: &InstanceAdd, cluster: &Cluster) -> Result<(), Refusal> {
     }
 }
 
-/// The network can be had on both nodes, and has the address.
-fn check_network(op: &InstanceAdd, given: CheckInput<'_>) -> Result<NetworkCard, Refusal> {
+/// Checks that both nodes are connected to the network, and that the address is free in it.
+pub(super) fn check_nic(
+    op: &InstanceAdd,
+    given: CheckInput<'_>,
+    network: Option<&NetworkName>,
+    mac: &str,
+) -> Result<NetworkCard, Refusal> {
     if op.ip_pool && op.ip.is_some() {
         return Err(Refusal("give an address or take one from the pool, not both".to_owned()));
     }
-    let (cluster, drawn) = (given.cluster, &given.context.mac);
-    let network = op.network.as_ref().map(|name| networks::network(cluster, name)).transpose()?;
+    let cluster = given.cluster;
+    let network = network.map(|name| networks::network(cluster, name)).transpose()?;
     if let Some(network) = network {
         for node in std::iter::once(&op.primary).chain(&op.secondary) {
             networks::reaches(cluster, network, node)?;
         }
     }
-    let mac = networks::mac(cluster, network, drawn, &op.name)?;
+    let mac = networks::mac(cluster, network, mac, &op.name)?;
     let ip = networks::address(given, network, op.wanted(), &op.name)?;
     Ok(NetworkCard { network: network.map(|network| network.uuid), ip, mac })
 }
 
 impl InstanceAdd {
-    fn wanted(&self) -> Wanted {
+    pub(super) fn wanted(&self) -> Wanted {
         if self.ip_pool { Wanted::Pool } else { self.ip.map_or(Wanted::None, Wanted::Address) }
     }
-}
-
-/// The export that an import names, by uuid or by the exported instance's name.
-fn check_export<'a>(source: &ImportSource, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
-    common::node_with_disks(cluster, &source.node)?;
-    let on_node = || cluster.exports.values().filter(|export| export.node == source.node);
-    let uuid = Uuid::try_parse(&source.export).ok();
-    let found = on_node()
-        .find(|export| Some(export.uuid) == uuid)
-        .or_else(|| on_node().find(|export| export.instance.as_str() == source.export));
-    found.ok_or_else(|| backup_remove::no_export(cluster, &source.node, &source.export))
 }
 
 /// The disks with their copies, which hold what the disks hold, unless nobody waits for it.
@@ -217,10 +212,7 @@ impl Operation for InstanceAdd {
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
         let nodes = std::iter::once(&mut self.primary).chain(&mut self.secondary);
-        let source = self.source.iter_mut();
-        let source = source
-            .flat_map(|source| [KnownName::Node(&mut source.node), KnownName::Export(&mut source.export)]);
-        nodes.map(KnownName::Node).chain(source).collect()
+        nodes.map(KnownName::Node).chain(self.source.iter_mut().map(KnownName::Import)).collect()
     }
 
     fn locks(&self) -> Locks {
@@ -230,17 +222,9 @@ impl Operation for InstanceAdd {
         if let Some(secondary) = &self.secondary {
             locks = locks.shared(LockName::Node(secondary));
         }
-        locks = networks::lock(locks, self.network.as_ref(), self.wanted());
         match &self.source {
-            None => locks,
-            // An export that is named by its uuid could be replaced under any instance's name.
-            Some(source) if Uuid::try_parse(&source.export).is_ok() => {
-                locks.shared(LockName::Node(&source.node)).exclusive(LockName::Exports(&source.node))
-            }
-            Some(source) => locks
-                .shared(LockName::Node(&source.node))
-                .shared(LockName::Exports(&source.node))
-                .shared(LockName::Export(&source.export, &source.node)),
+            None => networks::lock(locks, self.network.as_ref(), self.wanted()),
+            Some(source) => source.lock(locks, self.network.as_ref(), self.wanted()),
         }
     }
 
@@ -250,11 +234,18 @@ impl Operation for InstanceAdd {
             return Err(Refusal(format!("there is an instance {} already", self.name)));
         }
         check_nodes(self, cluster)?;
-        let export = self.source.as_ref().map(|source| check_export(source, cluster)).transpose()?;
+        let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
         let (memory_mib, vcpus, os) = check_hardware(self, export)?;
         let sizes = check_disks(self, export)?;
-        let NetworkCard { network, ip, mac } = check_network(self, given)?;
-        let tags = Tags::default().with(&self.tags);
+        let Restored { nic: NetworkCard { network, ip, mac }, tags, warnings } =
+            match self.source.as_ref().zip(export) {
+                Some((source, export)) => import::restore(self, given, source, export)?,
+                None => {
+                    let nic = check_nic(self, given, self.network.as_ref(), &given.context.mac)?;
+                    Restored { nic, tags: self.tags.clone(), warnings: Vec::new() }
+                }
+            };
+        let tags = Tags::default().with(&tags);
         let mut instance = Instance {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name: self.name.clone(),
@@ -274,7 +265,7 @@ impl Operation for InstanceAdd {
             generation: 0,
         };
         check_files(self, given, &sizes, &mut instance);
-        Ok(Checked { instance, export: export.cloned() })
+        Ok(Checked { instance, export: export.cloned(), warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -320,7 +311,7 @@ impl Operation for InstanceAdd {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let instance = &checked.instance;
-        let mut plan = Plan::new();
+        let mut plan = Plan { warnings: checked.warnings.clone(), ..Plan::new() };
         for disk in &instance.disks {
             for (node, uuid) in plan_parts::files(instance, disk) {
                 plan = plan_parts::plan_disk(plan, instance.template, node, uuid, disk.size_mib);
@@ -370,7 +361,7 @@ impl Operation for InstanceAdd {
             memory_mib: 0,
             vcpus: 0,
             os: None,
-            source: Some(ImportSource { node: examples::node_name("node2"), export: "web1".to_owned() }),
+            source: Some(ImportSource::new(examples::node_name("node2"), "web1".to_owned())),
             ..examples::instance_add(DiskTemplate::Mirror, Some("node3"))
         };
         let installed =
@@ -412,7 +403,7 @@ mod tests {
     }
 
     fn source(op: &mut InstanceAdd, node: &str, export: &str) {
-        op.source = Some(ImportSource { node: examples::node_name(node), export: export.to_owned() });
+        op.source = Some(ImportSource::new(examples::node_name(node), export.to_owned()));
     }
 
     #[test]
@@ -448,7 +439,7 @@ mod tests {
         let context =
             crate::ops::SubmitContext { mac: "aa:00:00:ff:ff:ff".to_owned(), ..examples::context() };
         let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
-        assert_eq!(check_network(&op, given).unwrap().mac, "aa:00:00:00:00:01");
+        assert_eq!(check_nic(&op, given, op.network.as_ref(), &given.context.mac).unwrap().mac, "aa:00:00:00:00:01");
     }
 
     #[test]

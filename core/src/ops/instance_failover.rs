@@ -45,6 +45,7 @@ pub struct Checked {
     /// Second copies of a disk on the new primary, which have no use there.
     spare: Vec<Mirror>,
     old_primary: OldPrimary,
+    warning: Option<String>,
 }
 
 /// Best first.
@@ -128,7 +129,7 @@ impl Operation for InstanceFailover {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = common::instance(given.cluster, &self.instance)?.clone();
         let new_primary = plan_parts::next_primary(given.cluster, &before, self.node.as_ref())?;
-        common::node_with_disks(given.cluster, &new_primary)?;
+        let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
         let old_primary = fencing::check_old_primary(given.cluster, &before, self.fenced)?;
         let generation = before.generation + 1;
         let mut after = Instance { primary: new_primary, generation, ..before.clone() };
@@ -140,7 +141,7 @@ impl Operation for InstanceFailover {
                 spare.extend(left);
             }
         }
-        Ok(Checked { before, after, spare, old_primary })
+        Ok(Checked { before, after, spare, old_primary, warning })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -167,8 +168,9 @@ impl Operation for InstanceFailover {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, spare, old_primary } = checked;
+        let Checked { before, after, spare, old_primary, warning } = checked;
         let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
+        plan.warnings.extend(warning.clone());
         let on = relied_on(self, before, after);
         let rely_on_server =
             |plan| mirroring::plan_rely_on_server(plan, given.cluster, before, &on, ADVICE_UNSERVED);

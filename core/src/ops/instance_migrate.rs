@@ -98,8 +98,8 @@ impl Operation for InstanceMigrate {
             return Err(Refusal(format!("instance {} is down: fail it over", self.instance)));
         }
         let target = plan_parts::next_primary(cluster, &before, self.node.as_ref())?;
-        // It has a place there: what its group's policy says of new instances is not about it.
-        common::node_not_drained(cluster, &target)?;
+        // The primary is online, so there is no warning.
+        plan_parts::may_take_over(cluster, &before, &target)?;
         let after = turned(&before, &target)?;
         Ok(Checked { before, after })
     }

@@ -60,6 +60,7 @@ mod groups;
 mod hook_limits;
 mod hook_points;
 mod hooks;
+mod import;
 mod instance_add;
 mod instance_failover;
 mod instance_migrate;
@@ -425,9 +426,10 @@ operations! {
 
 pub use bounds::{DISK_MIB_MAX, VCPUS_MAX};
 pub use cluster_modify::OnErrorChange;
-pub use common::{ImportSource, JobFacts, UnusedDirectory, cluster_for, hook_directories, used_directories};
+pub use common::{JobFacts, UnusedDirectory, cluster_for, hook_directories, used_directories};
 pub use fencing::{lost_host_steps, steps_for_guests};
 pub use hook_limits::{DirectoryChange, HookLimitsChange};
+pub use import::{ImportSource, Omitted};
 pub use instance_modify::IpChange;
 pub use instance_reboot::RebootKind;
 pub use instance_shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;

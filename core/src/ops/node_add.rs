@@ -24,7 +24,7 @@ pub struct NodeAdd {
     pub name: NodeName,
     /// Default: what the host advertised, else its source address.
     pub primary_ip: Option<IpAddr>,
-    /// Default: the primary address.
+    /// Default: the separate one that a re-added node had, else the primary address.
     pub secondary_ip: Option<IpAddr>,
     /// Takes the place of a known node.
     pub readd: bool,
@@ -120,11 +120,12 @@ impl Operation for NodeAdd {
             Refusal(format!("no host is pending under the name {}: run `muster-noded join` there", self.name))
         })?;
         let primary_ip = self.primary_ip.unwrap_or(pending.ip);
-        let secondary_ip = self.secondary_ip.unwrap_or(primary_ip);
+        let known = given.cluster.nodes.get(&self.name);
+        let separate = known.filter(|node| node.secondary_ip != node.primary_ip);
+        let secondary_ip = self.secondary_ip.or(separate.map(|node| node.secondary_ip)).unwrap_or(primary_ip);
         for ip in [primary_ip, secondary_ip] {
             addresses::node_address_free(given.cluster, ip, &self.name)?;
         }
-        let known = given.cluster.nodes.get(&self.name);
         Ok(Node {
             uuid,
             name: self.name.clone(),
@@ -132,7 +133,7 @@ impl Operation for NodeAdd {
             secondary_ip,
             port: pending.port,
             offline: false,
-            drained: false,
+            drained: known.is_some_and(|node| node.drained),
             hooks_only: pending.hooks_only,
             // Another host may answer to the name now. Only an admin lets it have the cluster's keys.
             master_candidate: false,
@@ -226,6 +227,22 @@ mod tests {
         let name = examples::node_name(name);
         let op = NodeAdd { name, primary_ip, secondary_ip: None, readd, group: None };
         examples::refused(&op, &cluster, &context, &cluster.master, text);
+    }
+
+    #[test]
+    fn a_readded_node_keeps_its_secondary_address_drain_mark_and_tags() {
+        let (mut cluster, name) = (examples::cluster(), examples::node_name("node3"));
+        let node = cluster.nodes.get_mut(&name).unwrap();
+        (node.secondary_ip, node.drained, node.tags) =
+            (IpAddr::from([10, 9, 0, 3]), true, examples::tags(&["ssd"]));
+        let before = node.clone();
+        let context = examples::context_pending("node3");
+        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let op = NodeAdd { name, primary_ip: None, secondary_ip: None, readd: true, group: None };
+        let after = op.check(given).unwrap();
+        assert_eq!((after.secondary_ip, after.drained, after.tags), (before.secondary_ip, true, before.tags));
+        let other = IpAddr::from([10, 9, 0, 33]);
+        assert_eq!(NodeAdd { secondary_ip: Some(other), ..op }.check(given).unwrap().secondary_ip, other);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::{CheckInput, HookNodes, Plan, Refusal, common, networks};
+use super::{CheckInput, HookNodes, Plan, Refusal, common, groups, networks};
 use crate::{
     calls::{Call, Image, MasterCall, NodeCall},
     disk_template::{DiskTemplate, Reach},
@@ -179,11 +179,26 @@ pub(super) fn next_primary(
             Err(Refusal(format!("{name} is on node {node} already")))
         }
         (Reach::AnyNode, Some(node)) => {
-            common::node_for_instances(cluster, node)?;
+            groups::allocatable(cluster, common::node_with_disks(cluster, node)?)?;
             networks::node_for(cluster, instance, node)?;
             Ok(node.clone())
         }
     }
+}
+
+/// Checks that a node may take over as an instance's primary. A drained node may only do so from an offline one, because the
+/// instance would otherwise stay down; the result is then the warning for the job.
+pub(super) fn may_take_over(
+    cluster: &Cluster,
+    instance: &Instance,
+    node: &NodeName,
+) -> Result<Option<String>, Refusal> {
+    let (name, primary) = (&instance.name, &instance.primary);
+    if !common::node(cluster, primary)?.offline {
+        return common::node_not_drained(cluster, node).map(|_| None);
+    }
+    let is_drained = common::node_with_disks(cluster, node)?.drained;
+    Ok(is_drained.then(|| format!("node {node} is drained, but gets {name} because {primary} is offline")))
 }
 
 /// Makes sure that the new primary sees the disks that an instance takes along uncopied: nothing is stopped in vain.

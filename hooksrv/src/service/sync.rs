@@ -449,7 +449,7 @@ fn verdict(policy: &HookPolicy, result: &HookResult) -> Result<Vec<String>, Stri
     let (mut objections, mut warnings) = (Vec::new(), Vec::new());
     objections.extend(result.failure.clone());
     for script in &result.scripts {
-        let output: String = format!("{}{}", script.stderr.visible(), script.stdout.visible())
+        let output: String = format!("{}{}", script.stderr.text(), script.stdout.text())
             .chars()
             .take(OUTPUT_CHARS_TOLD)
             .collect();

@@ -1,7 +1,10 @@
 //! What a node lacks for an operation, asked before it becomes a job: nobody is asked for permission, and no disk is made, for
 //! what can't work. A node that does not answer is not waited for: the job will say so.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use muster_core::{
     disk_template::DiskTemplate,
@@ -9,7 +12,7 @@ use muster_core::{
     facts::NodeFacts,
     model::{Cluster, Instance},
     names::{InstanceName, NodeName, OsName, nearest},
-    ops::Op,
+    ops::{Op, RebootKind},
 };
 use muster_proto::convert::host::node_facts;
 use tokio::time::timeout;
@@ -22,7 +25,7 @@ use crate::{cluster_handle::ClusterHandle, host_facts::HostFactsKeeper, nodes::C
 const OSES_LIMIT: Duration = Duration::from_secs(3);
 
 /// What an operation needs of a node.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Needs {
     node: NodeName,
     /// An OS definition that is to be installed.
@@ -57,9 +60,11 @@ async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsKeeper, op: &Op
         let text = format!("this host is the master of cluster {} already", cluster.name);
         return Err(Status::failed_precondition(text));
     }
-    check_silent(handle, &cluster, op).await?;
-    check_disks(handle, &cluster, op).await?;
-    for needs in needs(op, &cluster) {
+    let children = follow_ups(handle, &cluster, op);
+    let ops: Vec<&Op> = std::iter::once(op).chain(&children).collect();
+    check_silent(handle, &cluster, &ops).await?;
+    check_disks(handle, &cluster, &ops).await?;
+    for needs in ops.iter().flat_map(|op| needs(op, &cluster)).collect::<BTreeSet<_>>() {
         if let Some(os) = &needs.os {
             check_os(handle, &needs.node, os).await?;
         }
@@ -70,18 +75,29 @@ async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsKeeper, op: &Op
     Ok(())
 }
 
+/// Returns the operations of the jobs that this one would create. They are never submitted, so they are checked with it.
+fn follow_ups(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Vec<Op> {
+    // Planning every submission twice would slow down all the others.
+    if !matches!(op, Op::NodeEvacuate(_) | Op::NodeMigrate(_)) {
+        return Vec::new();
+    }
+    let jobs = explain::prepared_now(handle, cluster, op).map(|prepared| prepared.plan.follow_ups);
+    jobs.unwrap_or_default().into_iter().map(|job| job.op).collect()
+}
+
 /// Nothing is stopped or made for an operation that can only fail, as a node that it needs is silent. Only those count that are
 /// known to be, and still are.
-async fn check_silent(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
+async fn check_silent(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) -> Result<(), Status> {
     let is_silent =
         |name: &NodeName| !cluster.nodes[name].offline && handle.nodes.not_reached(name).is_some();
     if !cluster.nodes.keys().any(is_silent) {
         return Ok(());
     }
     // What is refused is refused by the job, in its own words.
-    let Ok(prepared) = explain::prepared_now(handle, cluster, op) else { return Ok(()) };
+    let prepared: Vec<_> = ops.iter().flat_map(|op| explain::prepared_now(handle, cluster, op)).collect();
     let is_needed = |name: &&NodeName| cluster.nodes.contains_key(*name) && is_silent(name);
-    let needed: Vec<&NodeName> = prepared.plan.needs().into_iter().filter(is_needed).collect();
+    let needed: BTreeSet<&NodeName> =
+        prepared.iter().flat_map(|prepared| prepared.plan.needs()).filter(is_needed).collect();
     for name in needed {
         let Ok(client) = handle.nodes.node(name) else { continue };
         match client.hello(false).await {
@@ -105,24 +121,9 @@ async fn check_silent(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Res
 
 /// A node that an instance comes to must see its disks where all nodes do. It is asked: what is known may be of before its
 /// configuration changed.
-async fn check_disks(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
-    let template = if let Op::InstanceAdd(add) = op {
-        Some(add.template)
-    } else {
-        let instance = InstanceName::parse(&op.target()).ok().and_then(|name| cluster.instances.get(&name));
-        instance.map(|instance| instance.template)
-    };
-    if !template.is_some_and(DiskTemplate::is_shared) {
-        return Ok(());
-    }
-    let Ok(prepared) = explain::prepared_now(handle, cluster, op) else { return Ok(()) };
-    for edit in &prepared.plan.edits {
-        let Edit::InstancePut { instance } = edit else { continue };
-        let (node, template) = (&instance.primary, instance.template);
-        let stays = cluster.instances.get(&instance.name).is_some_and(|before| before.primary == *node);
-        if stays || !template.is_shared() {
-            continue;
-        }
+async fn check_disks(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) -> Result<(), Status> {
+    let arrivals: BTreeMap<_, _> = ops.iter().flat_map(|op| shared_arrivals(handle, cluster, op)).collect();
+    for (node, template) in &arrivals {
         let mut live = handle.nodes.refresh_live(std::slice::from_ref(node)).await;
         // One that does not answer is asked by the job.
         let Some(Ok(state)) = live.remove(node) else { continue };
@@ -135,6 +136,27 @@ async fn check_disks(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Resu
         }
     }
     Ok(())
+}
+
+/// Returns the nodes that become the primary of an instance on shared storage, with its template.
+fn shared_arrivals(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Vec<(NodeName, DiskTemplate)> {
+    let template = if let Op::InstanceAdd(add) = op {
+        Some(add.template)
+    } else {
+        let instance = InstanceName::parse(&op.target()).ok().and_then(|name| cluster.instances.get(&name));
+        instance.map(|instance| instance.template)
+    };
+    if !template.is_some_and(DiskTemplate::is_shared) {
+        return Vec::new();
+    }
+    let edits = explain::prepared_now(handle, cluster, op).map(|prepared| prepared.plan.edits);
+    let arrival = |edit: Edit| {
+        let Edit::InstancePut { instance } = edit else { return None };
+        let stays =
+            cluster.instances.get(&instance.name).is_some_and(|before| before.primary == instance.primary);
+        (!stays && instance.template.is_shared()).then_some((instance.primary, instance.template))
+    };
+    edits.unwrap_or_default().into_iter().filter_map(arrival).collect()
 }
 
 fn needs(op: &Op, cluster: &Cluster) -> Vec<Needs> {
@@ -170,6 +192,11 @@ fn primary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
         Some(Needs { node: before.primary.clone(), os, starts: false, serves: false })
     } else if let Op::InstanceStart(start) = op {
         starts(instance(&start.instance)?.primary.clone())
+    } else if let Op::InstanceReboot(reboot) = op {
+        let rebooted = instance(&reboot.instance).filter(|_| reboot.kind == RebootKind::Full)?;
+        starts(rebooted.primary.clone())
+    } else if let Op::InstanceMove(relocate) = op {
+        starts(instance(&relocate.instance).filter(|moved| moved.up).map(|_| relocate.node.clone())?)
     } else if let Op::InstanceFailover(failover) = op {
         starts(other_node(instance(&failover.instance)?, failover.node.as_ref())?)
     } else if let Op::InstanceMigrate(migrate) = op {
@@ -255,7 +282,9 @@ mod tests {
         };
         some("OP_INSTANCE_ADD", &|needs| needs.os.is_some() && needs.starts);
         some("OP_INSTANCE_REINSTALL", &|needs| needs.os.is_some() && !needs.starts);
-        some("OP_INSTANCE_START", &|needs| needs.starts);
+        for op_id in ["OP_INSTANCE_START", "OP_INSTANCE_MOVE", "OP_INSTANCE_REBOOT"] {
+            some(op_id, &|needs| needs.starts);
+        }
         some("OP_INSTANCE_FAILOVER", &|needs| needs.starts && needs.node.as_str() == "node3");
         for op_id in ["OP_INSTANCE_ADD", "OP_INSTANCE_ADD_MDDRBD", "OP_INSTANCE_REPLACE_DISKS"] {
             some(op_id, &|needs| needs.serves);

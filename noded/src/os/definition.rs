@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use muster_host::{CONFIG_BYTES_MAX, UserFile, UserFileError};
 use serde::Deserialize;
 
 use crate::hypervisor::Boot;
@@ -47,16 +48,9 @@ pub(super) struct Image {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum Problem {
-    /// A file can't be read.
-    #[error("could not read {name}")]
-    Read {
-        name: &'static str,
-        #[source]
-        source: io::Error,
-    },
-    /// `os.toml` is not valid.
-    #[error("os.toml is not valid")]
-    Toml(#[source] Box<toml::de::Error>),
+    /// A file can't be read, or a line of it is wrong.
+    #[error(transparent)]
+    File(#[from] UserFileError),
     /// `os.toml` names nothing.
     #[error("os.toml names neither an image nor a kernel")]
     Nothing,
@@ -72,9 +66,6 @@ pub(crate) enum Problem {
         #[source]
         source: io::Error,
     },
-    /// Not a number in the list of versions.
-    #[error("ganeti_api_version holds {0:?}, which is not a number")]
-    NoVersion(String),
     /// All versions are unknown here.
     #[error("its scripts follow versions {0} of the interface, and 5, 10, 15 and 20 are known here")]
     OtherVersions(String),
@@ -106,18 +97,14 @@ pub(super) fn kind(folder: &Path) -> &'static str {
 
 /// Reads a definition; what can't be used is a problem.
 pub(super) fn read(folder: &Path) -> Result<Definition, Problem> {
-    match fs::read_to_string(folder.join(TOML)) {
-        Ok(text) => read_image(folder, &text).map(Definition::Image),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            read_scripts(folder).map(Definition::Scripts)
-        }
-        Err(source) => Err(Problem::Read { name: TOML, source }),
+    match UserFile::read(&folder.join(TOML), CONFIG_BYTES_MAX) {
+        Err(error) if error.is_missing() => read_scripts(folder).map(Definition::Scripts),
+        file => read_image(folder, &file?).map(Definition::Image),
     }
 }
 
-fn read_image(folder: &Path, text: &str) -> Result<Image, Problem> {
-    let OsToml { image, kernel, initrd, append } =
-        toml::from_str(text).map_err(|error| Problem::Toml(Box::new(error)))?;
+fn read_image(folder: &Path, file: &UserFile) -> Result<Image, Problem> {
+    let OsToml { image, kernel, initrd, append } = file.toml()?;
     let find = |what: &'static str, named: Option<PathBuf>| match named {
         Some(named) => {
             // One from the root stays as it is.
@@ -145,8 +132,7 @@ fn read_image(folder: &Path, text: &str) -> Result<Image, Problem> {
 }
 
 fn read_scripts(folder: &Path) -> Result<Scripts, Problem> {
-    let text = fs::read_to_string(folder.join(VERSIONS));
-    let version = version(&text.map_err(|source| Problem::Read { name: VERSIONS, source })?)?;
+    let version = version(&UserFile::read(&folder.join(VERSIONS), CONFIG_BYTES_MAX)?)?;
     for name in SCRIPTS {
         let metadata = fs::metadata(folder.join(name)).map_err(|source| Problem::Script { name, source })?;
         if !metadata.is_file() || metadata.permissions().mode() & 0o111 == 0 {
@@ -157,10 +143,12 @@ fn read_scripts(folder: &Path) -> Result<Scripts, Problem> {
 }
 
 /// The newest version that both sides know.
-fn version(text: &str) -> Result<u32, Problem> {
+fn version(file: &UserFile) -> Result<u32, Problem> {
     let mut listed = BTreeSet::new();
-    for word in text.split_ascii_whitespace() {
-        listed.insert(word.parse().map_err(|_| Problem::NoVersion(word.chars().take(40).collect()))?);
+    for line in file.lines() {
+        for word in line.content()?.split_whitespace() {
+            listed.insert(word.parse().map_err(|_| line.error(format!("`{word:.40}` is not a number")))?);
+        }
     }
     let shown = || listed.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
     let common = VERSIONS_SERVED.into_iter().find(|version| listed.contains(version));
@@ -171,6 +159,10 @@ fn version(text: &str) -> Result<u32, Problem> {
 mod tests {
     use super::*;
 
+    fn version(text: &str) -> Result<u32, Problem> {
+        super::version(&UserFile::decode(Path::new(VERSIONS), text.into()).unwrap())
+    }
+
     #[test]
     fn the_newest_common_version_counts() {
         assert_eq!(version("5\n").unwrap(), 5);
@@ -178,6 +170,8 @@ mod tests {
         assert_eq!(version("30\n15\n").unwrap(), 15);
         assert!(matches!(version("30\n2\n"), Err(Problem::OtherVersions(shown)) if shown == "2, 30"));
         assert!(matches!(version(""), Err(Problem::OtherVersions(_))));
-        assert!(matches!(version("20a"), Err(Problem::NoVersion(_))));
+        assert_eq!(version("\u{feff}20 \r\n# older\r\n15\r\n").unwrap(), 20);
+        let error = version("15\n20a").unwrap_err().to_string();
+        assert_eq!(error, "ganeti_api_version, line 2: `20a` is not a number");
     }
 }

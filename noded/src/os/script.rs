@@ -37,8 +37,7 @@ impl Oses {
         let (program, directory) = (run.scripts.folder.join(run.script), &run.scripts.folder);
         let tool = Command { program: &program, arguments: &[], env: run.env, directory, log: &log };
         let ended = |ended: String| {
-            let said = Some(tail(&path)).filter(|said| !said.is_empty());
-            let said = said.map_or_else(String::new, |said| format!(": {said}"));
+            let said = tail(&path);
             self.keep_failed(&path);
             OsError::Script { script: run.script, name: run.name.clone(), ended, said }
         };

@@ -264,10 +264,7 @@ impl Serving {
             };
             let served = tokio::select! {
                 served = timeout(SERVE_LIMIT, serves) => served.map_err(|_| "it does not serve in time".to_owned()),
-                _ended = process.exited() => {
-                    let words = tail(&files.log);
-                    Err(if words.is_empty() { format!("{PROGRAM} ended and said nothing") } else { words })
-                }
+                _ended = process.exited() => Err(format!("{PROGRAM} exited{}", tail(&files.log))),
             };
             // It is reaped when it ends, if this daemon is still there.
             tokio::spawn(async move {

@@ -162,7 +162,7 @@ pub fn group(field: &'static str, text: &str) -> Result<GroupName, WireError> {
 /// # Errors
 /// When it is missing or breaks the rules for names.
 pub fn network(field: &'static str, text: &str) -> Result<NetworkName, WireError> {
-    if text == "none" {
+    if muster_core::names::is_none(text) {
         return Err(WireError::wrong(field, text, "it is the word for no network"));
     }
     NetworkName::parse(present(field, text)?).map_err(|source| WireError::Name { field, source })
@@ -190,7 +190,9 @@ pub fn uuid(field: &'static str, text: &str) -> Result<Uuid, WireError> {
 /// When it is missing or no address.
 pub fn ip(field: &'static str, text: &str) -> Result<IpAddr, WireError> {
     let right = "an IPv4 or IPv6 address is expected, for example 192.0.2.10";
-    present(field, text)?.parse().map_err(|_| WireError::wrong(field, text, right))
+    let ip: IpAddr = present(field, text)?.parse().map_err(|_| WireError::wrong(field, text, right))?;
+    // ::ffff:192.0.2.1 is 192.0.2.1, and must not pass for another address.
+    Ok(ip.to_canonical())
 }
 
 /// A disk's name.

@@ -132,7 +132,7 @@ fn ipv6(field: &'static str, text: &str) -> Result<Ipv6Addr, WireError> {
 }
 
 fn ip_change(field: &'static str, text: &str) -> Result<IpChange, WireError> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "none" => Ok(IpChange::Clear),
         "pool" => Ok(IpChange::Pool),
         _ => fields::ip(field, text).map(IpChange::Set),
@@ -143,7 +143,11 @@ fn ip_change(field: &'static str, text: &str) -> Result<IpChange, WireError> {
 impl<T: Field<Wire = String>> Field for Change<T> {
     type Wire = String;
     fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
-        if wire == "none" { Ok(Change::Clear) } else { T::read(field, wire).map(Change::Set) }
+        if muster_core::names::is_none(&wire) {
+            Ok(Change::Clear)
+        } else {
+            T::read(field, wire).map(Change::Set)
+        }
     }
     fn write(self) -> String {
         match self {

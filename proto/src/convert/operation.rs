@@ -17,7 +17,7 @@ use super::{
 use crate::v1;
 
 /// Longest reason in bytes.
-const REASON_BYTES_MAX: usize = 1024;
+pub const REASON_BYTES_MAX: usize = 1024;
 /// Longest request id in bytes: some uuids' worth.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 

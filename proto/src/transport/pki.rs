@@ -153,6 +153,21 @@ pub struct Signed {
     pub validity: Validity,
 }
 
+/// The start of a CA's common name; the cluster's UUID follows.
+const CA_NAME: &str = "muster CA";
+
+/// Whether a PEM text holds nothing but certificates that name a CA of this cluster. Their signatures are not checked.
+pub fn is_ca_of(text: &str, cluster: &str) -> bool {
+    let name = format!("CN={CA_NAME} {cluster}");
+    let is_ours = |section: &pem::Pem| {
+        let parsed = x509_parser::parse_x509_certificate(section.contents());
+        parsed.is_ok_and(|(_, certificate)| certificate.subject().to_string().starts_with(&name))
+    };
+    // An empty file has nothing to lose.
+    pem::parse_many(text)
+        .is_ok_and(|all| all.iter().all(is_ours) && (!all.is_empty() || text.trim().is_empty()))
+}
+
 /// The certificate authority of a cluster, with its key.
 pub struct Ca {
     certificate: CertificateDer<'static>,
@@ -171,7 +186,7 @@ impl Ca {
         // Each has a name of its own, by which it is told from the one before.
         let mark: String = serial.to_bytes().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         params.serial_number = Some(serial);
-        params.distinguished_name = common_name(&format!("muster CA {cluster} {mark}"));
+        params.distinguished_name = common_name(&format!("{CA_NAME} {cluster} {mark}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(make)?;

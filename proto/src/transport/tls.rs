@@ -7,7 +7,7 @@ use std::{
 };
 
 use muster_core::names::NodeName;
-use muster_host::{FileError, lock_read, lock_write, read_text};
+use muster_host::{PEM_BYTES_MAX, UserFile, UserFileError, lock_read, lock_write};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, OtherError, RootCertStore, ServerConfig,
     SignatureScheme,
@@ -43,7 +43,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
 pub enum TlsError {
     /// A file can't be read.
     #[error(transparent)]
-    File(#[from] FileError),
+    File(#[from] UserFileError),
     /// The text is not a PEM file of this kind.
     #[error("the {what} can't be read")]
     Pem {
@@ -105,7 +105,12 @@ impl TlsState {
 
     /// Reads the three files.
     pub fn load(ca: &Path, certificate: &Path, key: &Path) -> Result<Self, TlsError> {
-        Self::new(&read_text(ca)?, &read_text(certificate)?, &PrivateKeyPem::new(read_text(key)?))
+        let read = |path| UserFile::read(path, PEM_BYTES_MAX);
+        Self::new(
+            read(ca)?.text(),
+            read(certificate)?.text(),
+            &PrivateKeyPem::new(read(key)?.text().to_owned()),
+        )
     }
 
     /// Uses another certificate and key from the next connection on; on an error nothing changes.

@@ -29,7 +29,7 @@ const USES: [(&str, &[&str]); 16] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 4] = ["rpds", "serde", "thiserror", "uuid"];
+const CORE_DEPENDENCIES: [&str; 5] = ["humantime", "rpds", "serde", "thiserror", "uuid"];
 
 fn manifest(name: &str) -> toml::Table {
     read(&format!("{name}/Cargo.toml")).parse().unwrap()

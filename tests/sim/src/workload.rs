@@ -148,7 +148,11 @@ impl Simulation {
         let exports: Vec<ImportSource> = cluster
             .exports
             .values()
-            .map(|export| ImportSource { node: export.node.clone(), export: export.instance.to_string() })
+            .map(|export| {
+                let mut source = ImportSource::new(export.node.clone(), export.instance.to_string());
+                source.expect_nics(cluster);
+                source
+            })
             .collect();
         let random = &mut self.context.random;
         let source = (!exports.is_empty() && random.permille(250)).then(|| random.pick(&exports).clone());

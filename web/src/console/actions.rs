@@ -105,7 +105,7 @@ const OF_INSTANCES: &[Action] = &[
             hint: "",
             kind: Kind::Choice(&[
                 ("soft", "soft: the guest's system reboots"),
-                ("hard", "hard: as with the reset button"),
+                ("hard", "reset: without a shutdown; unwritten data is lost"),
                 ("full", "full: shut down, then started anew"),
             ]),
         }],

@@ -120,7 +120,11 @@ async fn make(console: Arc<Console>, key: Key, visit: Visit, shown: Arc<watch::S
             // Nobody needs to be told of changes of one that stays as it is.
             Ok(page) if !page.is_live => return drop(lock(&console.live.pages).remove(&key)),
             Ok(page) => Shown {
-                parts: page.parts.into_iter().map(|(id, part)| (id, part.into_string().into())).collect(),
+                parts: page
+                    .parts
+                    .into_iter()
+                    .map(|(id, part)| (id, super::page::markup_text(&part).into()))
+                    .collect(),
                 trouble: String::new(),
             },
             Err(refusal) => Shown { parts: shown.borrow().parts.clone(), trouble: refusal.explain },

@@ -2,6 +2,7 @@
 
 use http::{Response, StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use muster_client::words::text::without_layout_controls;
 use muster_client::words::text::{rfc3339, size, visible_line};
 
 use super::{
@@ -86,6 +87,11 @@ pub(crate) fn plain(status: StatusCode, title: &str, content: &Markup) -> Respon
     html_response(status, title, &html! { main #main .plain { (content) } })
 }
 
+/// Renders markup for the browser. HTML escaping leaves direction overrides alone, and they can make a text read as another.
+pub(crate) fn markup_text(markup: &Markup) -> String {
+    without_layout_controls(&markup.0)
+}
+
 fn html_response(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {
     let document = html! {
         (DOCTYPE)
@@ -101,7 +107,7 @@ fn html_response(status: StatusCode, title: &str, content: &Markup) -> Response<
             body { (content) }
         }
     };
-    let mut response = whole("text/html; charset=utf-8", document.into_string());
+    let mut response = whole("text/html; charset=utf-8", markup_text(&document));
     *response.status_mut() = status;
     response
 }

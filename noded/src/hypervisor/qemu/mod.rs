@@ -174,11 +174,7 @@ impl Qemu {
         tokio::select! {
             served = timeout(SERVE_LIMIT, guest.qmp()) => match served {
                 Ok(Some(_)) => Ok(()),
-                Ok(None) => {
-                    let words = tail(&guest.files.log);
-                    let silent = || format!("{PROGRAM} ended and said nothing");
-                    Err(failed(Some(words).filter(|words| !words.is_empty()).unwrap_or_else(silent)))
-                }
+                Ok(None) => Err(failed(format!("{PROGRAM} exited{}", tail(&guest.files.log)))),
                 Err(_) => {
                     let seconds = SERVE_LIMIT.as_secs();
                     Err(failed(format!("it does not serve its control socket within {seconds} s")))

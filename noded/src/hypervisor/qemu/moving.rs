@@ -479,7 +479,7 @@ impl Moves for Qemu {
             }
         }
         sent.map_err(|error| match guest.has_ended() {
-            true => refused(&guest, format!("its QEMU has ended: {}", tail(&guest.files.log))),
+            true => refused(&guest, format!("its QEMU has ended{}", tail(&guest.files.log))),
             false => error,
         })
     }

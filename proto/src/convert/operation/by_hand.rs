@@ -9,7 +9,7 @@ use muster_core::{
     node_access::NodeAccessChange,
     ops::{
         Change, ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, ImportSource, InstanceAdd,
-        NetworkConnect, OnErrorChange,
+        NetworkConnect, Omitted, OnErrorChange,
     },
 };
 
@@ -239,9 +239,13 @@ impl Message for InstanceAdd {
             no_start: op.no_start,
             no_wait_for_sync: op.no_wait_for_sync,
             tags: op.tags.to_texts(),
-            source: op
-                .source
-                .map(|source| v1::ImportSource { node: source.node.into(), export: source.export }),
+            source: op.source.map(|source| v1::ImportSource {
+                node: source.node.into(),
+                export: source.export,
+                omit_network: source.omitted.network,
+                omit_ip: source.omitted.ip,
+                omit_tags: source.omitted.tags,
+            }),
         }
     }
 }
@@ -253,7 +257,8 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
         Ok(uuid) => uuid.to_string(),
         Err(_) => fields::instance("source.export", &wire.export)?.into(),
     };
-    Ok(ImportSource { node, export })
+    let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
+    Ok(ImportSource { omitted, ..ImportSource::new(node, export) })
 }
 
 impl Message for DisksRecreate {

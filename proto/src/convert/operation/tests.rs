@@ -45,7 +45,7 @@ fn bad_input_is_named() {
         Wire::InstanceAdd(v1::InstanceAdd { name: "a\0".into(), ..add() }),
         "name is wrong: instance name \"a\\0\"",
     );
-    check(Wire::InstanceAdd(v1::InstanceAdd { primary: "Node1".into(), ..add() }), "primary is wrong");
+    check(Wire::InstanceAdd(v1::InstanceAdd { primary: "node 1".into(), ..add() }), "primary is wrong");
     check(
         Wire::InstanceAdd(v1::InstanceAdd { secondary: Some(String::new()), ..add() }),
         "secondary is missing",
@@ -60,7 +60,7 @@ fn bad_input_is_named() {
     );
     check(Wire::InstanceAdd(v1::InstanceAdd { os: "../x".into(), ..add() }), "os is wrong");
     check(Wire::InstanceAdd(v1::InstanceAdd { tags: vec!["a b".into()], ..add() }), "tags is wrong");
-    let source = Some(v1::ImportSource { node: "node1".into(), export: "../x".into() });
+    let source = Some(v1::ImportSource { node: "node1".into(), export: "../x".into(), ..Default::default() });
     check(Wire::InstanceAdd(v1::InstanceAdd { source, ..add() }), "source.export is wrong");
     let mirror = v1::MirrorAdd { instance: "a".into(), disk: "sdc".into(), node: "b".into() };
     check(Wire::MirrorAdd(mirror), "disk is wrong: \"sdc\": sda or sdb");
