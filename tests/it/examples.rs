@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::cluster::{Cluster, Output, run, wait_for};
 
-fn install(hooks: &Path) {
+pub(crate) fn install(hooks: &Path) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/hooks/install.sh");
     let mut command = Command::new(script);
     command.arg(hooks);
