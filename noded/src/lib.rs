@@ -9,6 +9,7 @@ mod faults;
 mod guest_users;
 pub mod hypervisor;
 mod image;
+mod nbd_greeting;
 mod node;
 mod os;
 mod part;

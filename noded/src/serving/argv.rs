@@ -10,8 +10,11 @@ use crate::{
     storage::DiskAddress,
 };
 
-/// The peer's guest has one connection, and is looked after by another now and then.
-const CONNECTIONS_MAX: u32 = 16;
+/// The peer needs two connections, but QEMU also counts those without a certificate. With the usual limit of 1024 open files
+/// this leaves enough for the control socket.
+const CONNECTIONS_MAX: u32 = 900;
+/// The export's name on the control socket.
+pub(super) const EXPORT_ID: &str = "copy";
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Export<'a> {
@@ -39,7 +42,7 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     });
     // What the peer is told is written is on stable storage: its guest's flushes don't come here.
     let served = json!({
-        "type": "nbd", "id": "copy", "node-name": "disk", "name": export.copy.to_string(), "writable": true,
+        "type": "nbd", "id": EXPORT_ID, "node-name": "disk", "name": export.copy.to_string(), "writable": true,
         "writethrough": true,
     });
     let socket = format!("socket,id=control,fd={},server=on,wait=off", export.control);

@@ -3,6 +3,7 @@
 
 mod argv;
 mod disks;
+mod saturation;
 
 use std::{
     collections::BTreeMap,
@@ -154,8 +155,8 @@ impl Serving {
         }
     }
 
-    /// Serves copies, with their sizes in MiB, to a peer; gives their ports. One that is served to it is left alone.
-    /// On failure some may be served.
+    /// Serves copies, with their sizes in MiB, to a peer; gives their ports. One that is served to it is left alone,
+    /// unless idle connections keep the peer out. On failure some may be served.
     pub(crate) fn serve(
         &self,
         copies: &[(Uuid, u64)],
@@ -184,6 +185,7 @@ impl Serving {
             && (known.peer.as_str(), known.listen, known.handed_over) == (peer, listen, false)
             && known.certificates == certificates
             && self.lives(&files)
+            && self.runtime.block_on(saturation::is_usable(&files.control, (listen, known.port).into()))
         {
             return Ok(known.port);
         }

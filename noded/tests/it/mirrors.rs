@@ -1,7 +1,9 @@
 //! Copies that follow the disk of a running guest on another node, and what becomes of them when a part dies or hangs.
 
+use std::net::TcpStream;
+
 use muster_proto::v1::{GuestStart, MirrorStatus, MirrorSync, RunState, node_call::Call};
-use rustix::process::Signal;
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
 use crate::{
     data_certificates::new_ca,
@@ -141,4 +143,34 @@ async fn a_guest_goes_on_when_its_copy_hangs_or_dies_and_no_record_is_lost_when_
     one.clean(12).await.unwrap_err();
     one.bench.call(stop(0)).await.unwrap();
     one.clean(12).await.unwrap_err();
+}
+
+/// Opens more idle connections to a copy's port than its server accepts.
+fn saturate(host: &Host, port: u32) -> Vec<TcpStream> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the hard limit is allowed");
+    let at = format!("{}:{port}", host.address);
+    (0..1000).map(|_| TcpStream::connect(&at).expect("the backlog has room")).collect()
+}
+
+#[tokio::test]
+async fn idle_connections_do_not_keep_a_mirror_from_beginning_or_ending_cleanly() {
+    let ca = new_ca();
+    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+    one.disk(2).await;
+    two.disk(12).await;
+    one.bench.call(start(guest("small"))).await.unwrap();
+    one.bench.booted(1).await;
+    let idle = saturate(&two, two.serve(12, "node1").await.unwrap());
+    let port = two.serve(12, "node1").await.unwrap();
+    one.mirror(2, &two, (12, port), MirrorSync::Full).await.unwrap();
+    drop(idle);
+
+    let _idle = saturate(&two, port);
+    assert_eq!(two.serve(12, "node1").await.unwrap(), port, "a server with a mirror is not replaced");
+    assert_eq!(one.check(12).await, MirrorStatus::Ready);
+    one.bench.call(stop(120_000)).await.unwrap();
+    one.clean(12).await.unwrap();
+    two.release(12).await.unwrap();
+    one.is_same(2, &two, 12);
 }

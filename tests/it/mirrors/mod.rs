@@ -5,6 +5,7 @@
 mod broken;
 mod exports;
 mod hung_disk;
+mod idle_connections;
 mod moves;
 mod old_primary;
 mod primary;

@@ -133,6 +133,13 @@ pub(super) async fn begin(
     ask(guest, client, "blockdev-mirror", mirror).await.map(drop)
 }
 
+/// Reads a sector of the copy through the mirror's connection. QEMU's main loop waits until the server answers or is [`cut`] off.
+pub(super) async fn answers_read(client: &Qmp, copy: Uuid) -> bool {
+    // QMP has no command that reads from a block node.
+    let line = format!("qemu-io {} \"read -q 0 512\"", Names::of(copy).node);
+    client.execute("human-monitor-command", json!({ "command-line": line })).await.is_ok()
+}
+
 /// Cuts a mirror's connection, also where all else hangs: the guest's writes go on at once.
 pub(super) async fn cut(client: &Qmp, copy: Uuid) {
     let instance = json!({ "type": "block-node", "node-name": Names::of(copy).node });

@@ -4,6 +4,7 @@
 //! whose disk hangs, is cut off out of band before anything else is tried: everything else would wait for it, the guest too.
 
 mod job;
+mod liveness;
 mod records;
 mod watch;
 
@@ -35,6 +36,7 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    nbd_greeting::greets,
     progress::{Tell, copied},
     qmp::{Event, Qmp},
 };
@@ -180,7 +182,7 @@ impl GuestMirrors {
         let mut complete = Vec::new();
         for (copy, known) in self.records.going(guest.record.instance) {
             self.records.set(copy, Status::Broken)?;
-            cut_if_silent(client, copy, &known).await;
+            cut_if_silent(guest, client, copy, &known).await;
             let index = index(guest, client, known.disk).await?;
             if job::end(guest, client, index, copy).await? && known.status == Status::Ready {
                 complete.push(copy);
@@ -317,7 +319,7 @@ impl Qemu {
                 ));
             }
             // QEMU would wait for its greeting without a limit, and the guest with it.
-            if !watch::greets((target.address, port).into()).await {
+            if !greets((target.address, port).into()).await {
                 let words = format!("{} did not answer in time where it serves copy {copy}", target.peer);
                 return Err(refused(instance, words));
             }
@@ -393,7 +395,7 @@ impl Qemu {
             let is_mirrored = |known: &CopyRecord| known.disk.is_some() && known.status != Status::Clean;
             let Some(known) = self.records.get(*copy).filter(is_mirrored) else { continue };
             self.records.set(*copy, Status::Broken)?;
-            cut_if_silent(&client, *copy, &known).await;
+            cut_if_silent(guest, &client, *copy, &known).await;
             let index = index(guest, &client, known.disk).await?;
             job::end(guest, &client, index, *copy).await?;
         }

@@ -1,36 +1,29 @@
 //! Looks after what serves a guest's copies, so that nothing that hangs there holds the guest up.
 //!
-//! A peer that does not greet hangs as a whole. One that greets while its disk hangs is known by the mirror itself: the guest's
-//! writes are under way, and none of them gets done.
+//! A peer without a sign of life hangs as a whole. One that is alive while its disk hangs is known by the mirror itself: the
+//! guest's writes are under way, and none of them gets done.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::{IpAddr, SocketAddr},
+    net::IpAddr,
     sync::Arc,
     time::Duration,
 };
 
 use futures::future::join_all;
-use tokio::{
-    io::AsyncReadExt,
-    net::TcpStream,
-    time::{Instant, MissedTickBehavior, interval, timeout},
-};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use uuid::Uuid;
 
 use super::{
     super::guest::Guest,
     GuestMirrors, LOOK_LIMIT, index, job,
+    liveness::is_alive,
     records::{CopyRecord, Status},
 };
 use crate::qmp::Qmp;
 
 /// How often a guest's mirrors are looked at.
 const WATCH_PERIOD: Duration = Duration::from_secs(1);
-/// A peer that does not greet within this hangs. With the time between two looks a guest waits for 5 s at most.
-const GREETING_LIMIT: Duration = Duration::from_secs(3);
-/// What every NBD server says first, before any TLS.
-const GREETING: &[u8; 8] = b"NBDMAGIC";
 /// A copy where writes were under way and none got done for so long hangs. Looks are a second apart, so it is the fourth one that
 /// sees the same: as with a silent peer, a guest waits for 5 s at most, also where the looks are a little late.
 const HANG_LIMIT: Duration = Duration::from_millis(2500);
@@ -107,21 +100,10 @@ impl Pulses {
     }
 }
 
-/// Whether an NBD server greets there in time.
-pub(super) async fn greets(at: SocketAddr) -> bool {
-    let greeting = async {
-        let mut stream = TcpStream::connect(at).await.ok()?;
-        let mut said = [0; GREETING.len()];
-        stream.read_exact(&mut said).await.ok()?;
-        Some(said)
-    };
-    timeout(GREETING_LIMIT, greeting).await.ok().flatten().as_ref() == Some(GREETING)
-}
-
 /// Cuts off a copy whose node hangs: QEMU might answer nothing before. Nobody else looks after one that is being ended.
-pub(super) async fn cut_if_silent(client: &Qmp, copy: Uuid, known: &CopyRecord) {
+pub(super) async fn cut_if_silent(guest: &Guest, client: &Qmp, copy: Uuid, known: &CopyRecord) {
     if let Some(at) = known.at
-        && !greets(at.into()).await
+        && !is_alive(guest, copy, at.into()).await
     {
         job::cut(client, copy).await;
     }
@@ -132,8 +114,9 @@ impl GuestMirrors {
     async fn cut_off(&self, guest: &Guest, client: &Qmp, hung: Vec<(Uuid, CopyRecord)>, why: &str) {
         let mut cut = Vec::new();
         for (copy, known) in hung {
-            // It may have been ended meanwhile.
-            if self.records.get(copy).is_none_or(|now| now.status != known.status) {
+            // It may have been ended meanwhile. One that only became ready is cut off: QEMU may be blocked in a read from it.
+            let is_going = |now: CopyRecord| matches!(now.status, Status::Syncing | Status::Ready);
+            if !self.records.get(copy).filter(|now| now.at == known.at).is_some_and(is_going) {
                 continue;
             }
             tracing::warn!(guest = %guest.record.instance, %copy, "{why}: it is cut off");
@@ -158,12 +141,12 @@ impl GuestMirrors {
         }
     }
 
-    /// Cuts off the copies whose node does not greet.
+    /// Cuts off the copies whose node gives no sign of life.
     async fn look_after_peers(&self, guest: &Guest) {
         let going = self.records.going(guest.record.instance);
         let probes = going.into_iter().filter_map(|(copy, known)| Some((copy, known.at?, known)));
         let silent = |(copy, at, known): (Uuid, (IpAddr, u16), CopyRecord)| async move {
-            (!greets(at.into()).await).then_some((copy, known))
+            (!is_alive(guest, copy, at.into()).await).then_some((copy, known))
         };
         let silent: Vec<_> = join_all(probes.map(silent)).await.into_iter().flatten().collect();
         if !silent.is_empty()

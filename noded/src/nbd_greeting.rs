@@ -1,0 +1,25 @@
+//! Probes an NBD server by its greeting.
+//!
+//! QEMU counts connections before TLS and accepts no more at its limit. So a server that does not greet either hangs or is
+//! saturated by idle connections, in which case it still serves the clients that it has.
+
+use std::{net::SocketAddr, time::Duration};
+
+use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
+
+/// How long a new connection may wait for its greeting.
+const GREETING_LIMIT: Duration = Duration::from_secs(3);
+/// What every NBD server says first, before any TLS.
+const GREETING: &[u8; 8] = b"NBDMAGIC";
+
+/// Waits for the greeting without a limit. Returns false if the connection fails or something else answers.
+pub(crate) async fn greeting(at: SocketAddr) -> bool {
+    let Ok(mut stream) = TcpStream::connect(at).await else { return false };
+    let mut said = [0; GREETING.len()];
+    stream.read_exact(&mut said).await.is_ok() && said == *GREETING
+}
+
+/// Tells whether the server accepts a new client in time.
+pub(crate) async fn greets(at: SocketAddr) -> bool {
+    timeout(GREETING_LIMIT, greeting(at)).await.unwrap_or(false)
+}
