@@ -2,6 +2,7 @@
 //! seen of them (`gnt-hooks lint` does, on one host; a set that is to be distributed can be checked in the same way).
 
 mod first_line;
+mod line_ends;
 mod place;
 mod python;
 mod set;
@@ -9,14 +10,23 @@ mod shell;
 mod variables;
 
 use crate::{
-    hooks::{HooksVersion, SkipReason, skipped_by_name},
+    hooks::{HooksVersion, SkipReason, TooManyScripts, skipped_by_name},
     ops::{UnusedDirectory, hook_directories},
     reference::Reference,
 };
 use place::Place;
 
 pub use first_line::Interpreter;
+pub use line_ends::{carriage_return_line, is_shell_script, library_finding};
 pub use set::{SetFiles, SetFindings, set_findings};
+
+/// A longer file is a program with data in it: it is examined only if it is a script, and not for its variables.
+pub const CONTENT_BYTES_MAX: usize = 1024 * 1024;
+
+/// Tells whether a file is a script, by its name and its first bytes.
+pub fn is_script(name: &[u8], head: &[u8]) -> bool {
+    head.starts_with(b"#!") || is_shell_script(name, head)
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
@@ -26,7 +36,7 @@ pub enum Rule {
     NotExecutable,
     /// It lies on a filesystem that is mounted noexec.
     NoExecMount,
-    /// A carriage return after `#!`.
+    /// A carriage return in a shell script, or in the `#!` line of another.
     CarriageReturn,
     /// No interpreter is named, or the one that is named is not there.
     NoInterpreter,
@@ -50,10 +60,12 @@ pub enum Rule {
     TimeLimit,
     /// It could not be read.
     Unreadable,
+    /// The directory has more scripts than a node runs.
+    TooManyScripts,
 }
 
 impl Rule {
-    pub const ALL: [Rule; 15] = [
+    pub const ALL: [Rule; 16] = [
         Rule::BadName,
         Rule::NotExecutable,
         Rule::NoExecMount,
@@ -69,6 +81,7 @@ impl Rule {
         Rule::Owner,
         Rule::TimeLimit,
         Rule::Unreadable,
+        Rule::TooManyScripts,
     ];
 
     /// Its stable name.
@@ -89,6 +102,7 @@ impl Rule {
             Rule::Owner => "owner",
             Rule::TimeLimit => "time-limit",
             Rule::Unreadable => "unreadable",
+            Rule::TooManyScripts => "too-many-scripts",
         }
     }
 
@@ -103,7 +117,8 @@ impl Rule {
             | Rule::NotAFile
             | Rule::DanglingLink
             | Rule::LinkOutside
-            | Rule::Unreadable => true,
+            | Rule::Unreadable
+            | Rule::TooManyScripts => true,
             Rule::UnusedDirectory
             | Rule::UnknownVariable
             | Rule::MaybeUnset
@@ -131,6 +146,12 @@ impl Finding {
         Finding { rule, line: None, surprise: surprise.into(), right: right.into() }
     }
 
+    /// Describes a directory that a node would refuse to run.
+    pub fn too_many_scripts(error: &TooManyScripts) -> Self {
+        let surprise = format!("{error}: none of them is run, which denies in a pre directory");
+        Finding::new(Rule::TooManyScripts, surprise, "fewer scripts; one script may call others in lib/")
+    }
+
     fn at(self, line: u32) -> Self {
         Finding { line: Some(line), ..self }
     }
@@ -153,7 +174,7 @@ pub struct File {
     /// Its filesystem is mounted noexec.
     pub no_exec_mount: bool,
     pub access: Access,
-    /// What it holds; `None` where it is too large to look at.
+    /// What it holds; `None` where it is longer than [`CONTENT_BYTES_MAX`] and no script.
     pub content: Option<Vec<u8>>,
 }
 

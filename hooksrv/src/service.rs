@@ -1,5 +1,6 @@
 //! The gRPC service that runs hook directories.
 
+mod list;
 mod own;
 mod rehearse;
 mod script;
@@ -14,7 +15,6 @@ use muster_core::{
     hooks::{Env, HookPhase, HookResult, ScriptResult, VARIABLE_PREFIX},
     ops::GLOBAL_PREFIX,
 };
-use muster_host::error_chain;
 use muster_node::{
     Access, Agent, CallId, CallItem, Events, MasterContext, RequestDigest, call_status, forward, only,
 };
@@ -27,7 +27,7 @@ use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
-    DirectoryName, Extras, GlobalRequest, HookCalls, HookKeepers, HookRequest, ListedDirectory,
+    DirectoryName, Extras, GlobalRequest, HookCalls, HookKeepers, HookRequest,
     hook_call::{HookCall, look_up},
     hookset::HookSets,
 };
@@ -217,27 +217,6 @@ fn going(scripts: Vec<String>) -> v1::RunHooksEvent {
     v1::RunHooksEvent { event: Some(Event::Going(v1::RunGoing { scripts })) }
 }
 
-fn listed(directory: ListedDirectory) -> v1::HookDirectory {
-    let script = |script: crate::ListedScript| v1::HookScript {
-        name: script.name,
-        r#unsafe: script.writable_by_others,
-        warn_timeout_ms: script.limits.warn_ms,
-        kill_timeout_ms: script.limits.kill_ms,
-        from_cluster: script.from_cluster,
-        own_limits: Some(v1::OwnLimits {
-            warn_timeout_ms: script.limits.own.warn_ms,
-            kill_timeout_ms: script.limits.own.kill_ms,
-        }),
-    };
-    v1::HookDirectory {
-        name: directory.name,
-        scripts: directory.scripts.into_iter().map(script).collect(),
-        skipped: directory.skipped.into_iter().map(Into::into).collect(),
-        r#unsafe: directory.writable_by_others,
-        failure: directory.failure,
-    }
-}
-
 #[tonic::async_trait]
 impl HookService for HookGrpc {
     type RunHooksStream = Events<v1::RunHooksEvent>;
@@ -285,20 +264,9 @@ impl HookService for HookGrpc {
         let context = MasterContext::parse(request.into_inner().context)?;
         drop(self.agent.admit(&peer, context, Access::Read).await?);
         let (runner, sets) = (Arc::clone(self.keepers.runner()), Arc::clone(&self.sets));
-        let found = tokio::task::spawn_blocking(move || (runner.list(), sets.current().ok().flatten())).await;
-        let (listed_directories, set) = found.map_err(|error| Status::internal(error.to_string()))?;
-        let (directories, failure) = match listed_directories {
-            Ok(directories) => (directories.into_iter().map(listed).collect(), None),
-            Err(error) => (Vec::new(), Some(error_chain(&error))),
-        };
-        Ok(Response::new(v1::ListHooksResponse {
-            hooks_dir: self.keepers.runner().hooks_dir().display().to_string(),
-            directories,
-            failure,
-            data_dir: Some(self.data_dir()),
-            set_dir: set.as_ref().map(|set| set.path.display().to_string()),
-            set_digest: set.map(|set| set.digest.to_string()),
-        }))
+        let found = tokio::task::spawn_blocking(move || list::list(&runner, &sets)).await;
+        let listed = found.map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(v1::ListHooksResponse { data_dir: Some(self.data_dir()), ..listed }))
     }
 
     type SyncHooksStream = Events<v1::SyncHooksEvent>;

@@ -10,7 +10,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use muster_core::hooks::{LimitBounds, ScriptLimits, SkipReason, Skipped, script_limits, skipped_by_name};
+use muster_core::hooks::{
+    LimitBounds, SCRIPTS_COUNTED_MAX, ScriptLimits, SkipReason, Skipped, TooManyScripts, check_script_count,
+    script_limits, skipped_by_name,
+};
 use rustix::fs::{Access, AtFlags, CWD, StatVfsMountFlags};
 use serde::{Deserialize, Serialize};
 
@@ -103,13 +106,17 @@ pub fn merge(own: Decision, cluster: Decision) -> Decision {
     Decision { scripts, skipped }
 }
 
-/// The node's own directory of a name, and the cluster's where a set is in use.
+/// Reads the node's own directory of a name, and the cluster's where a set is in use.
+///
+/// # Errors
+/// When one exists and can't be read, or when together they have too many scripts.
 pub fn scan_both(own: &Path, cluster: Option<&Path>) -> Result<Decision, ScanError> {
-    let decision = scan(own)?;
-    match cluster {
-        Some(cluster) => Ok(merge(decision, scan(cluster)?)),
-        None => Ok(decision),
+    let mut decision = scan(own)?;
+    if let Some(cluster) = cluster {
+        decision = merge(decision, scan(cluster)?);
     }
+    check_script_count(&shown(own.file_name().unwrap_or_default().as_bytes()), decision.scripts.len())?;
+    Ok(decision)
 }
 
 fn script_or_reason(entry: &Entry) -> Result<Script, SkipReason> {
@@ -140,29 +147,35 @@ pub fn shown(name: &[u8]) -> String {
     text
 }
 
-/// Why a directory that exists could not be read (D2: a failure, not an empty directory).
+/// Why a directory that exists is not run (D2: a failure, not an empty directory).
 #[derive(Debug, thiserror::Error)]
-#[error("could not read hook directory {}", .path.display())]
-pub struct ScanError {
-    path: PathBuf,
-    #[source]
-    source: io::Error,
+pub enum ScanError {
+    #[error("could not read hook directory {}", .path.display())]
+    Read {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error(transparent)]
+    TooMany(#[from] TooManyScripts),
 }
 
-/// A directory as it was read; missing, or no directory, is empty (D2).
-///
-/// # Errors
-/// When it exists and can't be read.
-pub fn scan(path: &Path) -> Result<Decision, ScanError> {
-    let failed = |source| ScanError { path: path.to_owned(), source };
+/// A directory as it was read; missing, or no directory, is empty (D2). Reading stops far beyond the limit on scripts.
+fn scan(path: &Path) -> Result<Decision, ScanError> {
+    let failed = |source| ScanError::Read { path: path.to_owned(), source };
     let Some(directory) = open(path).map_err(failed)? else {
         return Ok(Decision::default());
     };
-    let mut entries = Vec::new();
+    let (mut entries, mut scripts) = (Vec::new(), 0);
     for entry in directory {
         let name = entry.map_err(failed)?.file_name();
         if let Some(kind) = kind_of(&path.join(&name)).map_err(failed)? {
-            entries.push(Entry { name: name.into_encoded_bytes(), kind });
+            let entry = Entry { name: name.into_encoded_bytes(), kind };
+            scripts += usize::from(script_or_reason(&entry).is_ok());
+            entries.push(entry);
+        }
+        if scripts > SCRIPTS_COUNTED_MAX {
+            break;
         }
     }
     Ok(decide(entries))
@@ -262,7 +275,7 @@ pub struct ListedDirectory {
     pub skipped: Vec<Skipped>,
     /// Others than root and the daemon's user can write it (D7).
     pub writable_by_others: bool,
-    /// Set when it can't be read.
+    /// Set when it can't be read, or has too many scripts.
     pub failure: Option<String>,
 }
 
@@ -289,7 +302,7 @@ pub fn list(hooks_dir: &Path, set: Option<&Path>) -> Result<Vec<ListedDirectory>
 }
 
 fn names_in(dir: &Path) -> Result<Vec<OsString>, ScanError> {
-    let failed = |source| ScanError { path: dir.to_owned(), source };
+    let failed = |source| ScanError::Read { path: dir.to_owned(), source };
     let Some(entries) = open(dir).map_err(failed)? else { return Ok(Vec::new()) };
     entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>().map_err(failed)
 }

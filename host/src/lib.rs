@@ -7,6 +7,7 @@ mod error_chain;
 mod files;
 mod hex;
 pub mod hook_scan;
+pub mod hook_scripts;
 mod hook_store;
 mod lock;
 mod logging;

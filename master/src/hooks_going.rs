@@ -51,7 +51,8 @@ impl HooksGoing {
             // A run that is joined after a restart of the node's daemon names none.
             HookNews::Scripts(scripts) if scripts.is_empty() => {}
             HookNews::Scripts(mut scripts) => {
-                scripts.truncate(SCRIPTS_MAX);
+                // The operation's directory, and the global one.
+                scripts.truncate(2 * SCRIPTS_MAX);
                 known.scripts = scripts;
                 // They are named again every few seconds.
                 known.began.get_or_insert_with(Instant::now);

@@ -55,7 +55,6 @@ impl IdleScripts {
     }
 }
 
-/// `pre.d` of `node-add-pre.d`.
 /// The directories of a node that no operation uses in a version of the interface, with what is known of them.
 pub(crate) fn unused_directories(
     list: &v1::ListHooksResponse,
@@ -74,6 +73,7 @@ pub(crate) fn unused_directories(
     unused.collect()
 }
 
+/// `pre.d` of `node-add-pre.d`.
 fn phase(directory: &str) -> &str {
     directory.rsplit('-').next().unwrap_or_default()
 }

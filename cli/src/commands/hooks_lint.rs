@@ -3,7 +3,7 @@
 use std::{
     ffi::OsStr,
     fs::{self, Metadata},
-    io::{self, Read},
+    io,
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
 };
@@ -11,7 +11,11 @@ use std::{
 use muster_core::{
     hooks::{HookPhase, HooksVersion, SCRIPT_PATH},
     lint::{Access, Entry, File, Finding, Interpreter, Kind, Linter, Rule},
-    ops::SYNC_PREFIX,
+    ops::{SYNC_PREFIX, hook_directories},
+};
+use muster_host::{
+    hook_scan::{ScanError, scan_both},
+    hook_scripts::{library_findings, read_script},
 };
 use rustix::fs::StatVfsMountFlags;
 
@@ -25,8 +29,6 @@ use crate::{
     },
 };
 
-/// A script that is longer is not read: it is a program with data in it.
-const CONTENT_BYTES_MAX: u64 = 1024 * 1024;
 /// The write bits of group and others.
 const OTHERS_WRITE: u32 = 0o022;
 const ANY_EXECUTE: u32 = 0o111;
@@ -46,7 +48,10 @@ pub(super) fn run(
         None => std::iter::once(host.hooks_dir.clone()).chain(host.hook_set()).collect(),
     };
     let owners = host.owners(daemon_user);
-    let reports = dirs.iter().map(|dir| lint(dir, owners, version)).collect::<Result<Vec<_>, _>>()?;
+    let mut reports = dirs.iter().map(|dir| lint(dir, owners, version)).collect::<Result<Vec<_>, _>>()?;
+    if let [own, set] = dirs.as_slice() {
+        reports[0].findings.extend(too_many_together(own, set, version));
+    }
     let told = || dirs.iter().zip(&reports);
     if as_json {
         let findings = told().flat_map(|(dir, report)| report_json(dir, report));
@@ -61,6 +66,17 @@ pub(super) fn run(
         true => Ok(()),
         false => Err(Failure::Told),
     }
+}
+
+/// Finds directories that exceed the limit on scripts only when the node's own are merged with the cluster's.
+fn too_many_together(own: &Path, set: &Path, version: HooksVersion) -> Vec<Located> {
+    let check = |name: String| {
+        let (own, set) = (own.join(&name), set.join(&name));
+        let Err(ScanError::TooMany(error)) = scan_both(&own, Some(&set)) else { return None };
+        let fit_alone = scan_both(&own, None).is_ok() && scan_both(&set, None).is_ok();
+        fit_alone.then(|| Located { path: name.into(), finding: Finding::too_many_scripts(&error) })
+    };
+    hook_directories(version).filter_map(check).collect()
 }
 
 /// A directory and what is needed to judge it.
@@ -94,6 +110,9 @@ fn lint(dir: &Path, owners: [u32; 2], version: HooksVersion) -> Result<Report, F
     walk.add(Path::new(""), Linter::directory_access(access));
     for name in names {
         walk.top(Path::new(&name));
+    }
+    for (path, finding) in library_findings(&walk.root) {
+        walk.add(&path, vec![finding]);
     }
     Ok(walk.report)
 }
@@ -168,6 +187,9 @@ impl Walk {
 
     fn directory(&mut self, name: &Path, name_text: &str) {
         let path = self.root.join(name);
+        if let Err(ScanError::TooMany(error)) = scan_both(&path, None) {
+            return self.add(name, vec![Finding::too_many_scripts(&error)]);
+        }
         let names = match names_in(&path) {
             Ok(names) => names,
             Err(error) => {
@@ -208,7 +230,7 @@ impl Walk {
     }
 
     fn file(&self, path: &Path, metadata: &Metadata) -> Kind {
-        let content = match content(path, metadata.len()) {
+        let content = match read_script(path) {
             Ok(content) => content,
             Err(error) => return Kind::Unreadable(error.to_string()),
         };
@@ -221,16 +243,6 @@ impl Walk {
             content,
         })
     }
-}
-
-/// A file's content, where it is short enough to be a script.
-fn content(path: &Path, length: u64) -> io::Result<Option<Vec<u8>>> {
-    if length > CONTENT_BYTES_MAX {
-        return Ok(None);
-    }
-    let mut bytes = Vec::new();
-    fs::File::open(path)?.take(CONTENT_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(Some(bytes))
 }
 
 fn is_program(path: &Path) -> bool {

@@ -6,6 +6,7 @@ mod env;
 mod output_limit;
 mod policy;
 mod report;
+mod script_count;
 mod script_name;
 mod set;
 mod timeouts;
@@ -22,6 +23,7 @@ pub use report::{
     Captured, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome, ScriptResult, SkipReason,
     Skipped,
 };
+pub use script_count::{SCRIPTS_COUNTED_MAX, TooManyScripts, check_script_count};
 pub use script_name::{is_good_byte, skipped_by_name};
 pub use set::{
     Digest, DigestError, HookSet, SET_BYTES_MAX, SET_ENTRIES_MAX, SET_MODE_MASK, SET_PATH_BYTES_MAX,

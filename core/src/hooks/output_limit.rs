@@ -6,7 +6,7 @@ use super::{Captured, Class, HookPolicy, NodeAnswer, NodeReport, ScriptResult};
 /// message of 4 MiB, also when every byte is shown as four.
 pub const PHASE_OUTPUT_BYTES_MAX: usize = 256 * 1024;
 
-/// Scripts of whose end a node may tell in one call: more than any directory has.
+/// Most scripts in one hook directory of a node, its own and the cluster's together.
 pub const SCRIPTS_MAX: usize = 1000;
 /// The output of one node's scripts that is kept until the phase is over. More than a phase keeps, so that what was denied keeps
 /// its words.

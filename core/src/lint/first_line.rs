@@ -20,7 +20,7 @@ pub(super) struct Program {
     pub(super) arguments: String,
 }
 
-fn base_name(path: &[u8]) -> &[u8] {
+pub(super) fn base_name(path: &[u8]) -> &[u8] {
     path.rsplit(|byte| *byte == b'/').next().unwrap_or(path)
 }
 
@@ -45,25 +45,17 @@ pub(super) fn check(
     if !content.starts_with(b"#!") {
         let why = if content.starts_with(b"\xef\xbb\xbf#!") {
             "it begins with a byte order mark, so the kernel does not see its #!"
+        } else if content.starts_with(b"\xff\xfe") || content.starts_with(b"\xfe\xff") {
+            "it is saved as UTF-16, so the kernel does not see its #!"
         } else {
             "its first line does not name an interpreter with #!"
         };
         let surprise = format!("{why}: it can't be executed, {consequence}");
         return (vec![missing(surprise, "#!/bin/sh as the first line, with nothing before it")], None);
     }
-    let line = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    // A carriage return is a finding of its own.
+    let line = content.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
     let mut found = Vec::new();
-    let line = match line.strip_suffix(b"\r") {
-        None => line,
-        Some(line) => {
-            let surprise = format!(
-                "the line ends with a carriage return, which becomes part of the interpreter's name or argument: it can't be executed, {consequence}"
-            );
-            let right = "lines that end with a newline alone: sed -i 's/\\r$//' FILE";
-            found.push(Finding::new(Rule::CarriageReturn, surprise, right).at(1));
-            line
-        }
-    };
     let rest = line[2..].trim_ascii();
     let (path, argument) = match rest.iter().position(is_blank) {
         None => (rest, &[][..]),

@@ -1,6 +1,9 @@
 //! The directory that an entry is in, and what is wrong with a file there.
 
-use super::{File, Finding, IsThere, Rule, access_findings, first_line, variables};
+use super::{
+    CONTENT_BYTES_MAX, File, Finding, IsThere, Rule, access_findings, carriage_return_line, first_line,
+    variables,
+};
 use crate::{
     hooks::{
         HookPhase, KILL_DEFAULT_MS, LimitBounds, SkipReason, is_good_byte, script_limits, skipped_by_name,
@@ -154,6 +157,7 @@ impl<'a> Place<'a> {
         }
         found.extend(access_findings(file.access, "whoever can write it", "chmod go-w", self.decides()));
         if let Some(content) = content {
+            found.extend(carriage_return_line(name, content).map(Finding::carriage_return));
             found.extend(self.content(content, is_there));
         }
         found
@@ -171,7 +175,7 @@ impl<'a> Place<'a> {
                 "for example # HOOK_KILL_TIMEOUT = 2 minutes",
             ));
         }
-        if let Some(program) = program {
+        if let Some(program) = program.filter(|_| content.len() <= CONTENT_BYTES_MAX) {
             found.extend(variables::check(self, content, &program));
         }
         found

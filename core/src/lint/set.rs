@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Access, Entry, File, Finding, IsThere, Kind, Linter};
-use crate::hooks::{Digest, HookSet, SetTarget};
+use super::{
+    Access, CONTENT_BYTES_MAX, Entry, File, Finding, IsThere, Kind, Linter, is_script, library_finding,
+};
+use crate::hooks::{Digest, HookSet, SetEntry, SetTarget};
 
-/// Content that is longer is not looked at: it is a program with data in it.
-const CONTENT_BYTES_MAX: usize = 1024 * 1024;
 const ANY_EXECUTE: u32 = 0o111;
 /// Lines of findings that are kept of each kind: who has more has seen enough.
 const LINES_MAX: usize = 50;
@@ -32,7 +32,8 @@ pub struct SetFindings {
 }
 
 impl SetFindings {
-    fn add(&mut self, path: &str, finding: &Finding) {
+    /// Adds a finding about an entry of the set.
+    pub fn add(&mut self, path: &str, finding: &Finding) {
         let lines = if finding.rule.is_error() { &mut self.errors } else { &mut self.warnings };
         if lines.len() < LINES_MAX {
             let line = finding.line.map(|line| format!(":{line}")).unwrap_or_default();
@@ -42,13 +43,19 @@ impl SetFindings {
     }
 }
 
-/// Checks what lies in hook directories; what is below `lib/` is for scripts to use as they like.
+/// Checks what lies in hook directories, and the line ends of shell scripts below `lib/`.
 pub fn set_findings(linter: &Linter, set: &HookSet, files: &SetFiles<'_>) -> SetFindings {
     let mut findings = SetFindings::default();
     let mut directories = BTreeSet::new();
-    for (path, _) in set.entries() {
+    for (path, entry) in set.entries() {
         let Some((directory, name)) = path.split_once('/').filter(|(directory, _)| directory.ends_with(".d"))
         else {
+            if let SetEntry::File { digest, .. } = entry
+                && let Some(content) = (files.content)(digest)
+                && let Some(finding) = library_finding(path.as_bytes(), &content)
+            {
+                findings.add(path, &finding);
+            }
             continue;
         };
         if directories.insert(directory)
@@ -74,7 +81,8 @@ fn kind(set: &HookSet, path: &str, files: &SetFiles<'_>) -> Kind {
                 executable: mode & ANY_EXECUTE != 0,
                 no_exec_mount: files.no_exec_mount,
                 access: Access::default(),
-                content: (content.len() <= CONTENT_BYTES_MAX).then_some(content),
+                content: (content.len() <= CONTENT_BYTES_MAX || is_script(path.as_bytes(), &content))
+                    .then_some(content),
             }),
             None => Kind::Unreadable("its content is missing".to_owned()),
         },
@@ -86,7 +94,6 @@ fn kind(set: &HookSet, path: &str, files: &SetFiles<'_>) -> Kind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hooks::SetEntry;
 
     fn file(mark: u8, mode: u32) -> SetEntry {
         SetEntry::File { digest: Digest::new([mark; 32]), mode, size: 1 }
@@ -121,7 +128,8 @@ mod tests {
         };
         let wrong = ["20-crlf", "30-no-exec", "40-directory", "50-gone"];
         let wrong = wrong.map(|name| format!("node-add-pre.d/{name}"));
-        assert_eq!(paths(&found.errors), wrong.into(), "{found:?}");
+        let wrong = wrong.into_iter().chain(["lib/crlf".to_owned()]).collect();
+        assert_eq!(paths(&found.errors), wrong, "{found:?}");
         assert_eq!(paths(&found.warnings), ["node-addd-pre.d".to_owned()].into(), "{found:?}");
         assert!(found.errors[0].contains("[carriage-return]"), "{found:?}");
         let elsewhere = check(true, false).errors.join("\n");

@@ -115,6 +115,20 @@ fn first_lines() {
 }
 
 #[test]
+fn encodings_and_line_ends_do_not_hide_other_findings() {
+    let bytes =
+        |content: &[u8]| entry("10-x", Kind::File(File { content: Some(content.to_vec()), ..file("") }));
+    check(&bytes(b"#!/bin/sh\n# M\xfcller\n# HOOK_KILL_TIMEOUT = 2 minutes\n"), &[]);
+    let script = b"#!/bin/sh\n# M\xfcller\r\n# HOOK_KILL_TIMEOUT = 2 minutes\r\necho $GANETI_NO\r\n";
+    let findings = check(&bytes(script), &[Rule::CarriageReturn, Rule::UnknownVariable]);
+    assert_eq!((findings[0].line, findings[1].line), (Some(2), Some(4)));
+    let findings = check_content("\u{feff}#!/bin/sh\r\n", &[Rule::CarriageReturn, Rule::NoInterpreter]);
+    assert!(findings[1].surprise.contains("byte order mark"), "{findings:?}");
+    let findings = check(&bytes(b"\xff\xfe#\0!\0"), &[Rule::NoInterpreter]);
+    assert!(findings[0].surprise.contains("UTF-16"), "{findings:?}");
+}
+
+#[test]
 fn directories_beside_the_hook_directories() {
     let linter = Linter::new();
     for (name, right) in [

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Finding, Rule, first_line::Program, place::Place, python, shell};
+use super::{Finding, Rule, first_line::Program, line_ends::is_posix_shell, place::Place, python, shell};
 use crate::{
     hooks::VARIABLE_PREFIX,
     reference::{Presence, common_variables},
@@ -35,7 +35,7 @@ const DECIDING: [&str; 4] = ["OP_CODE", "OP_ID", "OBJECT_TYPE", "HOOKS_PATH"];
 fn reads(content: &[u8], program: &Program) -> Option<Reads> {
     let text = String::from_utf8_lossy(content);
     let name = program.name.as_str();
-    if ["sh", "bash", "dash", "ash", "ksh", "mksh", "zsh"].contains(&name) {
+    if is_posix_shell(name) {
         Some(shell::reads(&text, &program.arguments))
     } else if name.starts_with("python") {
         Some(python::reads(&text))

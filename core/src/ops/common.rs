@@ -11,7 +11,7 @@ use crate::{
     hooks::{Env, HookPhase, HooksVersion},
     hypervisor::{HypervisorParams, NicMode},
     model::{Cluster, Instance, Node},
-    names::{self, DiskName, InstanceName, NodeName, nearest},
+    names::{self, DiskName, InstanceName, NodeName},
     networks::LinkMode,
 };
 
@@ -251,41 +251,4 @@ pub fn hook_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let prefixes = ROWS.iter().filter_map(move |row| row.prefix_in(version));
     let failed = prefixes.map(|prefix| HookPhase::Failed.directory(prefix));
     used_directories(version).chain(failed).chain(point_directories(version))
-}
-
-/// What is known of a directory that no operation uses.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum UnusedDirectory {
-    /// The name that was probably meant.
-    Nearest(String),
-    /// The other version of the interface has it.
-    OtherVersion {
-        version: HooksVersion,
-        /// The same operation's directory in this one, where it has hooks here.
-        here: Option<String>,
-    },
-    Unlike,
-}
-
-impl UnusedDirectory {
-    /// What is known of a name that is not among [`hook_directories`].
-    pub fn find(version: HooksVersion, name: &str) -> Self {
-        for other in HooksVersion::ALL.into_iter().filter(|other| *other != version) {
-            let phases = [HookPhase::Pre, HookPhase::Post, HookPhase::Failed];
-            for (row, phase) in ROWS.iter().flat_map(|row| phases.map(|phase| (row, phase))) {
-                let theirs = row.prefix_in(other).filter(|_| row.runs_in(other, phase));
-                if theirs.is_none_or(|prefix| phase.directory(prefix) != name) {
-                    continue;
-                }
-                let here = row.prefix_in(version).filter(|_| row.runs_in(version, phase));
-                let here = here.map(|prefix| phase.directory(prefix));
-                return UnusedDirectory::OtherVersion { version: other, here };
-            }
-        }
-        let used: Vec<String> = hook_directories(version).collect();
-        match nearest(name, used.iter().map(String::as_str)) {
-            Some(name) => UnusedDirectory::Nearest(name.to_owned()),
-            None => UnusedDirectory::Unlike,
-        }
-    }
 }

@@ -2,12 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Refusal, SYNC_PREFIX, hook_directories};
-use crate::{
-    hooks::{
-        BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, WARN_DEFAULT_MS,
-    },
-    names::nearest,
+use super::{Refusal, SYNC_PREFIX, UnusedDirectory, hook_directories};
+use crate::hooks::{
+    BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, WARN_DEFAULT_MS,
 };
 
 /// The longest limit that can be set: seven days, as of `hook_timeout_max`.
@@ -109,7 +106,7 @@ impl HookLimitsChange {
             policy.budget_ms = cluster.budget_ms;
         }
         for change in &self.directories {
-            check_directory(&change.directory)?;
+            check_directory(policy.version, &change.directory)?;
             check_unreachable(&change.directory, &change.set)?;
             let budget_ms = change.set.budget_ms.filter(|ms| *ms > 0);
             let bounded = DirectoryPolicy { budget_ms, ..change.set.clone() };
@@ -124,13 +121,17 @@ impl HookLimitsChange {
     }
 }
 
-fn check_directory(name: &str) -> Result<(), Refusal> {
+fn check_directory(version: HooksVersion, name: &str) -> Result<(), Refusal> {
     // Of both versions: what is set for one is kept when the cluster speaks the other.
     let used: Vec<String> = HooksVersion::ALL.into_iter().flat_map(hook_directories).collect();
     if used.iter().any(|used| used == name) {
         return Ok(());
     }
-    let near = nearest(name, used.iter().map(String::as_str));
+    let mut versions = std::iter::once(version).chain(HooksVersion::ALL);
+    let near = versions.find_map(|version| match UnusedDirectory::find(version, name) {
+        UnusedDirectory::Nearest(near) => Some(near),
+        UnusedDirectory::OtherVersion { .. } | UnusedDirectory::Unlike => None,
+    });
     let hint = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
     Err(Refusal(format!("{name:?} is not a hook directory that anything uses{hint}")))
 }

@@ -98,6 +98,7 @@ mod tags_del;
 mod tags_set;
 #[cfg(test)]
 mod tests;
+mod unused_directory;
 
 pub use copy_check::{CopyCheck, Witness};
 pub use full_names::KnownName;
@@ -426,7 +427,7 @@ operations! {
 
 pub use bounds::{DISK_MIB_MAX, VCPUS_MAX};
 pub use cluster_modify::OnErrorChange;
-pub use common::{JobFacts, UnusedDirectory, cluster_for, hook_directories, used_directories};
+pub use common::{JobFacts, cluster_for, hook_directories, used_directories};
 pub use fencing::{lost_host_steps, steps_for_guests};
 pub use hook_limits::{DirectoryChange, HookLimitsChange};
 pub use import::{ImportSource, Omitted};
@@ -437,3 +438,4 @@ pub use job_repair::Repair;
 pub(crate) use master_failover::master_edits;
 pub use network_modify::Change;
 pub use node_evacuate::EvacuationScope;
+pub use unused_directory::UnusedDirectory;

@@ -9,12 +9,14 @@ use std::{
 
 use muster_core::{
     hooks::{Digest, HookSet, HooksVersion, SCRIPT_PATH, SetEntry},
-    lint::{Interpreter, Linter, SetFiles, SetFindings, set_findings},
+    lint::{Finding, Interpreter, Linter, SetFiles, SetFindings, set_findings},
+    ops::hook_directories,
 };
 use muster_host::{HookStoreError, digest_of, failed};
 use rustix::fs::StatVfsMountFlags;
 
 use super::HookSets;
+use crate::scan::{ScanError, scan_both};
 
 /// Differences that are told; who has more has seen enough.
 const CHANGED_MAX: usize = 100;
@@ -39,12 +41,23 @@ impl HookSets {
         on_master: bool,
         set: &HookSet,
         made: &Path,
+        hooks_dir: &Path,
     ) -> SetFindings {
         let content = |digest: &Digest| self.store().read(digest).ok();
         let no_exec_mount =
             rustix::fs::statvfs(made).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::NOEXEC));
         let files = SetFiles { content: &content, no_exec_mount, is_there: &is_there, on_master };
-        set_findings(&Linter::of(version), set, &files)
+        let mut findings = set_findings(&Linter::of(version), set, &files);
+        for directory in hook_directories(version).filter(|directory| set.has_below(directory)) {
+            let own = hooks_dir.join(&directory);
+            // A directory that is over the limit without the set must not keep the set's other guards from this node.
+            if let Err(ScanError::TooMany(error)) = scan_both(&own, Some(&made.join(&directory)))
+                && scan_both(&own, None).is_ok()
+            {
+                findings.add(&directory, &Finding::too_many_scripts(&error));
+            }
+        }
+        findings
     }
 
     /// Compares the set in use with its list. Blocks.

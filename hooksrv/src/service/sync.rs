@@ -242,10 +242,11 @@ impl Session {
         self.receive(&mut inputs, wanted.into_iter().collect()).await?;
         let (made, findings) = {
             let (set, version, on_master) = (Arc::clone(&set), self.begin.version, self.is_on_master());
+            let hooks_dir = self.hooks.keepers.runner().hooks_dir().to_owned();
             self.blocking(move |sets| {
                 sync_all_below(sets.store().dir())?;
                 let made = sets.assemble(&set, &digest)?;
-                let findings = sets.findings(version, on_master, &set, &made);
+                let findings = sets.findings(version, on_master, &set, &made, &hooks_dir);
                 Ok::<_, HookStoreError>((made, findings))
             })
             .await?

@@ -8,11 +8,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_core::hooks::{HookSet, SET_BYTES_MAX, SET_ENTRIES_MAX, SetEntry, SetError, check_set_path};
+use muster_core::hooks::{
+    HookSet, SCRIPTS_COUNTED_MAX, SET_BYTES_MAX, SET_ENTRIES_MAX, SetEntry, SetError, TooManyScripts,
+    check_script_count, check_set_path,
+};
 use muster_host::{HookStore, HookStoreError, make_private_dir, sync_all_below};
 
 /// Directories below one another.
 const DEPTH_MAX: usize = 32;
+const ANY_EXECUTE: u32 = 0o111;
 
 /// Why there is no set.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +35,8 @@ pub(crate) enum SourceError {
     /// A file, or all of them, by the rules for sets.
     #[error(transparent)]
     Set(#[from] SetError),
+    #[error(transparent)]
+    TooMany(#[from] TooManyScripts),
     /// Something that can't be distributed.
     #[error("{0}: it is not a regular file, a directory or a link")]
     Special(String),
@@ -44,10 +50,11 @@ pub(crate) enum SourceError {
     Store(#[from] HookStoreError),
 }
 
+/// A walk over the source that checks its limits before any file is read.
 struct Walk<'a> {
     root: &'a Path,
-    store: &'a HookStore,
-    entries: Vec<(String, SetEntry)>,
+    /// Files and links by their path in the set.
+    entries: Vec<(String, fs::Metadata)>,
     bytes: u64,
 }
 
@@ -57,12 +64,24 @@ struct Walk<'a> {
 /// The first thing that is not as it must be, by name.
 pub(super) fn read_source(root: &Path, store: &HookStore) -> Result<HookSet, SourceError> {
     make_private_dir(store.dir()).map_err(HookStoreError::from)?;
-    let mut walk = Walk { root, store, entries: Vec::new(), bytes: 0 };
+    let mut walk = Walk { root, entries: Vec::new(), bytes: 0 };
     walk.directory("", 0)?;
     if walk.entries.is_empty() {
         return Err(SourceError::Empty(root.to_owned()));
     }
-    let set = HookSet::try_from(walk.entries)?;
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    for (path, found) in walk.entries {
+        let place = root.join(&path);
+        let entry = if found.is_symlink() {
+            link(&place)?
+        } else {
+            let content = content(&path, &place, &mut bytes)?;
+            let size = u64::try_from(content.len()).unwrap_or(u64::MAX);
+            SetEntry::File { digest: store.insert(&content)?, mode: found.permissions().mode(), size }
+        };
+        entries.push((path, entry));
+    }
+    let set = HookSet::try_from(entries)?;
     store.insert_list(&set)?;
     sync_all_below(store.dir()).map_err(HookStoreError::from)?;
     Ok(set)
@@ -84,7 +103,15 @@ impl Walk<'_> {
             return Err(SourceError::Deep(below.to_owned()));
         }
         let here = self.root.join(below);
-        for name in names_in(&here)? {
+        let names = names_in(&here)?;
+        if depth == 1 {
+            let is_script = |name: &&OsString| {
+                fs::metadata(here.join(name))
+                    .is_ok_and(|found| found.is_file() && found.permissions().mode() & ANY_EXECUTE != 0)
+            };
+            check_script_count(below, names.iter().filter(is_script).take(SCRIPTS_COUNTED_MAX + 1).count())?;
+        }
+        for name in names {
             let place = here.join(&name);
             let name = name.into_string().map_err(|_| SourceError::Name(place.clone()))?;
             let path = if below.is_empty() { name } else { format!("{below}/{name}") };
@@ -105,36 +132,37 @@ impl Walk<'_> {
         if self.entries.len() == SET_ENTRIES_MAX {
             return Err(SetError::TooMany { path }.into());
         }
-        let entry = if found.is_symlink() {
-            let target = fs::read_link(place).map_err(failed)?;
-            let target = target.into_os_string().into_string();
-            SetEntry::Link { target: target.map_err(|_| SourceError::Name(place.to_owned()))? }
-        } else if found.is_file() {
-            let bytes = self.content(&path, place)?;
-            let mode = found.permissions().mode();
-            let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-            SetEntry::File { digest: self.store.insert(&bytes)?, mode, size }
-        } else {
+        if found.is_file() {
+            self.bytes = self.bytes.saturating_add(found.len());
+        } else if !found.is_symlink() {
             return Err(SourceError::Special(path));
-        };
-        self.entries.push((path, entry));
+        }
+        if self.bytes > SET_BYTES_MAX {
+            return Err(SetError::TooLarge { path, bytes: self.bytes }.into());
+        }
+        self.entries.push((path, found));
         Ok(())
     }
+}
 
-    /// The content as it is now; what is in the list is what is in the store, whatever becomes of the file meanwhile.
-    fn content(&mut self, path: &str, place: &Path) -> Result<Vec<u8>, SourceError> {
-        let failed = |source| SourceError::Read { path: place.to_owned(), source };
-        let left = SET_BYTES_MAX - self.bytes;
-        let mut bytes = Vec::new();
-        let file = fs::File::open(place).map_err(failed)?;
-        file.take(left + 1).read_to_end(&mut bytes).map_err(failed)?;
-        let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        self.bytes = self.bytes.saturating_add(length);
-        if length > left {
-            return Err(SetError::TooLarge { path: path.to_owned(), bytes: self.bytes }.into());
-        }
-        Ok(bytes)
+fn link(place: &Path) -> Result<SetEntry, SourceError> {
+    let target =
+        fs::read_link(place).map_err(|source| SourceError::Read { path: place.to_owned(), source })?;
+    let target = target.into_os_string().into_string().map_err(|_| SourceError::Name(place.to_owned()))?;
+    Ok(SetEntry::Link { target })
+}
+
+/// Reads a file and adds its size to `total`. The limit is checked again, because the file may have grown since the walk.
+fn content(path: &str, place: &Path, total: &mut u64) -> Result<Vec<u8>, SourceError> {
+    let failed = |source| SourceError::Read { path: place.to_owned(), source };
+    let mut bytes = Vec::new();
+    let file = fs::File::open(place).map_err(failed)?;
+    file.take(SET_BYTES_MAX - *total + 1).read_to_end(&mut bytes).map_err(failed)?;
+    *total = total.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
+    if *total > SET_BYTES_MAX {
+        return Err(SetError::TooLarge { path: path.to_owned(), bytes: *total }.into());
     }
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -169,6 +197,15 @@ mod tests {
         assert!(set.canonical().contains("\t755\t"));
         assert!(store.lacking(&set).is_empty());
         assert_eq!(read_source(&root, &store).unwrap(), set);
+    }
+
+    #[test]
+    fn an_oversize_set_is_refused_before_any_file_is_stored() {
+        let (_folder, root, store) = source(&["a-pre.d/10-x", "lib/huge"]);
+        fs::File::create(root.join("lib/huge")).unwrap().set_len(1 << 40).unwrap();
+        let error = read_source(&root, &store).unwrap_err().to_string();
+        assert!(error.starts_with("lib/huge: ") && error.contains("1099511627801 bytes"), "{error}");
+        assert_eq!(fs::read_dir(store.dir()).unwrap().count(), 0);
     }
 
     #[test]

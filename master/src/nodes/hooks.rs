@@ -105,8 +105,13 @@ impl Collected<'_> {
         if self.scripts.iter().any(|known| known.name == script.name) {
             return Ok(());
         }
-        if self.scripts.len() >= SCRIPTS_MAX {
-            let text = format!("the node tells of more than {SCRIPTS_MAX} scripts: that can't be right");
+        // The limit is for each directory, and scripts of the global one are named with it.
+        let is_global = |script: &ScriptResult| script.name.contains('/');
+        let same_directory = self.scripts.iter().filter(|known| is_global(known) == is_global(&script));
+        if same_directory.count() >= SCRIPTS_MAX {
+            let text = format!(
+                "the node ran more than {SCRIPTS_MAX} scripts of one hook directory, which is the limit"
+            );
             return Err(CallError::refused(Code::Internal, text));
         }
         self.output.limit(&mut script);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use muster_core::{
     calls::Call,
     explain::{Explanation, Question, explain as explained},
-    hooks::{Env, HookPhase, HookPolicy, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX},
+    hooks::{Env, HookPhase, HookPolicy, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX, check_script_count},
     model::Cluster,
     names::NodeName,
     ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Prepared, Refusal, Repair, cluster_for},
@@ -242,6 +242,10 @@ fn explained_node(hooks: &v1::NodeHooks, directory: &str, env: &Env) -> v1::Expl
 /// A node's listing with the limits that hold in the cluster: a node knows only what its scripts set themselves (X8).
 pub(super) fn with_limits(mut listed: v1::ListHooksResponse, policy: &HookPolicy) -> v1::ListHooksResponse {
     for directory in &mut listed.directories {
+        // A node of an older release does not check this.
+        if let Err(error) = check_script_count(&directory.name, directory.scripts.len()) {
+            directory.failure = Some(error.to_string());
+        }
         let bounds = policy.limit_bounds(&directory.name);
         for script in &mut directory.scripts {
             let own = script.own_limits.unwrap_or_default();

@@ -18,6 +18,7 @@ mod query;
 mod rehearse;
 mod verify;
 mod verify_busy;
+mod verify_hooks;
 mod verify_memory;
 mod verify_mirrors;
 mod verify_versions;

@@ -100,6 +100,22 @@ async fn a_node_that_tells_of_scripts_without_end_has_failed() {
 }
 
 #[tokio::test]
+async fn global_scripts_do_not_count_towards_the_limit_of_the_operations_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("node.sock");
+    let node = TestNode::new();
+    let _serving = node.serve(&socket);
+    let registry = registry(&socket, patient());
+    node.script("global-pre.d/10-all", 0);
+    for number in 0..SCRIPTS_MAX {
+        node.script(&format!("{number:04}"), 0);
+    }
+    let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
+    let result = answered(&report);
+    assert_eq!((result.scripts.len(), result.failure.as_deref()), (SCRIPTS_MAX + 1, None));
+}
+
+#[tokio::test]
 async fn r3_a_daemon_that_answers_with_an_error_is_a_failure() {
     for status in [
         Status::internal("can't spawn"),
