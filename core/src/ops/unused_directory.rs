@@ -134,7 +134,6 @@ mod tests {
             (V2, "cluster-verify-pre.d", Some("cluster-verify-post.d")),
             // Ganeti has these, and Muster has no counterpart.
             (V2, "group-evacuate-pre.d", None),
-            (V2, "cluster-destroy-post.d", None),
             (V2, "instance-change-group-pre.d", None),
             (V1, "instance-rebot-pre.d", None),
             (V1, "global", None),

@@ -110,6 +110,7 @@ async fn global_scripts_do_not_count_towards_the_limit_of_the_operations_directo
     for number in 0..SCRIPTS_MAX {
         node.script(&format!("{number:04}"), 0);
     }
+    node.finish();
     let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
     let result = answered(&report);
     assert_eq!((result.scripts.len(), result.failure.as_deref()), (SCRIPTS_MAX + 1, None));
