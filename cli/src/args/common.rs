@@ -78,7 +78,7 @@ pub(crate) struct ListFlags {
     /// Fields to print, separated by commas; +FIELDS adds them to the default ones
     #[arg(short = 'o', long, value_name = "FIELDS", value_parser = NonEmptyStringValueParser::new(), allow_hyphen_values = true)]
     pub(crate) output: Option<String>,
-    /// Print only matching rows, for example 'os_name == debian and mfree > 2G'; operators: == != < <= > >= =~ (contains)
+    /// Print only matching rows, for example 'name =~ m/^web/ and not (offline or mfree < 2G)'; operators: == != < <= > >= =~ !~ =* !* in
     #[arg(short = 'F', long, value_name = "FILTER", value_parser = NonEmptyStringValueParser::new(), allow_hyphen_values = true)]
     pub(crate) filter: Option<String>,
     /// Leave out the header line

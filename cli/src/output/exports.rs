@@ -9,8 +9,8 @@ pub(crate) const DEFAULT: &[&str] = &["node", "export", "size", "ctime"];
 
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
-    field("node", "Node", |export: &ExportInfo| Value::text(&export.node)),
-    field("export", "Export", |export: &ExportInfo| Value::text(&export.instance)),
+    field("node", "Node", |export: &ExportInfo| Value::text(&export.node)).host_names(),
+    field("export", "Export", |export: &ExportInfo| Value::text(&export.instance)).host_names(),
     field("size", "Size", |export: &ExportInfo| Value::Size(export.size_mib)),
     field("ctime", "CTime", |export: &ExportInfo| Value::Time(export.created_ms)),
     field("shutdown", "Shutdown", |export: &ExportInfo| Value::Bool(export.did_shutdown)),

@@ -1,8 +1,9 @@
 //! Fields of listings: a table for each kind of object, and the choice of `-o`.
 
+use muster_client::filter::{self, Filter};
 use serde_json::{Value as Json, json};
 
-use super::{filter, text};
+use super::{filter::comparable, text};
 use crate::{args::ListFlags, exit::Failure};
 
 /// One value of one object.
@@ -109,24 +110,39 @@ pub(crate) struct Field<T: 'static> {
     pub(crate) value: fn(&T) -> Value,
     /// A second name for another field: works with `-o`, left out of "all fields".
     pub(crate) alias: bool,
+    /// It holds names of instances or nodes, which a filter matches in any case.
+    has_host_names: bool,
+}
+
+impl<T> Field<T> {
+    /// Marks the field as holding names of instances or nodes.
+    pub(crate) const fn host_names(self) -> Self {
+        Field { has_host_names: true, ..self }
+    }
+
+    fn comparable(&self, row: &T) -> filter::Value {
+        let value = comparable(&(self.value)(row));
+        if self.has_host_names { value.into_host_names() } else { value }
+    }
 }
 
 /// A field in a table of fields.
 pub(crate) const fn field<T>(name: &'static str, title: &'static str, value: fn(&T) -> Value) -> Field<T> {
-    Field { name, title, value, alias: false }
+    Field { name, title, value, alias: false, has_host_names: false }
 }
 
 /// A second name for a field.
 pub(crate) const fn alias<T>(name: &'static str, title: &'static str, value: fn(&T) -> Value) -> Field<T> {
-    Field { name, title, value, alias: true }
+    Field { name, title, value, alias: true, has_host_names: false }
 }
 
 /// A listing's fields and how they are to be printed.
 pub(crate) struct Selection<T: 'static> {
     fields: Vec<&'static Field<T>>,
     form: Form,
-    /// All must hold of a row that is shown.
-    filter: Vec<(&'static Field<T>, filter::Comparison)>,
+    filter: Option<Filter>,
+    /// The fields that the filter may read.
+    all: &'static [Field<T>],
 }
 
 enum Form {
@@ -167,22 +183,17 @@ pub(crate) fn select<T>(
             fields.push(known);
         }
     }
-    Ok(Selection { fields, form, filter: filter_of(all, flags.filter.as_deref())? })
+    let filter = flags.filter.as_deref().map(|text| filter_of(all, text)).transpose()?;
+    Ok(Selection { fields, form, filter, all })
 }
 
-/// The filter's comparisons, each with its field.
-fn filter_of<T>(
-    all: &'static [Field<T>],
-    filter: Option<&str>,
-) -> Result<Vec<(&'static Field<T>, filter::Comparison)>, Failure> {
-    let Some(filter) = filter else { return Ok(Vec::new()) };
-    let comparisons = filter::parse(filter).map_err(Failure::Usage)?;
-    let with_field = |comparison: filter::Comparison| {
-        let name = &comparison.field;
-        let known = all.iter().find(|field| field.name == name).ok_or_else(|| unknown_field(all, name))?;
-        Ok((known, comparison))
-    };
-    comparisons.into_iter().map(with_field).collect()
+/// Parses a filter, and refuses one that reads an unknown field.
+fn filter_of<T>(all: &[Field<T>], text: &str) -> Result<Filter, Failure> {
+    let filter = Filter::parse(text).map_err(|error| Failure::Usage(error.to_string()))?;
+    match filter.fields().into_iter().find(|name| all.iter().all(|field| field.name != *name)) {
+        Some(name) => Err(unknown_field(all, name)),
+        None => Ok(filter),
+    }
 }
 
 fn unknown_field<T>(all: &[Field<T>], name: &str) -> Failure {
@@ -208,12 +219,12 @@ impl<T> Selection<T> {
     pub(crate) fn render(&self, rows: &[T]) -> Result<String, Failure> {
         let mut passing: Vec<&T> = Vec::new();
         for row in rows {
-            // All are looked at, so that what is wrong is said whatever the others choose.
-            let mut passes = true;
-            for (field, filter) in &self.filter {
-                passes &= filter.holds(&(field.value)(row)).map_err(Failure::Usage)?;
-            }
-            if passes {
+            let value = |name: &str| {
+                let field = self.all.iter().find(|field| field.name == name);
+                field.map_or(filter::Value::Unknown, |field| field.comparable(row))
+            };
+            let passes = self.filter.as_ref().map_or(Ok(true), |filter| filter.matches(&value));
+            if passes.map_err(|error| Failure::Usage(error.to_string()))? {
                 passing.push(row);
             }
         }
@@ -338,7 +349,7 @@ mod tests {
         assert_eq!(filtered("size > 1G and age < 2s").unwrap(), "a\\nb 2.0G\n");
         assert_eq!(filtered("age > 0").unwrap().lines().count(), 1, "what nobody knows passes nothing");
         assert!(filtered("szie > 5").unwrap_err().contains("did you mean \"size\"?"));
-        assert!(filtered("size >").unwrap_err().contains("a value is missing"));
+        assert!(filtered("size >").unwrap_err().contains("expected a value"));
         for (filter, said) in [
             ("name == x and size > big", "\"big\" can't be compared with the field size: it is a size"),
             ("age > 5parsecs", "field age: it is a span of time"),

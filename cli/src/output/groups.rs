@@ -12,9 +12,10 @@ pub(crate) const DEFAULT: &[&str] = &["name", "node_cnt", "pinst_cnt", "alloc_po
 pub(crate) const FIELDS: &[Field<GroupInfo>] = &[
     field("name", "Group", |group: &GroupInfo| Value::text(&group.name)),
     field("node_cnt", "Nodes", |group: &GroupInfo| Value::number(group.nodes.len())),
-    field("node_list", "NodeList", |group: &GroupInfo| Value::List(group.nodes.clone())),
+    field("node_list", "NodeList", |group: &GroupInfo| Value::List(group.nodes.clone())).host_names(),
     field("pinst_cnt", "Instances", |group: &GroupInfo| Value::number(group.primary_instances.len())),
-    field("pinst_list", "InstanceList", |group: &GroupInfo| Value::List(group.primary_instances.clone())),
+    field("pinst_list", "InstanceList", |group: &GroupInfo| Value::List(group.primary_instances.clone()))
+        .host_names(),
     field("alloc_policy", "AllocPolicy", |group: &GroupInfo| Value::text(&group.alloc_policy)),
     field("network_list", "Networks", |group: &GroupInfo| {
         Value::List(group.networks.iter().map(|connection| connection.network.clone()).collect())

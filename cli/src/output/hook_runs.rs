@@ -23,7 +23,7 @@ pub(crate) const FIELDS: &[Field<HookRun>] = &[
     field("op_id", "OpID", |run: &HookRun| Value::text(&run.op_id)),
     field("target", "Target", |run: &HookRun| Value::text(&run.target)),
     field("phase", "Phase", |run: &HookRun| Value::text(phase(run.phase()))),
-    field("node", "Node", |run: &HookRun| Value::text(&run.node)),
+    field("node", "Node", |run: &HookRun| Value::text(&run.node)).host_names(),
     field("directory", "Directory", |run: &HookRun| Value::text(&run.directory)),
     field("script", "Script", |run: &HookRun| Value::text(run.script())),
     field("outcome", "Outcome", |run: &HookRun| Value::text(&run.outcome)),

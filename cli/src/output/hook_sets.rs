@@ -78,7 +78,7 @@ pub(crate) const DEFAULT: &[&str] = &["node", "state", "wanted", "used", "detail
 
 /// All fields of a row.
 pub(crate) const FIELDS: &[Field<NodeHookSet>] = &[
-    field("node", "Node", |node: &NodeHookSet| Value::text(&node.node)),
+    field("node", "Node", |node: &NodeHookSet| Value::text(&node.node)).host_names(),
     field("state", "State", |node: &NodeHookSet| Value::text(state(node))),
     field("wanted", "Wanted", |node: &NodeHookSet| {
         Value::text(&short(node.wanted.as_deref().unwrap_or_default()))

@@ -12,7 +12,7 @@ pub(crate) const DEFAULT: &[&str] = &["node", "directory", "name", "source", "st
 
 /// All fields of a row.
 pub(crate) const FIELDS: &[Field<Row>] = &[
-    field("node", "Node", |row: &Row| Value::text(&row.node)),
+    field("node", "Node", |row: &Row| Value::text(&row.node)).host_names(),
     field("directory", "Directory", |row: &Row| Value::text(&row.directory)),
     field("name", "Name", |row: &Row| Value::text(&row.name)),
     field("state", "State", |row: &Row| Value::text(row.state.word())),

@@ -13,10 +13,11 @@ pub(crate) const DEFAULT: &[&str] = &["name", "disk_template", "os", "pnode", "s
 
 /// All fields of an instance.
 pub(crate) const FIELDS: &[Field<InstanceInfo>] = &[
-    field("name", "Instance", |instance: &InstanceInfo| Value::text(&instance.name)),
+    field("name", "Instance", |instance: &InstanceInfo| Value::text(&instance.name)).host_names(),
     field("uuid", "UUID", |instance: &InstanceInfo| Value::text(&instance.uuid)),
-    field("pnode", "Primary_node", |instance: &InstanceInfo| Value::text(&instance.primary)),
-    field("snodes", "Secondary_Nodes", |instance: &InstanceInfo| Value::List(instance.secondaries.clone())),
+    field("pnode", "Primary_node", |instance: &InstanceInfo| Value::text(&instance.primary)).host_names(),
+    field("snodes", "Secondary_Nodes", |instance: &InstanceInfo| Value::List(instance.secondaries.clone()))
+        .host_names(),
     field("os", "OS", |instance: &InstanceInfo| Value::text(&instance.os)),
     field("status", "Status", |instance: &InstanceInfo| Value::text(&instance.status)),
     field("admin_state", "InstanceState", |instance: &InstanceInfo| {

@@ -34,7 +34,8 @@ pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
     field("inst_cnt", "InstCount", |network: &NetworkInfo| Value::number(network.instances.len())),
     field("inst_list", "Instances", |network: &NetworkInfo| {
         Value::List(network.instances.iter().map(|instance| instance.name.clone()).collect())
-    }),
+    })
+    .host_names(),
     field("pool_count", "PoolCount", |network: &NetworkInfo| Value::number(network.pool_count)),
     field("free_count", "FreeCount", |network: &NetworkInfo| Value::number(network.free_count)),
     field("external_reservations", "Reserved", |network: &NetworkInfo| Value::List(network.reserved.clone())),

@@ -31,15 +31,17 @@ const COPY_BEHIND_MAX: u64 = 100;
 
 /// All fields of a node.
 pub(crate) const FIELDS: &[Field<NodeInfo>] = &[
-    field("name", "Node", |node: &NodeInfo| Value::text(&node.name)),
+    field("name", "Node", |node: &NodeInfo| Value::text(&node.name)).host_names(),
     field("state", "State", |node: &NodeInfo| Value::text(state(node))),
     field("pip", "PrimaryIP", |node: &NodeInfo| Value::text(&node.primary_ip)),
     field("sip", "SecondaryIP", |node: &NodeInfo| Value::text(&node.secondary_ip)),
     field("port", "Port", |node: &NodeInfo| Value::number(node.port)),
     field("pinst_cnt", "Pinst", |node: &NodeInfo| Value::number(node.primary_instances.len())),
     field("sinst_cnt", "Sinst", |node: &NodeInfo| Value::number(node.secondary_instances.len())),
-    field("pinst_list", "PriInstances", |node: &NodeInfo| Value::List(node.primary_instances.clone())),
-    field("sinst_list", "SecInstances", |node: &NodeInfo| Value::List(node.secondary_instances.clone())),
+    field("pinst_list", "PriInstances", |node: &NodeInfo| Value::List(node.primary_instances.clone()))
+        .host_names(),
+    field("sinst_list", "SecInstances", |node: &NodeInfo| Value::List(node.secondary_instances.clone()))
+        .host_names(),
     field("mtotal", "MTotal", |node: &NodeInfo| live(node, |state| Value::Size(state.memory_total_mib))),
     field("mfree", "MFree", |node: &NodeInfo| live(node, |state| Value::Size(state.memory_free_mib))),
     field("dtotal", "DTotal", |node: &NodeInfo| live(node, |state| Value::Size(state.disk_total_mib))),
@@ -222,7 +224,7 @@ pub(crate) const PENDING_DEFAULT: &[&str] = &["name", "source_ip", "address", "s
 
 /// All fields of a host that asked to join.
 pub(crate) const PENDING_FIELDS: &[Field<PendingNode>] = &[
-    field("name", "Node", |host: &PendingNode| Value::text(&host.name)),
+    field("name", "Node", |host: &PendingNode| Value::text(&host.name)).host_names(),
     field("source_ip", "SourceIP", |host: &PendingNode| Value::text(&host.source_ip)),
     field("address", "Address", |host: &PendingNode| {
         Value::text(host.advertise_ip.as_deref().unwrap_or_default())

@@ -19,7 +19,8 @@ pub(crate) const FIELDS: &[Field<Definition>] = &[
     field("status", "Status", |os: &Definition| Value::text(os.status())),
     field("valid", "Valid", |os: &Definition| Value::Bool(os.status() == "valid")),
     field("kind", "Kind", |os: &Definition| Value::text(&os.kind)),
-    field("nodes", "Nodes", |os: &Definition| Value::List(os.nodes(|state| matches!(state, State::Valid)))),
+    field("nodes", "Nodes", |os: &Definition| Value::List(os.nodes(|state| matches!(state, State::Valid))))
+        .host_names(),
     field("broken_on", "Broken", |os: &Definition| {
         Value::List(os.nodes(|state| matches!(state, State::Broken)))
     }),
@@ -37,7 +38,7 @@ pub(crate) const PLACE_DEFAULT: &[&str] = &["name", "node", "state", "kind", "pa
 /// All fields of a definition on a node.
 pub(crate) const PLACE_FIELDS: &[Field<Place>] = &[
     field("name", "Name", |place: &Place| Value::text(&place.name)),
-    field("node", "Node", |place: &Place| Value::text(&place.node)),
+    field("node", "Node", |place: &Place| Value::text(&place.node)).host_names(),
     field("state", "State", |place: &Place| Value::text(place.state.word())),
     field("valid", "Valid", |place: &Place| match place.state {
         State::Valid => Value::Bool(true),

@@ -7,6 +7,7 @@
 mod answers;
 mod drive;
 mod enrolment;
+mod filters;
 mod frames;
 mod group;
 mod journal;
@@ -42,9 +43,10 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 13] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
+    Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },

@@ -18,10 +18,13 @@ const USES: [(&str, &[&str]); 16] = [
     ("master", &["core", "host", "proto", "replica"]),
     ("client", &["core", "host", "proto"]),
     ("cli", &["core", "host", "proto", "client", "rehearse"]),
-    ("web", &["host", "proto", "client"]),
+    ("web", &["core", "host", "proto", "client"]),
     ("tests/devcluster", &["host", "proto"]),
     ("tests/sim", &["core", "host", "node", "master"]),
-    ("tests/fuzz", &["core", "host", "proto", "replica", "node", "hooksrv", "noded", "master", "devcluster"]),
+    (
+        "tests/fuzz",
+        &["core", "host", "proto", "replica", "node", "hooksrv", "noded", "master", "client", "devcluster"],
+    ),
     ("tests", &["core", "host", "proto", "devcluster", "sim"]),
 ];
 

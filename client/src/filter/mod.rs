@@ -1,0 +1,14 @@
+//! The filter language of `gnt ... list -F` and of the remote API, as `docs/filters.md` describes it.
+//!
+//! The text form and the API's JSON list form parse into one tree, which is evaluated against the [`Value`]s of a row.
+
+mod compare;
+mod list_form;
+mod pattern;
+#[cfg(test)]
+mod tests;
+mod text_form;
+mod tree;
+
+pub use compare::{Unit, Value};
+pub use tree::{Filter, FilterError};
