@@ -19,6 +19,16 @@ pub enum Error {
     Refused(String),
 }
 
+/// How the refusal of a caller who lacks the role begins.
+const NOT_ALLOWED: &str = "not allowed: ";
+
+impl Error {
+    /// Returns whether the master refused because the caller lacks the role.
+    pub fn is_permission_denied(&self) -> bool {
+        matches!(self, Error::Refused(text) if text.starts_with(NOT_ALLOWED))
+    }
+}
+
 /// Makes an error of its text.
 type Kind = fn(String) -> Error;
 
@@ -41,7 +51,7 @@ impl From<tonic::Status> for Error {
             (Code::Unavailable, Error::Unreachable, "the master is not available: "),
             (Code::DeadlineExceeded, Error::Unreachable, "the master did not answer in time: "),
             (Code::InvalidArgument, Error::Usage, ""),
-            (Code::PermissionDenied, Error::Refused, "not allowed: "),
+            (Code::PermissionDenied, Error::Refused, NOT_ALLOWED),
             (Code::Unauthenticated, Error::Refused, "the master does not accept this caller: "),
             (Code::Unimplemented, Error::Refused, "the master's version can't do this: "),
         ];

@@ -3,7 +3,8 @@
   rapi_requests.py HOST:PORT [AT_ONCE] < REQUESTS
 
 A line of input is a JSON list: method, path, user:password or null, and the body, as text or as a number of bytes. A fifth member is
-a word: the request is repeated until an answer has it, or is a refusal. AT_ONCE requests are sent side by side.
+a word: the request is repeated until an answer has it, or is a refusal. A sixth has more headers; null removes one.
+AT_ONCE requests are sent side by side.
 """
 
 import base64
@@ -17,8 +18,9 @@ host, _, port = sys.argv[1].partition(":")
 context = ssl._create_unverified_context()
 
 
-def send(method, path, login, body, word=""):
+def send(method, path, login, body, word="", more=None):
     headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
+    headers = {name: value for name, value in {**headers, "Content-Type": "application/json", **(more or {})}.items() if value}
     content = "x" * body if isinstance(body, int) else body.encode()
     while True:
         connection = http.client.HTTPSConnection(host, int(port), context=context, timeout=60)

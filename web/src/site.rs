@@ -29,6 +29,10 @@ use crate::{
 
 /// The largest body; one that makes instances has some kilobytes.
 const BODY_BYTES_MAX: usize = 256 << 10;
+/// The largest body without a login: enough for a list of fields, too little for strangers to fill the memory.
+const ANONYMOUS_BODY_BYTES_MAX: usize = 8 << 10;
+/// The nesting at which `serde_json` stops.
+const JSON_DEPTH_MAX: usize = 127;
 /// So much is read of one that nobody wants.
 const SKIPPED_BYTES_MAX: usize = 32 << 20;
 /// A body has so long to arrive.
@@ -120,11 +124,11 @@ impl Site {
     async fn ask(&self, request: Request<Incoming>, from: IpAddr) -> Result<Ask, Refusal> {
         let (head, mut body) = request.into_parts();
         let known = self.person(&head, from).await;
-        // Nobody's body means anything.
-        let is_read = known.is_ok() && head.headers.contains_key(header::AUTHORIZATION);
+        let has_login = head.headers.contains_key(header::AUTHORIZATION);
+        let bytes_max = if has_login { BODY_BYTES_MAX } else { ANONYMOUS_BODY_BYTES_MAX };
         let body = timeout(BODY_LIMIT, async {
-            if is_read {
-                return read(&mut body).await;
+            if known.is_ok() {
+                return read(&mut body, bytes_max).await;
             }
             skip(&mut body).await;
             Ok(Vec::new())
@@ -134,8 +138,15 @@ impl Site {
         let too_slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time");
         let body = match body.map_err(too_slow)??.trim_ascii() {
             [] => Value::Null,
-            text => serde_json::from_slice(text)
-                .map_err(|error| Refusal::bad(format!("the body is not JSON: {error}")))?,
+            _ if !rapi::is_read(&head.method, &path) && !is_json(&head.headers) => {
+                let given = head
+                    .headers
+                    .get(header::CONTENT_TYPE)
+                    .map_or("missing".to_owned(), |kind| format!("{kind:?}"));
+                let explain = format!("the header Content-Type is {given}; a body must be {JSON}");
+                return Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, explain));
+            }
+            text => serde_json::from_slice(text).map_err(|error| not_json(&error))?,
         };
         let query = rapi::query(head.uri.query().unwrap_or_default())?;
         let (master, until) = (self.master.asking_for(person), Instant::now());
@@ -146,6 +157,9 @@ impl Site {
     async fn person(&self, head: &Parts, from: IpAddr) -> Result<(Vec<String>, Forwarded), Refusal> {
         let path = rapi::segments(head.uri.path())?;
         let is_read = rapi::is_read(&head.method, &path);
+        if !is_read {
+            check_origin(&head.headers)?;
+        }
         let (name, role) = match credentials(&head.headers)? {
             Some((name, password)) => {
                 let (role, _) = self.logins.login(from, &name, &password).await?;
@@ -168,14 +182,39 @@ fn busy(with: &str) -> Refusal {
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("too many {with} for {limit} s; try again later"))
 }
 
-async fn read(body: &mut Incoming) -> Result<Vec<u8>, Refusal> {
+/// Refuses a change that a page of another origin sent: browsers add a remembered password to it. Other clients name no origin.
+fn check_origin(headers: &HeaderMap) -> Result<(), Refusal> {
+    let named = ["origin", "sec-fetch-site"].into_iter().find_map(|name| Some((name, headers.get(name)?)));
+    match named {
+        Some((name, value)) if !console::is_from_here(headers) => Err(Refusal::new(
+            StatusCode::FORBIDDEN,
+            format!("the header {name} is {value:?}; changes from another origin are refused"),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn is_json(headers: &HeaderMap) -> bool {
+    let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()?.split(';').next());
+    kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON))
+}
+
+fn not_json(error: &serde_json::Error) -> Refusal {
+    let mut explain = format!("the body is not JSON: {error}");
+    if explain.contains("recursion limit") {
+        explain.push_str(&format!("; the limit is {JSON_DEPTH_MAX} levels of nesting"));
+    }
+    Refusal::bad(explain)
+}
+
+async fn read(body: &mut Incoming, bytes_max: usize) -> Result<Vec<u8>, Refusal> {
     let mut kept = Vec::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Refusal::bad(format!("the body can't be read: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
-        if kept.len() + data.len() > BODY_BYTES_MAX {
+        if kept.len() + data.len() > bytes_max {
             skip(body).await;
-            let explain = format!("the body is longer than {BODY_BYTES_MAX} bytes");
+            let explain = format!("the body is longer than {bytes_max} bytes");
             return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, explain));
         }
         kept.extend_from_slice(&data);

@@ -77,9 +77,10 @@ fn operation(verb: BackupOperation) -> Result<Asked, Failure> {
             let remove = |instance| BackupRemove { instance, node: node.clone() };
             Asked::all(names.into_iter().map(remove), operation)
         }
-        BackupOperation::Export { name, node, noshutdown, operation } => {
-            Asked::one(BackupExport { instance: name, node, no_shutdown: noshutdown }, operation)
-        }
+        BackupOperation::Export { name, node, noshutdown, operation } => Asked::one(
+            BackupExport { instance: name, node, no_shutdown: noshutdown, shutdown_timeout_s: None },
+            operation,
+        ),
         BackupOperation::Import { new, hardware, src_node, src_dir, no_tags, operation } => {
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
             let (network, ip) = (new.network == Some(Change::Clear), new.ip == Some(IpChange::Clear));

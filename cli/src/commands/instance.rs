@@ -76,7 +76,13 @@ fn operation(verb: InstanceOperation) -> Asked {
             let subject = Subject::Instance(name.clone());
             let question =
                 format!("This moves instance {name} to {}; if it runs, it is restarted.", next(&target_node));
-            let failover = InstanceFailover { instance: name, node: target_node, ignore_consistency, fenced };
+            let failover = InstanceFailover {
+                instance: name,
+                node: target_node,
+                ignore_consistency,
+                fenced,
+                shutdown_timeout_s: None,
+            };
             Asked::one(failover, operation).after(question, force).about(subject)
         }
         InstanceOperation::Move { name, node, force, operation } => {
@@ -89,13 +95,13 @@ fn operation(verb: InstanceOperation) -> Asked {
         InstanceOperation::Remove { name, force, operation } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This removes instance {name} and its disks.");
-            let remove = InstanceRemove { instance: name };
+            let remove = InstanceRemove { instance: name, shutdown_timeout_s: None };
             Asked::one(remove, operation).after(question, force).about(subject)
         }
         InstanceOperation::Reinstall { name, os, force, operation } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This installs instance {name} again; what its disks hold is lost.");
-            let reinstall = InstanceReinstall { instance: name, os };
+            let reinstall = InstanceReinstall { instance: name, os, after_shutdown: false };
             Asked::one(reinstall, operation).after(question, force).about(subject)
         }
         InstanceOperation::Reboot { names, kind, operation } => {
@@ -105,7 +111,7 @@ fn operation(verb: InstanceOperation) -> Asked {
                 );
             }
             let kind = kind.map(|kind| kind.kind).unwrap_or_default();
-            let reboot = |instance| InstanceReboot { instance, kind };
+            let reboot = |instance| InstanceReboot { instance, kind, shutdown_timeout_s: None };
             Asked::all(names.into_iter().map(reboot), operation)
         }
         InstanceOperation::Modify { name, memory, vcpus, ip, network, operation } => {

@@ -25,6 +25,9 @@ pub struct BackupExport {
     pub node: NodeName,
     /// Copies while the guest runs.
     pub no_shutdown: bool,
+    /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -120,6 +123,7 @@ impl Operation for BackupExport {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         common::node_with_disks(given.cluster, &self.node)?;
         let exports = given.cluster.exports.values();
@@ -154,7 +158,10 @@ impl Operation for BackupExport {
                     .set("EXPORT_NODE", self.node.as_str())
                     .boolean("EXPORT_DO_SHUTDOWN", checked.export.did_shutdown)
                     .boolean("REMOVE_INSTANCE", false)
-                    .set("SHUTDOWN_TIMEOUT", hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS));
+                    .set(
+                        "SHUTDOWN_TIMEOUT",
+                        hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
+                    );
                 let nodes =
                     vec![given.cluster.master.clone(), checked.instance.primary.clone(), self.node.clone()];
                 Hooks::instance(given, &checked.instance).at(HookNodes::both(nodes)).with(own)
@@ -171,7 +178,12 @@ impl Operation for BackupExport {
             Plan::new().step(on_target(NodeCall::ExportStage { export: export.uuid }), remove(export));
         if stop {
             plan = plan_parts::plan_elsewhere(plan, given, instance);
-            plan = plan_parts::plan_stop(plan, given.cluster, instance, plan_parts::SHUTDOWN_TIMEOUT_MS);
+            plan = plan_parts::plan_stop(
+                plan,
+                given.cluster,
+                instance,
+                plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
+            );
         }
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.kind.writes_to_disks();
         let files = if live { snapshots(given, instance) } else { disk_files(instance) };
@@ -212,7 +224,11 @@ impl Operation for BackupExport {
     fn examples() -> Vec<(Cluster, super::SubmitContext, Self)> {
         let export = |instance: &str, node: &str, no_shutdown: bool| {
             let (instance, node) = (examples::instance_name(instance), examples::node_name(node));
-            (examples::cluster(), examples::context(), BackupExport { instance, node, no_shutdown })
+            (
+                examples::cluster(),
+                examples::context(),
+                BackupExport { instance, node, no_shutdown, shutdown_timeout_s: None },
+            )
         };
         let (_, context, live) = export("mail1", "node2", true);
         let (_, _, shared) = export("web1", "node2", true);
@@ -233,7 +249,7 @@ mod tests {
 
     fn check(cluster: &Cluster, instance: &str, node: &str, text: &str) {
         let (instance, node) = (examples::instance_name(instance), examples::node_name(node));
-        let op = BackupExport { instance, node, no_shutdown: false };
+        let op = BackupExport { instance, node, no_shutdown: false, shutdown_timeout_s: None };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 

@@ -3,8 +3,8 @@
 
 use super::Refusal;
 
-/// 16 TiB.
-const MEMORY_MIB_MAX: u64 = 16 * 1024 * 1024;
+/// Most memory of an instance: 16 TiB.
+pub const MEMORY_MIB_MAX: u64 = 16 * 1024 * 1024;
 /// Most virtual processors of an instance: as many as any hypervisor offers.
 pub const VCPUS_MAX: u32 = 1024;
 /// The largest disk: 1 PiB.

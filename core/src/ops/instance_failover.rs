@@ -36,6 +36,9 @@ pub struct InstanceFailover {
     pub ignore_consistency: bool,
     /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
     pub fenced: bool,
+    /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -127,6 +130,7 @@ impl Operation for InstanceFailover {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let before = common::instance(given.cluster, &self.instance)?.clone();
         let new_primary = plan_parts::next_primary(given.cluster, &before, self.node.as_ref())?;
         let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
@@ -157,7 +161,10 @@ impl Operation for InstanceFailover {
             HooksVersion::V2 => {
                 let own = Env::new()
                     .boolean("IGNORE_CONSISTENCY", self.ignore_consistency)
-                    .set("SHUTDOWN_TIMEOUT", hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS))
+                    .set(
+                        "SHUTDOWN_TIMEOUT",
+                        hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
+                    )
                     .boolean("FAILOVER_CLEANUP", false);
                 let mut hooks = hooks::turned(given, &checked.before, &checked.after.primary).with(own);
                 // The old primary is not asked: often it is the reason of the failover.
@@ -182,7 +189,12 @@ impl Operation for InstanceFailover {
                     // Nothing is stopped in vain.
                     plan = rely(plan);
                 }
-                plan = plan_parts::plan_stop(plan, given.cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
+                plan = plan_parts::plan_stop(
+                    plan,
+                    given.cluster,
+                    before,
+                    plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
+                );
                 // A mirror may break off while the guest shuts down; then the guest goes on where it was.
                 plan = rely(plan);
             }
@@ -211,7 +223,13 @@ impl Operation for InstanceFailover {
     fn examples() -> Vec<(Cluster, super::SubmitContext, Self)> {
         let failover = |cluster: Cluster, name: &str, ignore_consistency: bool| {
             let instance = examples::instance_name(name);
-            let op = InstanceFailover { instance, node: None, ignore_consistency, fenced: false };
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency,
+                fenced: false,
+                shutdown_timeout_s: None,
+            };
             (cluster, examples::context(), op)
         };
         let (cluster, context, mut anywhere) = failover(examples::cluster(), "null1", false);
@@ -243,6 +261,7 @@ mod tests {
             node: None,
             ignore_consistency: false,
             fenced: false,
+            shutdown_timeout_s: None,
         };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
@@ -296,7 +315,13 @@ mod tests {
     fn an_offline_primary_is_fenced_by_the_sites_command_or_by_the_operator() {
         let steps = |cluster: &Cluster, fenced: bool| -> Vec<String> {
             let instance = examples::instance_name("mail1");
-            let op = InstanceFailover { instance, node: None, ignore_consistency: false, fenced };
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency: false,
+                fenced,
+                shutdown_timeout_s: None,
+            };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().map(|step| step.call.text()).collect()
         };
@@ -317,7 +342,13 @@ mod tests {
     fn the_primary_is_asked_what_its_mirrors_do_before_and_after_its_guest_is_stopped() {
         let steps = |cluster: &Cluster, ignore_consistency: bool| -> Vec<String> {
             let instance = examples::instance_name("mail1");
-            let op = InstanceFailover { instance, node: None, ignore_consistency, fenced: false };
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency,
+                fenced: false,
+                shutdown_timeout_s: None,
+            };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().take(3).map(|step| step.call.text()).collect()
         };

@@ -50,6 +50,9 @@ impl RebootKind {
 pub struct InstanceReboot {
     pub instance: InstanceName,
     pub kind: RebootKind,
+    /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
 }
 
 impl Operation for InstanceReboot {
@@ -77,6 +80,7 @@ impl Operation for InstanceReboot {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         if !instance.up {
             return Err(Refusal(format!("instance {} is down: start it", self.instance)));
@@ -85,10 +89,10 @@ impl Operation for InstanceReboot {
     }
 
     fn hooks(&self, given: CheckInput<'_>, instance: &Instance) -> Hooks {
-        let own = Env::new()
-            .boolean("IGNORE_SECONDARIES", false)
-            .set("REBOOT_TYPE", self.kind.as_str())
-            .set("SHUTDOWN_TIMEOUT", hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS));
+        let own = Env::new().boolean("IGNORE_SECONDARIES", false).set("REBOOT_TYPE", self.kind.as_str()).set(
+            "SHUTDOWN_TIMEOUT",
+            hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
+        );
         Hooks::instance(given, instance).with(own)
     }
 
@@ -99,14 +103,14 @@ impl Operation for InstanceReboot {
             Plan::new().harmless(Call::Node(instance.primary.clone(), call))
         };
         match self.kind {
-            RebootKind::Soft => reboot(plan_parts::SHUTDOWN_TIMEOUT_MS),
+            RebootKind::Soft => reboot(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
             RebootKind::Hard => reboot(0),
             RebootKind::Full => {
                 let plan = plan_parts::plan_stop(
                     Plan::new(),
                     given.cluster,
                     instance,
-                    plan_parts::SHUTDOWN_TIMEOUT_MS,
+                    plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
                 );
                 let how = Starting { force: false, undone: false };
                 let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
@@ -122,9 +126,17 @@ impl Operation for InstanceReboot {
     fn examples() -> Vec<(Cluster, super::SubmitContext, Self)> {
         let reboot = |kind| {
             let instance = examples::instance_name("web1");
-            (examples::cluster(), examples::context(), InstanceReboot { instance, kind })
+            (
+                examples::cluster(),
+                examples::context(),
+                InstanceReboot { instance, kind, shutdown_timeout_s: None },
+            )
         };
-        let real = InstanceReboot { instance: examples::instance_name("mail1"), kind: RebootKind::Full };
+        let real = InstanceReboot {
+            instance: examples::instance_name("mail1"),
+            kind: RebootKind::Full,
+            shutdown_timeout_s: None,
+        };
         let mut all: Vec<_> = [RebootKind::Soft, RebootKind::Hard, RebootKind::Full].map(reboot).into();
         all.push((examples::in_sync("mail1"), examples::context(), real));
         all
@@ -138,7 +150,11 @@ mod tests {
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, text: &str| {
-            let op = InstanceReboot { instance: examples::instance_name(name), kind: RebootKind::Soft };
+            let op = InstanceReboot {
+                instance: examples::instance_name(name),
+                kind: RebootKind::Soft,
+                shutdown_timeout_s: None,
+            };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         check(&examples::cluster(), "web3", "there is no instance web3");

@@ -20,6 +20,16 @@ pub struct InstanceReinstall {
     pub instance: InstanceName,
     /// Another OS definition than its own.
     pub os: Option<OsName>,
+    /// For dry runs only: checks an instance that is up as if it had been shut down first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_shutdown: bool,
+}
+
+impl InstanceReinstall {
+    /// Returns the instance in the state in which the reinstallation will find it.
+    fn as_checked(&self, instance: &Instance) -> Instance {
+        Instance { up: instance.up && !self.after_shutdown, ..instance.clone() }
+    }
 }
 
 impl Operation for InstanceReinstall {
@@ -49,6 +59,7 @@ impl Operation for InstanceReinstall {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        let instance = &self.as_checked(instance);
         plan_parts::refuse_up(instance)?;
         if instance.disks.is_empty() {
             return Err(Refusal(format!("instance {} has no disks to install on", self.instance)));
@@ -61,7 +72,7 @@ impl Operation for InstanceReinstall {
     }
 
     fn hooks(&self, given: CheckInput<'_>, _instance: &Instance) -> Hooks {
-        Hooks::instance(given, hooks::instance_before(given, &self.instance))
+        Hooks::instance(given, &self.as_checked(hooks::instance_before(given, &self.instance)))
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
@@ -75,7 +86,11 @@ impl Operation for InstanceReinstall {
     fn examples() -> Vec<(Cluster, super::SubmitContext, Self)> {
         let instance = examples::instance_name("db1");
         let os = Some(OsName::parse("debian").expect("examples use good names"));
-        vec![(examples::cluster(), examples::context(), InstanceReinstall { instance, os })]
+        vec![(
+            examples::cluster(),
+            examples::context(),
+            InstanceReinstall { instance, os, after_shutdown: false },
+        )]
     }
 }
 
@@ -84,10 +99,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn after_shutdown_checks_a_running_instance() {
+        let (cluster, context) = (examples::cluster(), examples::context());
+        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let os = Some(OsName::parse("debian").unwrap());
+        let op = InstanceReinstall { instance: examples::instance_name("web1"), os, after_shutdown: true };
+        assert!(cluster.instances[&op.instance].up && !op.check(given).unwrap().up);
+    }
+
+    #[test]
     fn refusals() {
         let check = |name: &str, text: &str| {
             let cluster = examples::cluster();
-            let op = InstanceReinstall { instance: examples::instance_name(name), os: None };
+            let op = InstanceReinstall {
+                instance: examples::instance_name(name),
+                os: None,
+                after_shutdown: false,
+            };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
         check("web3", "there is no instance web3");

@@ -18,6 +18,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceRemove {
     pub instance: InstanceName,
+    /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
 }
 
 /// Nodes that are away, on which the instance's guest may still run: its primary, and where it has changed its primary
@@ -58,6 +61,7 @@ impl Operation for InstanceRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         common::instance(given.cluster, &self.instance).cloned()
     }
 
@@ -69,7 +73,7 @@ impl Operation for InstanceRemove {
             HooksVersion::V2 => {
                 let post = common::master_primary_secondaries(given.cluster, instance);
                 let nodes = HookNodes { pre: vec![given.cluster.master.clone()], post };
-                let timeout = hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS);
+                let timeout = hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s));
                 Hooks::instance(given, instance).at(nodes).with(Env::new().set("SHUTDOWN_TIMEOUT", timeout))
             }
         }
@@ -79,7 +83,12 @@ impl Operation for InstanceRemove {
         let offline = given.cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline);
         let mut plan = Plan::new();
         if !offline {
-            plan = plan_parts::plan_stop(plan, given.cluster, instance, plan_parts::SHUTDOWN_TIMEOUT_MS);
+            plan = plan_parts::plan_stop(
+                plan,
+                given.cluster,
+                instance,
+                plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
+            );
         }
         plan = plan.edit(Edit::InstanceRemove { instance: instance.name.clone() });
         // Nobody tells a node of the generation of an instance that is gone: guests that may still run are stopped by name.
@@ -98,7 +107,11 @@ impl Operation for InstanceRemove {
 
     fn examples() -> Vec<(Cluster, super::SubmitContext, Self)> {
         let remove = |cluster: Cluster, name: &str| {
-            (cluster, examples::context(), InstanceRemove { instance: examples::instance_name(name) })
+            (
+                cluster,
+                examples::context(),
+                InstanceRemove { instance: examples::instance_name(name), shutdown_timeout_s: None },
+            )
         };
         vec![
             remove(examples::cluster(), "mail1"),
@@ -117,7 +130,7 @@ mod tests {
     #[test]
     fn refusals() {
         let cluster = examples::cluster();
-        let op = InstanceRemove { instance: examples::instance_name("wep1") };
+        let op = InstanceRemove { instance: examples::instance_name("wep1"), shutdown_timeout_s: None };
         let text = "there is no instance wep1; did you mean web1?";
         examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
     }
@@ -133,7 +146,7 @@ mod tests {
     #[test]
     fn a_guest_that_may_run_on_a_node_that_is_away_is_stopped_when_the_node_is_back() {
         let stops = |cluster: &Cluster| -> Vec<String> {
-            let op = InstanceRemove { instance: examples::instance_name("mail1") };
+            let op = InstanceRemove { instance: examples::instance_name("mail1"), shutdown_timeout_s: None };
             let plan = examples::prepared(&op, cluster, &examples::context(), &cluster.master).plan;
             let stops = plan.cleanups.iter().filter(|(call, _)| call.text() == "stop mail1");
             stops.map(|(call, once)| format!("{} {once}", call.node().unwrap())).collect()

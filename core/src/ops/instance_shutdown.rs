@@ -36,7 +36,7 @@ pub struct Checked {
 
 impl InstanceShutdown {
     fn timeout_ms(&self) -> u64 {
-        self.timeout_s.map_or(plan_parts::SHUTDOWN_TIMEOUT_MS, |seconds| u64::from(seconds) * 1000)
+        plan_parts::shutdown_timeout_ms(self.timeout_s)
     }
 }
 
@@ -65,13 +65,7 @@ impl Operation for InstanceShutdown {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        if let Some(timeout_s) = self.timeout_s
-            && timeout_s > TIMEOUT_S_MAX
-        {
-            return Err(Refusal(format!(
-                "the time to shut down must be at most {TIMEOUT_S_MAX} seconds, not {timeout_s}"
-            )));
-        }
+        plan_parts::check_shutdown_timeout(self.timeout_s)?;
         let instance = common::instance(given.cluster, &self.instance)?.clone();
         let primary = fencing::check_old_primary(given.cluster, &instance, self.fenced)?;
         Ok(Checked { instance, primary })

@@ -425,7 +425,7 @@ operations! {
     backup_remove::BackupRemove,
 }
 
-pub use bounds::{DISK_MIB_MAX, VCPUS_MAX};
+pub use bounds::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX};
 pub use cluster_modify::OnErrorChange;
 pub use common::{JobFacts, cluster_for, hook_directories, used_directories};
 pub use fencing::{lost_host_steps, steps_for_guests};

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::{CheckInput, HookNodes, Plan, Refusal, common, groups, networks};
+use super::{CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, common, groups, networks};
 use crate::{
     calls::{Call, Image, MasterCall, NodeCall},
     disk_template::{DiskTemplate, Reach},
@@ -59,6 +59,20 @@ pub(super) fn refuse_up(instance: &Instance) -> Result<(), Refusal> {
         return Err(Refusal(format!("instance {} is up: shut it down first", instance.name)));
     }
     Ok(())
+}
+
+/// Returns the limit of a clean shutdown: the requested one, or the default.
+pub(super) fn shutdown_timeout_ms(requested_s: Option<u32>) -> u64 {
+    requested_s.map_or(SHUTDOWN_TIMEOUT_MS, |seconds| u64::from(seconds) * 1000)
+}
+
+pub(super) fn check_shutdown_timeout(requested_s: Option<u32>) -> Result<(), Refusal> {
+    match requested_s {
+        Some(seconds) if seconds > SHUTDOWN_TIMEOUT_S_MAX => Err(Refusal(format!(
+            "the time to shut down must be at most {SHUTDOWN_TIMEOUT_S_MAX} seconds, not {seconds}"
+        ))),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// M P S in both phases.

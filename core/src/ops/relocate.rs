@@ -148,7 +148,7 @@ fn leave_job(
         return Ok(Op::InstanceMigrate(op));
     }
     let Leave { ignore_consistency, fenced } = leave;
-    let op = InstanceFailover { instance: name, node, ignore_consistency, fenced };
+    let op = InstanceFailover { instance: name, node, ignore_consistency, fenced, shutdown_timeout_s: None };
     op.check(given)?;
     Ok(Op::InstanceFailover(op))
 }

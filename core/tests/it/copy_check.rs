@@ -39,7 +39,13 @@ fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
         let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
         let failover = |ignore_consistency: bool| {
             let instance = name.clone();
-            Op::InstanceFailover(InstanceFailover { instance, node: None, ignore_consistency, fenced: false })
+            Op::InstanceFailover(InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency,
+                fenced: false,
+                shutdown_timeout_s: None,
+            })
         };
         let asked = Cell::new(0);
         let calls = run(&mut engine, 1, failover(false), |call| answer(call, &asked, breaks_before));
@@ -82,7 +88,13 @@ fn a_failover_from_a_node_that_is_away_does_not_go_on_from_a_copy_that_nobody_se
     let name = InstanceName::parse("mail1").unwrap();
     let failover = |ignore_consistency: bool, fenced: bool| {
         let instance = name.clone();
-        Op::InstanceFailover(InstanceFailover { instance, node: None, ignore_consistency, fenced })
+        Op::InstanceFailover(InstanceFailover {
+            instance,
+            node: None,
+            ignore_consistency,
+            fenced,
+            shutdown_timeout_s: None,
+        })
     };
     for fenced in [true, false] {
         let cluster = examples::fenced("mail1");
@@ -140,6 +152,7 @@ fn a_copy_that_misses_no_write_is_not_taken_for_the_same() {
         node: None,
         ignore_consistency: false,
         fenced: false,
+        shutdown_timeout_s: None,
     });
     // The guest has crashed: its mirror was ready, and a write that had no answer may be in one file alone.
     let asked = Cell::new(0);

@@ -152,7 +152,7 @@ fn call_on<'a>(master: &'a Master, name: &str) -> Option<&'a HooksCall> {
 fn removal() -> Master {
     let mut master = Master::new(candidates());
     let instance = InstanceName::parse("web1").expect("tests use good names");
-    master.handle(InstanceRemove { instance }.submitted(1));
+    master.handle(InstanceRemove { instance, shutdown_timeout_s: None }.submitted(1));
     assert!(call_on(&master, "node1").is_some() && call_on(&master, "node2").is_none());
     master
 }

@@ -130,7 +130,7 @@ fn operations() -> Vec<Op> {
         modify("null1", "lab", IpChange::Pool),
         modify("db1", "lan", IpChange::Pool),
         modify("db1", "lab", IpChange::Set(IpAddr::from([203, 0, 113, 1]))),
-        Op::InstanceRemove(InstanceRemove { instance: instance("web1") }),
+        Op::InstanceRemove(InstanceRemove { instance: instance("web1"), shutdown_timeout_s: None }),
         Op::MirrorAdd(MirrorAdd { instance: instance("web1"), disk: DiskName::Sda, node: node("node3") }),
         reserve("lan", Ipv4Addr::from([198, 51, 100, 3])),
         reserve("lab", Ipv4Addr::from([203, 0, 113, 1])),

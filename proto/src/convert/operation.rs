@@ -47,8 +47,15 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
     let operation = wire.operation.ok_or(WireError::Missing { field: "operation" })?;
     let reason_right = "at most 1024 bytes without NUL are expected";
     let request_right = "at most 128 bytes without NUL are expected";
+    let op = operation_from_wire(operation, local)?;
+    // A real job would overwrite the disks of a running guest.
+    if !wire.dry_run
+        && matches!(op, Op::InstanceReinstall(ops::InstanceReinstall { after_shutdown: true, .. }))
+    {
+        return Err(WireError::wrong("after_shutdown", "true", "it is for dry runs only"));
+    }
     Ok(Submit {
-        op: operation_from_wire(operation, local)?,
+        op,
         reason: fields::text("reason", wire.reason, REASON_BYTES_MAX, reason_right)?,
         dry_run: wire.dry_run,
         request_id: fields::text("request_id", wire.request_id, REQUEST_ID_BYTES_MAX, request_right)?,
@@ -142,7 +149,7 @@ macro_rules! operations {
 }
 
 operations! {
-    BackupExport { instance, node, no_shutdown }
+    BackupExport { instance, node, no_shutdown, shutdown_timeout_s }
     BackupRemove { instance, node }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
@@ -156,13 +163,13 @@ operations! {
     GroupModify { name, alloc_policy }
     GroupRemove { name }
     GroupRename { name, new_name }
-    InstanceFailover { instance, node, ignore_consistency, fenced }
+    InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s }
     InstanceMigrate { instance, node }
     InstanceModify { instance, memory_mib, vcpus, ip, network }
     InstanceMove { instance, node }
-    InstanceReboot { instance, kind }
-    InstanceReinstall { instance, os }
-    InstanceRemove { instance }
+    InstanceReboot { instance, kind, shutdown_timeout_s }
+    InstanceReinstall { instance, os, after_shutdown }
+    InstanceRemove { instance, shutdown_timeout_s }
     InstanceRename { instance, new_name }
     InstanceShutdown { instance, timeout_s, fenced }
     InstanceStart { instance, force }

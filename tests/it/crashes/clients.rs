@@ -83,7 +83,7 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
         22..31 => Op::InstanceStart(v1::InstanceStart { instance, force: random.permille(100) }),
         31..33 => {
             let kind = (*random.pick(&["soft", "hard", "full"])).to_owned();
-            Op::InstanceReboot(v1::InstanceReboot { instance, kind })
+            Op::InstanceReboot(v1::InstanceReboot { instance, kind, shutdown_timeout_s: None })
         }
         33..40 => Op::InstanceShutdown(v1::InstanceShutdown { instance, timeout_s: Some(1), fenced: false }),
         40..42 => {
@@ -102,8 +102,14 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             ignore_consistency: true,
             fenced: false,
             node: None,
+            shutdown_timeout_s: None,
         }),
-        66..70 => Op::BackupExport(v1::BackupExport { instance, node, no_shutdown: random.permille(300) }),
+        66..70 => Op::BackupExport(v1::BackupExport {
+            instance,
+            node,
+            no_shutdown: random.permille(300),
+            shutdown_timeout_s: None,
+        }),
         70..72 => Op::BackupRemove(v1::BackupRemove { instance, node }),
         72..78 => Op::MirrorAdd(v1::MirrorAdd { instance, disk: "sda".to_owned(), node }),
         78..82 => mirror_remove(socket, random, instance),
@@ -112,7 +118,7 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             new_secondary: random.permille(500).then_some(node),
             on_primary: false,
         }),
-        87..92 => Op::InstanceRemove(v1::InstanceRemove { instance }),
+        87..92 => Op::InstanceRemove(v1::InstanceRemove { instance, shutdown_timeout_s: None }),
         92..95 => Op::NodeModify(v1::NodeModify {
             name: "node3".to_owned(),
             drained: Some(random.permille(300)),

@@ -3,10 +3,13 @@
 //! `deploy/test.sh` unpacks Debian's packages of Ganeti's tests and tools, and of Prometheus, into `tests/.cache/ganeti`.
 
 mod browser;
+mod changes;
 mod console;
+mod filters;
 mod ganeti;
 mod masters;
 mod metrics;
+mod parameters;
 mod requests;
 mod windows;
 
@@ -14,7 +17,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
-use serde_json::Value;
+use muster_proto::v1;
+use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until};
 use crate::python::{python, tests_dir};
@@ -70,6 +74,22 @@ fn ask(web: &Web, at_once: usize, requests: &[Value]) -> Vec<(u16, String)> {
     let answers: Vec<_> = output.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(answers.len(), requests.len(), "{output}");
     answers
+}
+
+/// Sends one request as `writer`; a null body is none.
+fn send(web: &Web, method: &str, path: &str, body: &Value) -> (u16, String) {
+    ask(web, 1, &[request(method, path, body)]).remove(0)
+}
+
+fn request(method: &str, path: &str, body: &Value) -> Value {
+    json!([method, path, "writer:writer", if body.is_null() { String::new() } else { body.to_string() }])
+}
+
+/// Waits for the job that a request was answered with.
+#[track_caller]
+fn job_of(cluster: &Cluster, (status, text): &(u16, String)) -> v1::Job {
+    assert_eq!(*status, 200, "{text}");
+    cluster.job_end(text.parse().unwrap())
 }
 
 fn ganeti() -> Option<PathBuf> {

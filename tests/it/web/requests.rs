@@ -81,6 +81,52 @@ fn every_method_answers_every_user_as_ganeti_does() {
 }
 
 #[test]
+fn changes_need_the_own_origin_json_and_the_right() {
+    let cluster = Cluster::up(2);
+    let web = serve(&cluster, "open_reads = true");
+    let own = format!("https://{}", web.address);
+    let table = [
+        (json!({ "Origin": "https://elsewhere.example" }), 403, "origin is \"https://elsewhere.example\""),
+        (json!({ "Origin": "null" }), 403, "another origin"),
+        (json!({ "Sec-Fetch-Site": "cross-site" }), 403, "sec-fetch-site"),
+        (json!({ "Sec-Fetch-Site": "same-site", "Origin": own }), 403, "another origin"),
+        (json!({ "Content-Type": "text/plain" }), 415, "Content-Type is \"text/plain\""),
+        (json!({ "Content-Type": "application/x-www-form-urlencoded" }), 415, "application/json"),
+        (json!({ "Content-Type": null }), 415, "Content-Type is missing"),
+        (json!({ "Content-Type": "Application/JSON; charset=utf-8" }), 200, ""),
+        (json!({ "Origin": own }), 200, ""),
+    ];
+    let add = |(index, (headers, ..)): (usize, &(Value, u16, &str))| {
+        json!(["POST", "/2/groups", "writer:writer", format!(r#"{{"name": "rack{index}"}}"#), "", headers])
+    };
+    let jobs = cluster.jobs().len();
+    let answers = ask(&web, 1, &table.iter().enumerate().map(add).collect::<Vec<_>>());
+    for ((headers, status, explain), answer) in table.iter().zip(answers) {
+        assert!(answer.0 == *status && answer.1.contains(explain), "{headers}: {answer:?}");
+    }
+    assert_eq!(cluster.jobs().len(), jobs + 2);
+
+    let foreign = json!({ "Origin": "https://elsewhere.example" });
+    let answers = ask(
+        &web,
+        1,
+        &[
+            json!(["PUT", "/2/tags?tag=a", "writer:writer", "", "", foreign]),
+            json!(["PUT", "/2/tags?tag=a", "writer:writer", "", "", { "Content-Type": null }]),
+            json!(["GET", "/2/tags", "writer:writer", "", "", foreign]),
+            json!(["PUT", "/2/nodes/node2/role", "writer:writer", r#""master-candidate""#]),
+            json!(["GET", "/2/nodes", null, r#"{"sort": "name"}"#]),
+        ],
+    );
+    assert_eq!(
+        answers.iter().map(|answer| answer.0).collect::<Vec<_>>(),
+        [403, 200, 200, 403, 400],
+        "{answers:?}"
+    );
+    assert!(answers[3].1.contains("needs the role admin"), "{answers:?}");
+}
+
+#[test]
 fn nonsense_is_refused_in_words_and_nobody_else_waits_for_it() {
     let cluster = Cluster::up(1);
     let web = serve(&cluster, "");
@@ -99,7 +145,7 @@ fn nonsense_is_refused_in_words_and_nobody_else_waits_for_it() {
         ("PATCH", "/2/instances/web1", &writer, json!(""), 501, "Muster has nothing for"),
         ("PUT", "/2/instances/web1/fly", &writer, json!(""), 404, "Nothing matches"),
         ("POST", "/2/instances", &writer, json!("{"), 400, "the body is not JSON"),
-        ("POST", "/2/instances", &writer, json!("[".repeat(1000)), 400, "the body is not JSON"),
+        ("POST", "/2/instances", &writer, json!("[".repeat(1000)), 400, "the limit is 127 levels"),
         ("POST", "/2/instances", &writer, json!("{}"), 400, "name is missing"),
         ("POST", "/2/instances", &writer, json!(10 << 20), 413, "longer than 262144 bytes"),
         ("POST", "/2/instances", &reader, json!(10 << 20), 403, "reader may only read"),

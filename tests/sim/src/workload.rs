@@ -62,7 +62,7 @@ impl Simulation {
             48..54 => Op::InstanceShutdown(InstanceShutdown { instance, timeout_s: None, fenced: false }),
             54..57 => {
                 let kind = *random.pick(&[RebootKind::Soft, RebootKind::Hard, RebootKind::Full]);
-                Op::InstanceReboot(InstanceReboot { instance, kind })
+                Op::InstanceReboot(InstanceReboot { instance, kind, shutdown_timeout_s: None })
             }
             57..60 => {
                 let new_name =
@@ -73,7 +73,11 @@ impl Simulation {
                 let disk = *random.pick(&[DiskName::Sda, DiskName::Sdb]);
                 Op::DiskGrow(DiskGrow { instance, disk, by_mib: 64 })
             }
-            63..65 => Op::InstanceReinstall(InstanceReinstall { instance, os: Some(os("debian")) }),
+            63..65 => Op::InstanceReinstall(InstanceReinstall {
+                instance,
+                os: Some(os("debian")),
+                after_shutdown: false,
+            }),
             65..72 => {
                 let ip = match random.below(4) {
                     0 => Some(IpChange::Clear),
@@ -88,8 +92,9 @@ impl Simulation {
                 node: None,
                 ignore_consistency: random.permille(700),
                 fenced: false,
+                shutdown_timeout_s: None,
             }),
-            78..83 => Op::InstanceRemove(InstanceRemove { instance }),
+            78..83 => Op::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }),
             83..88 => {
                 let disk = *random.pick(&[DiskName::Sda, DiskName::Sdb]);
                 let node = self.any_node(cluster);
@@ -130,7 +135,7 @@ impl Simulation {
         }
         let no_shutdown = self.context.random.permille(500);
         let node = self.any_node(cluster);
-        Op::BackupExport(BackupExport { instance, node, no_shutdown })
+        Op::BackupExport(BackupExport { instance, node, no_shutdown, shutdown_timeout_s: None })
     }
 
     fn any_instance(&mut self, cluster: &Cluster) -> Option<Instance> {

@@ -111,7 +111,7 @@ const OF_INSTANCES: &[Action] = &[
         }],
         operation: |instance, form| {
             let kind = form.value("kind").to_owned();
-            Ok(Operation::InstanceReboot(InstanceReboot { instance, kind }))
+            Ok(Operation::InstanceReboot(InstanceReboot { instance, kind, shutdown_timeout_s: None }))
         },
     },
     Action {
@@ -140,6 +140,7 @@ const OF_INSTANCES: &[Action] = &[
                 ignore_consistency: form.switch("ignore_consistency"),
                 fenced: form.switch("fenced"),
                 node: form.text("node"),
+                shutdown_timeout_s: None,
             }))
         },
     },
@@ -173,7 +174,7 @@ const OF_INSTANCES: &[Action] = &[
                     "enter {instance} to confirm that it is the one that you mean"
                 )));
             }
-            Ok(Operation::InstanceRemove(InstanceRemove { instance }))
+            Ok(Operation::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }))
         },
     },
 ];

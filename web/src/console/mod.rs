@@ -33,9 +33,10 @@ use tokio::{
     time::{Duration, timeout},
 };
 
+pub(crate) use self::sessions::is_from_here;
 use self::{
     page::{Page, document, plain, redirect},
-    sessions::{Person, Sessions, is_from_elsewhere, is_from_here},
+    sessions::{Person, Sessions, is_from_elsewhere},
     visit::{Visit, address},
 };
 use crate::{

@@ -6,7 +6,7 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, ListNodeOsesRequest};
 use serde_json::{Value, json};
 
-use super::{Ask, body::Body};
+use super::Ask;
 use crate::answer::{Answer, Refusal};
 
 /// Limits for instances, by which tools decide where one may go. Muster has none: the largest are more than hosts have, and the
@@ -39,13 +39,17 @@ pub(super) async fn get(ask: &Ask) -> Result<ClusterInfo, Refusal> {
     Ok(ask_master(&ask.master, get).await?)
 }
 
+/// Returns Ganeti's name for the cluster's hypervisor.
+pub(super) fn hypervisor(cluster: &ClusterInfo) -> &str {
+    if cluster.hypervisor == "qemu" { "kvm" } else { &cluster.hypervisor }
+}
+
 pub(super) async fn info(ask: &Ask) -> Answer {
     let cluster = get(ask).await?;
     let queue =
         |master: muster_client::Master| async move { master.jobs().get_queue(GetQueueRequest {}).await };
     let queue = ask_master(&ask.master, queue).await?;
-    // What Ganeti calls by another name, and scripts look at.
-    let hypervisor = if cluster.hypervisor == "qemu" { "kvm" } else { &cluster.hypervisor };
+    let hypervisor = hypervisor(&cluster);
     let mut info = json!({
         "name": cluster.name,
         "uuid": cluster.uuid,
@@ -77,22 +81,6 @@ pub(super) async fn info(ask: &Ask) -> Answer {
         info.extend(unused);
     }
     Ok(info)
-}
-
-/// Clients send back what they have read. There is nothing else that can be changed here.
-pub(super) async fn modify(ask: &Ask) -> Answer {
-    same_as(&info(ask).await?, &ask.body, "the cluster")
-}
-
-/// Accepts members that are as they are already.
-pub(super) fn same_as(now: &Value, body: &Value, of: &str) -> Answer {
-    let Value::Object(wanted) = body else { return Body::of(body).map(|_| Value::Null) };
-    match wanted.iter().find(|(name, value)| now.get(*name) != Some(value) && !value.is_null()) {
-        None => Ok(Value::Null),
-        Some((name, value)) => {
-            Err(Refusal::bad(format!("{name} of {of} can't be changed to {value} in this way")))
-        }
-    }
 }
 
 /// The names of what every node can install.

@@ -1,7 +1,7 @@
 //! Groups of nodes.
 
 use muster_client::ask as ask_master;
-use muster_proto::v1::ListGroupsRequest;
+use muster_proto::v1::{GroupInfo, ListGroupsRequest};
 use serde_json::{Value, json};
 
 use super::{
@@ -10,14 +10,17 @@ use super::{
 };
 use crate::answer::Refusal;
 
-pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<GroupInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();
         async move { master.queries().list_groups(ListGroupsRequest { names }).await }
     };
-    let groups = ask_master(&ask.master, list).await?.groups;
-    let shown = groups.into_iter().map(|group| {
+    Ok(ask_master(&ask.master, list).await?.groups)
+}
+
+pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+    let shown = list(ask, names).await?.into_iter().map(|group| {
         json!({
             "name": group.name, "uuid": group.uuid, "alloc_policy": group.alloc_policy, "tags": group.tags,
             "node_cnt": group.nodes.len(), "node_list": group.nodes,

@@ -1,11 +1,13 @@
 //! Instances, and where their console is.
 
+use std::collections::HashMap;
+
 use http::StatusCode;
 use muster_client::ask as ask_master;
-use muster_proto::v1::{InstanceInfo, ListInstancesRequest};
+use muster_proto::v1::{GroupInfo, InstanceInfo, ListInstancesRequest};
 use serde_json::{Value, json};
 
-use super::{Ask, cluster};
+use super::{Ask, cluster, groups};
 use crate::answer::{Answer, Refusal};
 
 async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
@@ -17,11 +19,49 @@ async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
     Ok(ask_master(&ask.master, list).await?.instances)
 }
 
+pub(super) async fn find(ask: &Ask, name: &str) -> Result<Option<InstanceInfo>, Refusal> {
+    match list(ask, &[name]).await {
+        Err(refusal) if refusal.status == StatusCode::NOT_FOUND => Ok(None),
+        found => Ok(found?.pop()),
+    }
+}
+
+pub(super) async fn one(ask: &Ask, name: &str) -> Result<InstanceInfo, Refusal> {
+    find(ask, name).await?.ok_or_else(Refusal::not_found)
+}
+
 pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
     let instances = list(ask, names).await?;
     // How a guest is connected is one setting for all.
     let nic = cluster::get(ask).await?.nic;
     Ok(instances.iter().map(|instance| shown(instance, nic.strip_prefix("bridge:"))).collect())
+}
+
+/// Returns all instances with the fields that only queries have.
+pub(super) async fn for_queries(ask: &Ask) -> Result<Vec<Value>, Refusal> {
+    let (mut instances, groups) = (all(ask, &[]).await?, groups::list(ask, &[]).await?);
+    let cluster = cluster::get(ask).await?;
+    let group_of: HashMap<&str, &GroupInfo> =
+        groups.iter().flat_map(|group| group.nodes.iter().map(move |node| (node.as_str(), group))).collect();
+    let group = |node: &Value| group_of.get(node.as_str()?);
+    for instance in &mut instances {
+        let secondaries: Vec<_> =
+            instance["snodes"].as_array().into_iter().flatten().filter_map(group).collect();
+        let (primary, sizes) = (group(&instance["pnode"]), &instance["disk.sizes"]);
+        let more = json!({
+            "admin_up": instance["admin_state"] == "up", "hypervisor": cluster::hypervisor(&cluster), "forthcoming": false,
+            "vcpus": instance["beparams"]["vcpus"], "disk.count": sizes.as_array().map(Vec::len), "sda_size": sizes[0], "sdb_size": sizes[1],
+            "nic.count": 1, "ip": instance["nic.ips"][0], "mac": instance["nic.macs"][0], "bridge": instance["nic.bridges"][0],
+            "nic_link": instance["nic.links"][0], "nic_mode": instance["nic.modes"][0],
+            "pnode.group": primary.map(|group| &group.name), "pnode.group.uuid": primary.map(|group| &group.uuid),
+            "snodes.group": secondaries.iter().map(|group| &group.name).collect::<Vec<_>>(),
+            "snodes.group.uuid": secondaries.iter().map(|group| &group.uuid).collect::<Vec<_>>(),
+        });
+        if let (Value::Object(fields), Value::Object(more)) = (instance, more) {
+            fields.extend(more);
+        }
+    }
+    Ok(instances)
 }
 
 /// Whether the guest runs; nothing where its node does not say.
@@ -70,8 +110,7 @@ fn seconds(ms: u64) -> Value {
 
 /// Where to go for a console: it is a command on the master's host.
 pub(super) async fn console(ask: &Ask, name: &str) -> Answer {
-    let instances = list(ask, &[name]).await?;
-    let instance = instances.first().ok_or_else(Refusal::not_found)?;
+    let instance = &one(ask, name).await?;
     if runs(instance) != Some(true) {
         let explain = format!("instance {} does not run ({})", instance.name, instance.status);
         return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, explain));

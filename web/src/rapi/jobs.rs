@@ -7,8 +7,11 @@ use muster_proto::v1::{
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::Ask;
+use super::{Ask, params::Params, query};
 use crate::answer::{Answer, Refusal};
+
+/// Operations whose result lists the jobs that do their work.
+const JOB_SUBMITTERS: [&str; 2] = ["OP_NODE_MIGRATE", "OP_NODE_EVACUATE"];
 
 fn number(id: &str) -> Result<u64, Refusal> {
     id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not the number of a job")))
@@ -63,11 +66,14 @@ fn shown(job: &Job) -> Value {
             json!(["OpPrereqError", [error.message, "wrong_input"]])
         }
         Some(error) => json!(["OpExecError", [error.message]]),
+        None if job.status() == JobStatus::Success && JOB_SUBMITTERS.contains(&job.op_id.as_str()) => {
+            json!({ "jobs": job.child_jobs.iter().map(|id| json!([true, id])).collect::<Vec<_>>() })
+        }
         None if job.result.is_empty() => Value::Null,
         None => json!(job.result),
     };
     let operation = json!({
-        "OP_ID": job.op_id, "priority": job.priority, "comment": null, "depends": null,
+        "OP_ID": job.op_id, "priority": job.priority, "comment": null, "depends": null, "dry_run": job.dry_run,
         "reason": [[job.user, job.reason, job.submitted_ms.saturating_mul(1_000_000)]],
     });
     let priority = job.priority;
@@ -80,38 +86,65 @@ fn shown(job: &Job) -> Value {
     })
 }
 
-/// Answers when a job is not as the client knows it any more. One that is over has changed for whoever asks.
-pub(super) async fn wait(ask: &Ask, id: &str) -> Answer {
-    let id = number(id)?;
-    let fields =
-        ask.fields()?.ok_or_else(|| Refusal::bad("the body must name fields: {\"fields\": [\"status\"]}"))?;
-    let known = ask.body.get("previous_job_info").cloned().unwrap_or_default();
-    let seen = ask.body.get("previous_log_serial").and_then(Value::as_u64).unwrap_or(0);
-    let follow = |master: muster_client::Master| async move {
-        master.jobs().follow_job(FollowJobRequest { id, parent_job: 0 }).await
-    };
-    let mut events = match Instant::now() < ask.until {
-        true => Some(ask_master(&ask.master, follow).await?),
-        false => None,
-    };
-    loop {
-        let job = get(ask, id).await?;
-        let all = shown(&job);
-        let info: Value = fields.iter().map(|field| all.get(field).cloned().unwrap_or_default()).collect();
-        let entries = log(&job, seen);
-        if info != known || !entries.is_empty() || job.ended_ms.is_some() {
-            return Ok(json!({ "job_info": info, "log_entries": entries }));
+/// A request to wait until a job is no longer as the client knows it.
+pub(super) struct Wait {
+    id: u64,
+    fields: Vec<String>,
+    /// The values of the fields that the client has.
+    known: Value,
+    /// The number of the last log entry that the client has.
+    seen: u64,
+}
+
+impl Wait {
+    pub(super) fn parse(id: &str, mut params: Params) -> Result<Self, Refusal> {
+        let id = number(id)?;
+        let fields = query::take_fields(&mut params)?;
+        let fields = fields.ok_or_else(|| Refusal::bad(r#"fields is missing: {"fields": ["status"]}"#))?;
+        let all = shown(&Job::default());
+        if let Some(unknown) = fields.iter().find(|field| all.get(field).is_none()) {
+            return Err(Refusal::bad(format!("fields has {unknown:?}; jobs have no such field")));
         }
-        let Some(events) = &mut events else { return Ok(Value::Null) };
-        match timeout_at(ask.until, events.message()).await {
-            Ok(Ok(Some(_))) => {}
-            // Nothing came, or the master is gone: the client asks again.
-            Ok(Ok(None) | Err(_)) | Err(_) => return Ok(Value::Null),
+        let known = params.list("previous_job_info")?.into();
+        // Clients that have no entry yet send null, 0 or -1.
+        let seen = params.number("previous_log_serial", -1..=i64::MAX)?.and_then(|seen| seen.try_into().ok());
+        params.finish()?;
+        Ok(Self { id, fields, known, seen: seen.unwrap_or(0) })
+    }
+
+    /// Answers at the first change, and at once for a job that has ended.
+    pub(super) async fn answer(self, ask: &Ask) -> Answer {
+        let Self { id, fields, known, seen } = self;
+        let follow = |master: muster_client::Master| async move {
+            master.jobs().follow_job(FollowJobRequest { id, parent_job: 0 }).await
+        };
+        let mut events = match Instant::now() < ask.until {
+            true => Some(ask_master(&ask.master, follow).await?),
+            false => None,
+        };
+        loop {
+            let job = get(ask, id).await?;
+            let all = shown(&job);
+            let info: Value =
+                fields.iter().map(|field| all.get(field).cloned().unwrap_or_default()).collect();
+            let entries = log(&job, seen);
+            if info != known || !entries.is_empty() || job.ended_ms.is_some() {
+                return Ok(json!({ "job_info": info, "log_entries": entries }));
+            }
+            let Some(events) = &mut events else { return Ok(Value::Null) };
+            match timeout_at(ask.until, events.message()).await {
+                Ok(Ok(Some(_))) => {}
+                // Nothing came, or the master is gone: the client asks again.
+                Ok(Ok(None) | Err(_)) | Err(_) => return Ok(Value::Null),
+            }
         }
     }
 }
 
-pub(super) async fn cancel(ask: &Ask, id: &str) -> Answer {
+pub(super) async fn cancel(ask: &Ask, id: &str, mut params: Params) -> Answer {
+    params.alias("dry-run", "dry_run");
+    params.only_flag("dry-run", false, "a cancellation has no dry run")?;
+    params.finish()?;
     let request = CancelJobRequest { id: number(id)?, kill: false };
     let cancel = |master: muster_client::Master| async move { master.jobs().cancel_job(request).await };
     let answer = ask_master(&ask.master, cancel).await?;

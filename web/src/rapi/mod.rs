@@ -1,26 +1,26 @@
 //! Ganeti's remote API, version 2: its resources, and what stands behind them here.
 //!
-//! What Muster has no word for is answered as Ganeti answers for a cluster that does not use it.
+//! What Muster has no word for is answered as Ganeti answers for a cluster that does not use it. Every parameter is honoured
+//! or refused: see `params`.
 
-mod body;
 mod changes;
 mod cluster;
-mod filter;
 mod groups;
 mod instances;
 mod jobs;
 mod networks;
-mod new_instance;
 mod nodes;
+mod params;
 mod query;
+mod reads;
 mod tags;
 
 use http::Method;
 use muster_client::Master;
-use muster_proto::v1::{SubmitRequest, operation::Operation};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::Instant;
 
+use self::params::Params;
 use crate::answer::{Answer, Refusal};
 
 /// All that Ganeti has; `*` is a name. Where a method is missing, it is said that it is not implemented, and not that nothing is there.
@@ -87,9 +87,6 @@ const RESOURCES: &[&str] = &[
     "2/redistribute-config",
     "2/tags",
 ];
-
-/// More than any kind of object has; each costs memory for each object.
-const FIELDS_MAX: usize = 1000;
 
 /// One request, by somebody who is known.
 pub(crate) struct Ask {
@@ -167,66 +164,9 @@ impl Ask {
         self.path.last().is_some_and(|last| last == "wait")
     }
 
-    /// The last value of a name in the query.
-    fn parameter(&self, name: &str) -> Option<&str> {
-        self.query.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    fn not_implemented(&self) -> Refusal {
+        Refusal::not_here(format!("Muster has nothing for {} /{}", self.method, self.path.join("/")))
     }
-
-    /// The fields that are wanted, by the body or the address.
-    fn fields(&self) -> Result<Option<Vec<String>>, Refusal> {
-        let of_body = self.body.get("fields").and_then(Value::as_array);
-        let of_body =
-            of_body.map(|fields| fields.iter().filter_map(Value::as_str).map(str::to_owned).collect());
-        let of_address =
-            || Some(self.parameter("fields")?.split(',').map(|field| field.trim().to_owned()).collect());
-        let fields: Option<Vec<String>> = of_body.or_else(of_address);
-        match fields.as_ref().map_or(0, Vec::len) {
-            0..=FIELDS_MAX => Ok(fields),
-            count => Err(Refusal::bad(format!("{count} fields are too many; {FIELDS_MAX} are possible"))),
-        }
-    }
-
-    /// A switch: `?bulk=1`.
-    fn is_set(&self, name: &str) -> bool {
-        self.parameter(name).is_some_and(|value| !matches!(value, "0" | "" | "false" | "False"))
-    }
-
-    /// Submits an operation, and gives its job's number.
-    async fn submit(&self, operation: Operation) -> Result<u64, Refusal> {
-        self.submit_after(None, operation).await
-    }
-
-    /// The same for a job that begins when another one has succeeded.
-    async fn submit_after(&self, job: Option<u64>, operation: Operation) -> Result<u64, Refusal> {
-        use muster_proto::v1::{Dependency, JobEnding};
-        let endings = vec![JobEnding::Success.into()];
-        let request = SubmitRequest {
-            operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),
-            reason: self.parameter("reason").unwrap_or_default().to_owned(),
-            dry_run: self.is_set("dry-run"),
-            depends: job.map(|job| Dependency { job, endings }).into_iter().collect(),
-            ..SubmitRequest::default()
-        };
-        muster_client::submit(&self.master, request, |_| {}).await.map_err(Refusal::from)
-    }
-}
-
-/// A list of names, or with `?bulk=1` all that is known of each.
-fn list(ask: &Ask, kind: &str, key: &str, objects: Vec<Value>) -> Answer {
-    if ask.is_set("bulk") {
-        return Ok(objects.into());
-    }
-    let short = |object: &Value| {
-        let name = object.get("name").or(object.get("id")).cloned().unwrap_or_default();
-        let text = name.as_str().map_or_else(|| name.to_string(), str::to_owned);
-        json!({ key: name, "uri": format!("/2/{kind}/{text}") })
-    };
-    Ok(objects.iter().map(short).collect())
-}
-
-/// The only one of a list that was asked for by name.
-fn only(objects: Vec<Value>) -> Answer {
-    objects.into_iter().next().ok_or_else(Refusal::not_found)
 }
 
 pub(crate) async fn answer(ask: &Ask) -> Answer {
@@ -234,39 +174,13 @@ pub(crate) async fn answer(ask: &Ask) -> Answer {
     if !RESOURCES.iter().any(|known| is_at(known, &path)) {
         return Err(Refusal::not_found());
     }
+    let params = Params::new(&ask.query, &ask.body);
     match (ask.method.as_str(), &path[..]) {
-        ("GET", [] | ["2"]) => Ok(Value::Null),
-        ("GET", ["version"]) => Ok(json!(2)),
-        ("GET", ["2", "features"]) => Ok(json!([
-            "instance-create-reqv1",
-            "instance-reinstall-reqv1",
-            "node-migrate-reqv1",
-            "node-evac-res1"
-        ])),
-        ("GET", ["2", "info"]) => cluster::info(ask).await,
-        ("GET", ["2", "os"]) => cluster::oses(ask).await,
-        // Jobs have no filters here.
-        ("GET", ["2", "filters"]) => Ok(json!([])),
-        ("GET", ["2", "filters", _]) => Err(Refusal::not_found()),
-        ("GET", ["2", "nodes"]) => list(ask, "nodes", "id", nodes::all(ask, &[]).await?),
-        ("GET", ["2", "nodes", name]) => only(nodes::all(ask, &[name]).await?),
-        ("GET", ["2", "nodes", name, "role"]) => nodes::role(ask, name).await,
-        ("GET", ["2", "instances"]) => list(ask, "instances", "id", instances::all(ask, &[]).await?),
-        ("GET", ["2", "instances", name]) => only(instances::all(ask, &[name]).await?),
-        ("GET", ["2", "instances", name, "console"]) => instances::console(ask, name).await,
-        ("GET", ["2", "groups"]) => list(ask, "groups", "name", groups::all(ask, &[]).await?),
-        ("GET", ["2", "groups", name]) => only(groups::all(ask, &[name]).await?),
-        ("GET", ["2", "networks"]) => list(ask, "networks", "name", networks::all(ask, &[]).await?),
-        ("GET", ["2", "networks", name]) => only(networks::all(ask, &[name]).await?),
-        ("GET", ["2", "jobs"]) => list(ask, "jobs", "id", jobs::all(ask).await?),
-        ("GET", ["2", "jobs", id]) => jobs::one(ask, id).await,
-        ("GET", ["2", "jobs", id, "wait"]) => jobs::wait(ask, id).await,
-        ("GET", ["2", "query", what, "fields"]) => query::fields(ask, what),
-        ("GET" | "PUT", ["2", "query", what]) => query::run(ask, what).await,
-        ("GET" | "PUT" | "DELETE", [.., "tags"]) => tags::answer(ask, &path).await,
-        ("DELETE", ["2", "jobs", id]) => jobs::cancel(ask, id).await,
-        ("POST", ["2", "instances"]) => new_instance::add(ask).await,
-        (method, path) => changes::submit(ask, method, path).await,
+        _ if is_read(&ask.method, &ask.path) => reads::answer(ask, &path, params).await,
+        ("DELETE", ["2", "jobs", id]) => jobs::cancel(ask, id, params).await,
+        // A filter of the job queue has a `priority` and a `reason` of its own.
+        (_, ["2", "filters", ..]) => Err(ask.not_implemented()),
+        _ => changes::answer(ask, &path, params).await,
     }
 }
 

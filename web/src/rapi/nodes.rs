@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 
 use muster_client::ask as ask_master;
-use muster_proto::v1::{ListGroupsRequest, ListNodesRequest, NodeInfo, NodeState, RunState};
+use muster_proto::v1::{ListNodesRequest, NodeInfo, NodeState, RunState};
 use serde_json::{Value, json};
 
-use super::{Ask, cluster::node_parameters};
+use super::{Ask, cluster::node_parameters, groups};
 use crate::answer::{Answer, Refusal};
 
 pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<NodeInfo>, Refusal> {
@@ -18,11 +18,12 @@ pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<NodeInfo>, Ref
     Ok(ask_master(&ask.master, list).await?.nodes)
 }
 
+pub(super) async fn one(ask: &Ask, name: &str) -> Result<NodeInfo, Refusal> {
+    list(ask, &[name]).await?.pop().ok_or_else(Refusal::not_found)
+}
+
 pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
-    let groups = |master: muster_client::Master| async move {
-        master.queries().list_groups(ListGroupsRequest::default()).await
-    };
-    let groups = ask_master(&ask.master, groups).await?.groups;
+    let groups = groups::list(ask, &[]).await?;
     let groups: HashMap<String, String> = groups.into_iter().map(|group| (group.name, group.uuid)).collect();
     Ok(list(ask, names).await?.iter().map(|node| shown(node, groups.get(&node.group))).collect())
 }
@@ -71,9 +72,7 @@ fn role_of(node: &NodeInfo) -> &'static str {
 }
 
 pub(super) async fn role(ask: &Ask, name: &str) -> Answer {
-    let nodes = list(ask, &[name]).await?;
-    let node = nodes.first().ok_or_else(Refusal::not_found)?;
-    Ok(json!(match role_of(node) {
+    Ok(json!(match role_of(&one(ask, name).await?) {
         "M" => "master",
         "O" => "offline",
         "D" => "drained",

@@ -1,9 +1,20 @@
 //! Queries: the fields that Ganeti has for each kind of object, in any order.
 
+use muster_client::{
+    ask as ask_master,
+    filter::{self, Filter, FilterError, Unit},
+};
+use muster_proto::v1::ListExportsRequest;
 use serde_json::{Value, json};
 
-use super::{Ask, filter::passes, groups, instances, jobs, networks, nodes};
+use super::{Ask, groups, instances, jobs, networks, nodes, params::Params};
 use crate::answer::{Answer, Refusal};
+
+/// More than any kind of object has; each costs memory for each object.
+const FIELDS_MAX: usize = 1000;
+/// Fields that hold names of instances or nodes, besides the `name` of those.
+const HOST_FIELDS: [&str; 8] =
+    ["pnode", "snodes", "pinst_list", "sinst_list", "inst_list", "node_list", "node", "export"];
 
 /// What a value is worth.
 const NORMAL: u8 = 0;
@@ -79,58 +90,130 @@ fn definition(name: &str, known: &[String]) -> Value {
     json!({ "name": name, "title": name.replace(char::is_whitespace, "_"), "kind": kind, "doc": name })
 }
 
-pub(super) fn fields(ask: &Ask, what: &str) -> Answer {
+/// Takes the list of wanted fields.
+pub(super) fn take_fields(params: &mut Params) -> Result<Option<Vec<String>>, Refusal> {
+    let fields = params.texts("fields")?;
+    match fields.as_ref().map_or(0, Vec::len) {
+        0..=FIELDS_MAX => Ok(fields),
+        count => Err(Refusal::bad(format!("{count} fields are too many; {FIELDS_MAX} are possible"))),
+    }
+}
+
+pub(super) fn definitions(what: &str, mut params: Params) -> Answer {
     let known = names(what)?;
-    let wanted = ask.fields()?.unwrap_or_else(|| known.clone());
+    let wanted = take_fields(&mut params)?.unwrap_or_else(|| known.clone());
+    params.finish()?;
     Ok(json!({ "fields": wanted.iter().map(|name| definition(name, &known)).collect::<Vec<_>>() }))
 }
 
-pub(super) async fn run(ask: &Ask, what: &str) -> Answer {
-    let known = names(what)?;
-    let wanted = ask.fields()?.ok_or_else(|| Refusal::bad("fields are missing: ?fields=name,status"))?;
-    let filter = ask.body.get("filter").or(ask.body.get("qfilter")).filter(|filter| !filter.is_null());
-    let objects = match what {
-        "instance" => instances::all(ask, &[]).await?,
-        "node" => nodes::all(ask, &[]).await?,
-        "group" => groups::all(ask, &[]).await?,
-        "network" => networks::all(ask, &[]).await?,
-        "job" => jobs::all(ask).await?,
-        _ => Vec::new(),
-    };
-    let is_wanted = |object: &Value| match filter {
-        Some(filter) => passes(filter, &|name| object.get(name).cloned().unwrap_or_default()),
-        None => Ok(true),
-    };
-    let mut chosen = Vec::new();
-    for object in &objects {
-        if is_wanted(object)? {
-            chosen.push(object);
+/// A request for fields of the objects that pass a filter.
+pub(super) struct Query<'a> {
+    what: &'a str,
+    known: Vec<String>,
+    wanted: Vec<String>,
+    filter: Option<Filter>,
+}
+
+impl<'a> Query<'a> {
+    pub(super) fn parse(what: &'a str, mut params: Params) -> Result<Self, Refusal> {
+        let known = names(what)?;
+        let wanted = take_fields(&mut params)?
+            .ok_or_else(|| Refusal::bad("fields are missing: ?fields=name,status"))?;
+        params.without_effect(&["use_locking"])?;
+        params.alias("filter", "qfilter");
+        // In the query string the list form is text too.
+        let decoded = |filter: &Value| match filter.as_str().filter(|text| text.starts_with('[')) {
+            Some(list) => serde_json::from_str(list).ok(),
+            None => Some(filter.clone()),
+        };
+        let filter = params.parsed("filter", "it is not valid JSON", decoded)?;
+        let filter =
+            filter.map(|filter| filter.as_str().map_or_else(|| Filter::from_json(&filter), Filter::parse));
+        params.finish()?;
+        Ok(Self { what, known, wanted, filter: filter.transpose().map_err(bad_filter)? })
+    }
+
+    pub(super) async fn answer(self, ask: &Ask) -> Answer {
+        let objects = match self.what {
+            "instance" => instances::for_queries(ask).await?,
+            "node" => nodes::all(ask, &[]).await?,
+            "group" => groups::all(ask, &[]).await?,
+            "network" => networks::all(ask, &[]).await?,
+            "job" => jobs::all(ask).await?,
+            "export" => exports(ask).await?,
+            _ => Vec::new(),
+        };
+        self.check_filter_fields(objects.first())?;
+        let mut rows = Vec::new();
+        for object in &objects {
+            let field = |name: &str| self.comparable(object, name);
+            if self.filter.as_ref().map_or(Ok(true), |filter| filter.matches(&field)).map_err(bad_filter)? {
+                rows.push(self.wanted.iter().map(|name| cell(object, name, &self.known)).collect::<Value>());
+            }
+        }
+        let fields: Value = self.wanted.iter().map(|name| definition(name, &self.known)).collect();
+        Ok(json!({ "fields": fields, "data": rows }))
+    }
+
+    /// Refuses a filter on a field that Muster never fills: its result would say nothing about the objects.
+    fn check_filter_fields(&self, sample: Option<&Value>) -> Result<(), Refusal> {
+        let is_filled = |name: &&str| match sample {
+            Some(object) => field(object, name).is_some(),
+            None => self.known.iter().any(|known| known == name),
+        };
+        match self.filter.iter().flat_map(Filter::fields).find(|name| !is_filled(name)) {
+            Some(name) => Err(Refusal::bad(format!(
+                "filter reads {name:?}; Muster has no such field for the kind {}",
+                self.what
+            ))),
+            None => Ok(()),
         }
     }
-    let row = |object: &Value| -> Value { wanted.iter().map(|name| cell(object, name, &known)).collect() };
-    Ok(json!({
-        "fields": wanted.iter().map(|name| definition(name, &known)).collect::<Vec<_>>(),
-        "data": chosen.into_iter().map(row).collect::<Vec<_>>(),
-    }))
+
+    fn comparable(&self, object: &Value, name: &str) -> filter::Value {
+        let value = field(object, name).unwrap_or(&Value::Null);
+        if let (true, Some(seconds), Some(micros)) =
+            (name.ends_with("_ts"), value[0].as_f64(), value[1].as_f64())
+        {
+            let seconds = seconds + micros / 1e6;
+            return filter::Value::Number(seconds, seconds.to_string(), Unit::NONE);
+        }
+        let is_host =
+            HOST_FIELDS.contains(&name) || name == "name" && matches!(self.what, "instance" | "node");
+        if is_host { filter::Value::from(value).into_host_names() } else { value.into() }
+    }
+}
+
+fn bad_filter(error: FilterError) -> Refusal {
+    Refusal::bad(format!("filter (qfilter): {error}"))
+}
+
+async fn exports(ask: &Ask) -> Result<Vec<Value>, Refusal> {
+    let list = |master: muster_client::Master| async move {
+        master.queries().list_exports(ListExportsRequest::default()).await
+    };
+    let exports = ask_master(&ask.master, list).await?.exports;
+    Ok(exports.into_iter().map(|export| json!({ "export": export.instance, "node": export.node })).collect())
+}
+
+/// Looks up a field: null where this object has no value, `None` where Muster fills it for no object.
+fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+    match name.split_once('/') {
+        None => object.get(name),
+        Some(("be", key)) => object.get("beparams")?.get(key),
+        Some(("ndp", key)) => object.get("ndparams")?.get(key),
+        // An item of a list: disk.size/0 of disk.sizes.
+        Some((item, index)) => {
+            let list = format!("{}s", item.replace("network.name", "networks.name").trim_end_matches('s'));
+            Some(&object.get(list)?[index.parse::<usize>().ok()?])
+        }
+    }
 }
 
 fn cell(object: &Value, name: &str, known: &[String]) -> Value {
     if !known.iter().any(|known| known == name) {
         return json!([UNKNOWN_FIELD, null]);
     }
-    let (of, key) = name.split_once('/').unwrap_or((name, ""));
-    let found = match of {
-        "be" => object.get("beparams").and_then(|parameters| parameters.get(key)),
-        "ndp" => object.get("ndparams").and_then(|parameters| parameters.get(key)),
-        _ if key.is_empty() => object.get(name),
-        // One of a list: disk.size/0 of disk.sizes.
-        _ => {
-            let list = of.replace("network.name", "networks.name");
-            let number = key.parse::<usize>().ok();
-            number.and_then(|number| object.get(format!("{list}s"))?.get(number))
-        }
-    };
-    found
-        .filter(|value| !value.is_null())
-        .map_or_else(|| json!([NO_DATA, null]), |value| json!([NORMAL, value]))
+    let value = field(object, name).filter(|value| !value.is_null());
+    value.map_or_else(|| json!([NO_DATA, null]), |value| json!([NORMAL, value]))
 }

@@ -2,12 +2,14 @@
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};
-use serde_json::json;
 
-use super::Ask;
+use super::{
+    Ask,
+    params::{Params, WHOLE_BODY},
+};
 use crate::answer::{Answer, Refusal};
 
-pub(super) async fn answer(ask: &Ask, path: &[&str]) -> Answer {
+fn object(path: &[&str]) -> Result<Option<TagObject>, Refusal> {
     let (kind, name) = match *path {
         ["2", "tags"] => ("cluster", ""),
         ["2", "groups", name, _] => ("group", name),
@@ -16,21 +18,35 @@ pub(super) async fn answer(ask: &Ask, path: &[&str]) -> Answer {
         ["2", "instances", name, _] => ("instance", name),
         _ => return Err(Refusal::not_found()),
     };
-    let object = Some(TagObject { kind: kind.to_owned(), name: name.to_owned() });
-    let tags: Vec<String> =
-        ask.query.iter().filter(|(name, _)| name == "tag").map(|(_, tag)| tag.clone()).collect();
-    let operation = match ask.method.as_str() {
-        "GET" => {
-            let list = |master: muster_client::Master| {
-                let request = ListTagsRequest { object: object.clone(), pattern: String::new() };
-                async move { master.queries().list_tags(request).await }
-            };
-            let tags = ask_master(&ask.master, list).await?.tags;
-            return Ok(tags.into_iter().map(|found| found.tag).collect());
-        }
-        _ if tags.is_empty() => return Err(Refusal::bad("no tag is named: ?tag=a&tag=b")),
-        "DELETE" => Operation::TagsDel(TagsDel { object, tags }),
-        _ => Operation::TagsSet(TagsSet { object, tags }),
+    Ok(Some(TagObject { kind: kind.to_owned(), name: name.to_owned() }))
+}
+
+pub(super) async fn list(ask: &Ask, path: &[&str]) -> Answer {
+    let object = object(path)?;
+    let list = |master: muster_client::Master| {
+        let request = ListTagsRequest { object: object.clone(), pattern: String::new() };
+        async move { master.queries().list_tags(request).await }
     };
-    Ok(json!(ask.submit(operation).await?))
+    Ok(ask_master(&ask.master, list).await?.tags.into_iter().map(|found| found.tag).collect())
+}
+
+pub(super) fn add(path: &[&str], params: &mut Params) -> Result<Operation, Refusal> {
+    Ok(Operation::TagsSet(TagsSet { object: object(path)?, tags: named(params)? }))
+}
+
+pub(super) fn remove(path: &[&str], params: &mut Params) -> Result<Operation, Refusal> {
+    Ok(Operation::TagsDel(TagsDel { object: object(path)?, tags: named(params)? }))
+}
+
+/// Takes the tags of a request. For a node, Ganeti's client sends them both in the query string and as the body.
+fn named(params: &mut Params) -> Result<Vec<String>, Refusal> {
+    params.alias("tags", WHOLE_BODY);
+    match (params.repeated("tag")?, params.texts("tags")?.unwrap_or_default()) {
+        (tags, listed) if tags.is_empty() && listed.is_empty() => {
+            Err(Refusal::bad("no tag is named: ?tag=a&tag=b"))
+        }
+        (tags, listed) if tags.is_empty() => Ok(listed),
+        (tags, listed) if listed.is_empty() || listed == tags => Ok(tags),
+        (tags, listed) => Err(Refusal::bad(format!("tags is {listed:?}; it conflicts with tag = {tags:?}"))),
+    }
 }

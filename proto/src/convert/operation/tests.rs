@@ -17,6 +17,16 @@ fn every_operation_survives_the_wire() {
     }
 }
 
+#[test]
+fn only_a_dry_run_may_assume_a_shutdown() {
+    let reinstall = v1::InstanceReinstall { instance: "web1".to_owned(), os: None, after_shutdown: true };
+    let operation = Some(v1::Operation { operation: Some(Wire::InstanceReinstall(reinstall)) });
+    let request = v1::SubmitRequest { operation, ..v1::SubmitRequest::default() };
+    assert!(submit(v1::SubmitRequest { dry_run: true, ..request.clone() }, &local()).is_ok());
+    let error = submit(request, &local()).err().unwrap();
+    assert!(error.to_string().contains("after_shutdown"), "{error}");
+}
+
 fn add() -> v1::InstanceAdd {
     v1::InstanceAdd {
         name: "web1".to_owned(),

@@ -171,7 +171,9 @@ impl Client {
             // However it ends.
             self.follow(left.id).await.ok();
         }
-        let remove = |number| Operation::InstanceRemove(InstanceRemove { instance: name(number) });
+        let remove = |number| {
+            Operation::InstanceRemove(InstanceRemove { instance: name(number), shutdown_timeout_s: None })
+        };
         self.jobs(self.instances().await?.into_iter().map(remove)).await?;
         self.archive().await
     }

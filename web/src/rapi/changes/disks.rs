@@ -1,0 +1,182 @@
+//! Requests that grow, recreate, replace or export the disks of an instance.
+
+use std::collections::BTreeSet;
+
+use muster_core::ops::DISK_MIB_MAX;
+use muster_proto::v1::{
+    BackupExport, DiskGrow, DisksRecreate, DisksReplace, InstanceInfo, MirrorStatus, operation::Operation,
+};
+use serde_json::Value;
+
+use super::{Change, instances::shutdown_timeout, placement};
+use crate::{
+    answer::Refusal,
+    rapi::{
+        Ask, instances,
+        params::{Params, integer, split_list},
+    },
+};
+
+const INDICES: &str = "an instance has the disks 0 and, for swap, 1";
+
+/// Returns Muster's name for the disk with an index.
+fn disk_name(index: &Value) -> Option<String> {
+    let names = ["sda", "sdb"];
+    let name = integer(index)
+        .and_then(|index: usize| names.get(index))
+        .or(names.iter().find(|name| index == **name));
+    name.map(|name| (*name).to_owned())
+}
+
+/// Takes `disks`: a list of indices, or of `[INDEX, {}]`, or a text with commas. It is empty for all disks.
+fn take_disks(params: &mut Params) -> Result<BTreeSet<String>, Refusal> {
+    let one = |item: &Value| match item.as_array().map(Vec::as_slice) {
+        Some([index, Value::Object(changes)]) if changes.is_empty() => disk_name(index),
+        Some(_) => None,
+        None => disk_name(item),
+    };
+    let all = |value: &Value| {
+        value.as_str().map(split_list).or_else(|| value.as_array().cloned())?.iter().map(one).collect()
+    };
+    let why = format!("it must be a list of indices without new disk parameters, and {INDICES}");
+    Ok(params.parsed("disks", why, all)?.unwrap_or_default())
+}
+
+pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // Only the disks of a stopped instance grow, and their replicas with them: there is nothing to synchronize.
+    params.without_effect(&["wait_for_sync", "ignore_ipolicy"])?;
+    params.only_flag("absolute", false, "give the amount by which the disk grows")?;
+    let disk = disk_name(&index.into())
+        .ok_or_else(|| Refusal::bad(format!("there is no disk {index:?}; {INDICES}")))?;
+    let by_mib = params.number("amount", 1..=DISK_MIB_MAX)?.ok_or_else(|| params.missing("amount"))?;
+    Ok(Operation::DiskGrow(DiskGrow { instance: name.to_owned(), disk, by_mib }))
+}
+
+pub(super) async fn recreate(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    let disks: Vec<String> = take_disks(params)?.into_iter().collect();
+    let on = |nodes| {
+        Operation::DisksRecreate(DisksRecreate { instance: name.to_owned(), disks: disks.clone(), nodes })
+    };
+    let nodes = params.texts("nodes")?.unwrap_or_default();
+    if !placement::is_requested(params)? || !nodes.is_empty() {
+        return Ok(on(nodes));
+    }
+    let instance = instances::one(ask, name).await?;
+    let nodes = placement::in_group_of(ask, &instance, &[]).await?;
+    let candidates = match instance.disk_template.as_str() {
+        "mirror" => {
+            placement::pairs(&nodes, &nodes).into_iter().map(|pair| on(vec![pair.0, pair.1])).collect()
+        }
+        _ => nodes.into_iter().map(|node| on(vec![node.name])).collect(),
+    };
+    placement::first_allowed(ask, candidates).await?.ok_or_else(|| placement::no_node(&instance))
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mode {
+    OnPrimary,
+    OnSecondary,
+    NewSecondary,
+    Auto,
+}
+
+const MODES: [(&str, Mode); 4] = [
+    ("replace_on_primary", Mode::OnPrimary),
+    ("replace_on_secondary", Mode::OnSecondary),
+    ("replace_new_secondary", Mode::NewSecondary),
+    ("replace_auto", Mode::Auto),
+];
+
+pub(super) async fn replace(ask: &Ask, name: &str, params: &mut Params) -> Result<Change, Refusal> {
+    // The old replicas are always kept until the new ones are complete; the result is the same.
+    params.without_effect(&["early_release", "ignore_ipolicy"])?;
+    let (node, is_allocated) = (params.text("remote_node")?, placement::is_requested(params)?);
+    let moves = node.is_some() || is_allocated;
+    let mode = params.choice("mode", &MODES)?.or(moves.then_some(Mode::NewSecondary));
+    let mode = mode.ok_or_else(|| params.missing("mode"))?;
+    if moves && mode != Mode::NewSecondary {
+        let given = if node.is_some() { "remote_node" } else { "iallocator" };
+        return Err(Refusal::bad(format!("{given} needs the mode replace_new_secondary")));
+    }
+    let disks = take_disks(params)?;
+    if !disks.is_empty() {
+        let all: BTreeSet<String> =
+            instances::one(ask, name).await?.disks.into_iter().map(|disk| disk.name).collect();
+        if disks != all {
+            return Err(Refusal::bad(format!(
+                "disks names {disks:?}; the disks of {name} are {all:?}, and Muster replaces them all together"
+            )));
+        }
+    }
+    let on_primary = mode == Mode::OnPrimary;
+    let to = |new_secondary| {
+        Operation::DisksReplace(DisksReplace { instance: name.to_owned(), new_secondary, on_primary })
+    };
+    Ok(match mode {
+        Mode::NewSecondary if !moves => {
+            return Err(Refusal::bad("the mode replace_new_secondary needs remote_node or iallocator"));
+        }
+        Mode::NewSecondary if node.is_none() => {
+            let instance = instances::one(ask, name).await?;
+            Change::Job(placement::on_other_node(ask, &instance, |node| to(Some(node))).await?)
+        }
+        Mode::Auto if !has_faulty_replica(&instances::one(ask, name).await?) => Change::DryRun(to(None)),
+        Mode::OnPrimary | Mode::OnSecondary | Mode::NewSecondary | Mode::Auto => Change::Job(to(node)),
+    })
+}
+
+/// Returns whether a replica misses writes and is not catching up.
+fn has_faulty_replica(instance: &InstanceInfo) -> bool {
+    instance.disks.iter().flat_map(|disk| &disk.mirrors).any(|replica| match replica.mirror() {
+        MirrorStatus::Broken => true,
+        MirrorStatus::Syncing | MirrorStatus::Ready => false,
+        MirrorStatus::Unspecified => replica.state != "consistent",
+    })
+}
+
+pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // The first matters only with `remove_instance`, and the guest always stays down until its disks are copied.
+    params.without_effect(&["ignore_remove_failures", "long_sleep"])?;
+    params.only_text("mode", &["local"], "only local exports are possible")?;
+    params.only_text("compress", &["none"], "the compression of exports cannot be chosen")?;
+    params.only_flag(
+        "remove_instance",
+        false,
+        "remove the instance with a request that depends on the export",
+    )?;
+    params.only_flag("zero_free_space", false, "free space cannot be zeroed")?;
+    params.alias("destination", "target_node");
+    Ok(Operation::BackupExport(BackupExport {
+        instance: name.to_owned(),
+        node: params.required_text("destination")?,
+        no_shutdown: params.flag("shutdown")? == Some(false),
+        shutdown_timeout_s: shutdown_timeout(params)?,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_proto::v1::{DiskInfo, MirrorInfo};
+
+    use super::*;
+
+    #[test]
+    fn only_a_replica_that_does_not_catch_up_is_faulty() {
+        for (state, mirror, expected) in [
+            ("consistent", MirrorStatus::Unspecified, false),
+            ("consistent", MirrorStatus::Ready, false),
+            ("inconsistent", MirrorStatus::Syncing, false),
+            ("consistent", MirrorStatus::Broken, true),
+            ("stale", MirrorStatus::Unspecified, true),
+        ] {
+            let replica =
+                MirrorInfo { state: state.to_owned(), mirror: mirror.into(), ..MirrorInfo::default() };
+            let disks = vec![DiskInfo { mirrors: vec![replica], ..DiskInfo::default() }];
+            assert_eq!(
+                has_faulty_replica(&InstanceInfo { disks, ..InstanceInfo::default() }),
+                expected,
+                "{state} {mirror:?}"
+            );
+        }
+    }
+}

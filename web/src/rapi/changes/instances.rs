@@ -1,0 +1,202 @@
+//! Requests that start, stop, move, reinstall, rename or remove an instance.
+
+use muster_core::ops::SHUTDOWN_TIMEOUT_S_MAX;
+use muster_proto::v1::{
+    InstanceFailover, InstanceMigrate, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
+    InstanceShutdown, InstanceStart, operation::Operation,
+};
+
+use super::{Change, JobOptions, placement};
+use crate::{
+    answer::Refusal,
+    rapi::{Ask, instances, params::Params},
+};
+
+/// Ganeti's default for every shutdown timeout, in seconds; Muster's is the same.
+pub(super) const SHUTDOWN_TIMEOUT_S: u32 = 120;
+pub(super) const NO_HVPARAMS: &str = "instances have no hypervisor parameters";
+pub(super) const NO_OSPARAMS: &str = "OS definitions have no parameters";
+const REMEMBERS: &str = "Muster always records the new state";
+const OFFLINE: &str = "the state of an instance on an offline node cannot be changed by the remote API";
+const NO_CLEANUP: &str = "Muster undoes a failed job itself; gnt-job repair does what is left";
+
+pub(super) fn shutdown_timeout(params: &mut Params) -> Result<Option<u32>, Refusal> {
+    let seconds = params.number("shutdown_timeout", 0..=SHUTDOWN_TIMEOUT_S_MAX)?;
+    Ok(seconds.filter(|seconds| *seconds != SHUTDOWN_TIMEOUT_S))
+}
+
+pub(super) fn remove(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    params.only_flag(
+        "ignore_failures",
+        false,
+        "failures cannot be ignored: mark the node offline instead",
+    )?;
+    let shutdown_timeout_s = shutdown_timeout(params)?;
+    Ok(Operation::InstanceRemove(InstanceRemove { instance: name.to_owned(), shutdown_timeout_s }))
+}
+
+pub(super) fn start(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    params.only_flag("no_remember", false, REMEMBERS)?;
+    params.only_flag("ignore_offline_nodes", false, OFFLINE)?;
+    params.only_flag("startup_paused", false, "a guest cannot be started paused")?;
+    params.only_number("shutdown_timeout", SHUTDOWN_TIMEOUT_S.into(), "a start takes no shutdown timeout")?;
+    Ok(Operation::InstanceStart(InstanceStart { instance: name.to_owned(), force: params.is_on("force")? }))
+}
+
+pub(super) fn shutdown(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // In Ganeti, `force` shuts down an instance that is marked offline; Muster has no such mark.
+    params.without_effect(&["force"])?;
+    params.only_flag("no_remember", false, REMEMBERS)?;
+    params.only_flag("ignore_offline_nodes", false, OFFLINE)?;
+    params.only_text(
+        "admin_state_source",
+        &["admin"],
+        "a shutdown is always recorded as the administrator's",
+    )?;
+    params.alias("shutdown_timeout", "timeout");
+    let timeout_s = shutdown_timeout(params)?;
+    Ok(Operation::InstanceShutdown(InstanceShutdown { instance: name.to_owned(), timeout_s, fenced: false }))
+}
+
+pub(super) fn reboot(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // A guest starts whether or not its replicas can follow.
+    params.without_effect(&["ignore_secondaries"])?;
+    params.alias("type", "reboot_type");
+    // Ganeti's `hard` is a clean shutdown and a new process. Muster's `hard`, the reset button, has no name there.
+    let kind =
+        params.choice("type", &[("soft", "soft"), ("hard", "full"), ("full", "full")])?.unwrap_or("full");
+    Ok(Operation::InstanceReboot(InstanceReboot {
+        instance: name.to_owned(),
+        kind: kind.to_owned(),
+        shutdown_timeout_s: shutdown_timeout(params)?,
+    }))
+}
+
+pub(super) fn rename(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // Muster neither resolves nor pings the names of instances.
+    params.without_effect(&["name_check", "ip_check"])?;
+    let new_name = params.required_text("new_name")?;
+    Ok(Operation::InstanceRename(InstanceRename { instance: name.to_owned(), new_name }))
+}
+
+/// Takes the parameters that the migrations of an instance and of a node share.
+pub(super) fn take_migration_mode(params: &mut Params) -> Result<(), Refusal> {
+    const ALWAYS_LIVE: &str = "migrations are always live";
+    params.only_text("mode", &["live"], ALWAYS_LIVE)?;
+    params.only_flag("live", true, ALWAYS_LIVE)?;
+    // Muster has no instance policy, and never changes a migrating guest's memory.
+    params.without_effect(&["ignore_ipolicy", "allow_runtime_changes"])
+}
+
+pub(super) async fn migrate(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    take_migration_mode(params)?;
+    params.without_effect(&["ignore_hvversions"])?;
+    params.only_flag("cleanup", false, NO_CLEANUP)?;
+    let may_fail_over = params.is_on("allow_failover")?;
+    let target = Target::parse(params)?;
+    let migration = |node| Operation::InstanceMigrate(InstanceMigrate { instance: name.to_owned(), node });
+    let migration = target.resolve(ask, name, migration).await?;
+    if !may_fail_over || placement::is_allowed(ask, &migration).await? {
+        return Ok(migration);
+    }
+    let failover = |node| {
+        Operation::InstanceFailover(InstanceFailover {
+            instance: name.to_owned(),
+            node,
+            ..InstanceFailover::default()
+        })
+    };
+    target.resolve(ask, name, failover).await
+}
+
+pub(super) async fn failover(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    params.without_effect(&["ignore_ipolicy"])?;
+    params.only_flag("cleanup", false, NO_CLEANUP)?;
+    let (ignore_consistency, shutdown_timeout_s) =
+        (params.is_on("ignore_consistency")?, shutdown_timeout(params)?);
+    let failover = |node| {
+        let instance = name.to_owned();
+        Operation::InstanceFailover(InstanceFailover {
+            instance,
+            node,
+            ignore_consistency,
+            fenced: false,
+            shutdown_timeout_s,
+        })
+    };
+    Target::parse(params)?.resolve(ask, name, failover).await
+}
+
+/// Where a migration or a failover goes.
+enum Target {
+    Named(String),
+    Allocated,
+    Secondary,
+}
+
+impl Target {
+    fn parse(params: &mut Params) -> Result<Self, Refusal> {
+        Ok(match (params.text("target_node")?, placement::is_requested(params)?) {
+            (Some(node), _) => Target::Named(node),
+            (None, true) => Target::Allocated,
+            (None, false) => Target::Secondary,
+        })
+    }
+
+    async fn resolve(
+        &self,
+        ask: &Ask,
+        name: &str,
+        operation: impl Fn(Option<String>) -> Operation,
+    ) -> Result<Operation, Refusal> {
+        match self {
+            Target::Named(node) => Ok(operation(Some(node.clone()))),
+            Target::Secondary => Ok(operation(None)),
+            Target::Allocated => match instances::one(ask, name).await? {
+                instance if instance.secondaries.is_empty() => {
+                    placement::on_other_node(ask, &instance, |node| operation(Some(node))).await
+                }
+                _mirrored => Ok(operation(None)),
+            },
+        }
+    }
+}
+
+/// Plans a shutdown if the instance is up, the reinstallation, and a start.
+pub(super) async fn reinstall(
+    ask: &Ask,
+    name: &str,
+    params: &mut Params,
+    options: &JobOptions,
+) -> Result<Change, Refusal> {
+    params.without_effect(&["force_variant"])?;
+    params.only_defaults("osparams", NO_OSPARAMS)?;
+    params.alias("os", "os_type");
+    let os = params.text("os")?;
+    let starts = match (params.flag("start")?, params.flag("nostartup")?) {
+        (Some(start), Some(no_start)) if start == no_start => {
+            return Err(Refusal::bad(format!("start is {start}; it conflicts with nostartup = {no_start}")));
+        }
+        (start, no_start) => start.unwrap_or(no_start != Some(true)),
+    };
+    let may_be_up = options.has_dependencies() || instances::one(ask, name).await?.admin_up;
+    let instance = || name.to_owned();
+    let install = |after_shutdown| {
+        Operation::InstanceReinstall(InstanceReinstall {
+            instance: instance(),
+            os: os.clone(),
+            after_shutdown,
+        })
+    };
+    if !may_be_up && !starts {
+        return Ok(Change::Job(install(false)));
+    }
+    let shutdown = InstanceShutdown { instance: instance(), ..InstanceShutdown::default() };
+    let shutdown = may_be_up.then_some(Operation::InstanceShutdown(shutdown));
+    let start =
+        starts.then(|| Operation::InstanceStart(InstanceStart { instance: instance(), force: false }));
+    Ok(Change::Sequence {
+        checks: [install(may_be_up)].into_iter().chain(start.clone()).collect(),
+        jobs: shutdown.into_iter().chain([install(false)]).chain(start).collect(),
+    })
+}
