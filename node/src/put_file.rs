@@ -195,18 +195,20 @@ fn hooks_source(file: &Path) -> Option<PathBuf> {
 pub(crate) fn put(protected: &Protected, file: &NewFile) -> Result<(), PutError> {
     let target = Path::new(file.path.as_str());
     let (dir, name) = open_parent(protected, target)?;
-    match statat(&dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+    let old = match statat(&dir, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => {
             protected.check_new(&fstat(&dir).map_err(failed("look at", target))?, name, target)?;
+            None
         }
         Err(error) => return Err(failed("look at", target)(error).into()),
         Ok(found) => {
             check_kind(&found, FileType::RegularFile, target, "not a regular file")?;
             protected.check(&found, target)?;
+            Some(found)
         }
-    }
+    };
     let new = format!(".muster-copy-{}", Uuid::new_v4());
-    let written = write_new(&dir, &new, file, target).and_then(|()| {
+    let written = write_new(&dir, &new, file, old.as_ref(), target).and_then(|()| {
         renameat(&dir, new.as_str(), &dir, name).map_err(failed("replace", target))?;
         let dir = openat(&dir, ".", OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let synced = dir.and_then(|dir| fsync(&dir));
@@ -261,10 +263,21 @@ fn make_new(dir: &OwnedFd, name: &str) -> Result<(OwnedFd, bool), Errno> {
     }
 }
 
-fn write_new(dir: &OwnedFd, name: &str, file: &NewFile, target: &Path) -> Result<(), PutError> {
+fn write_new(
+    dir: &OwnedFd,
+    name: &str,
+    file: &NewFile,
+    old: Option<&Stat>,
+    target: &Path,
+) -> Result<(), PutError> {
     let (opened, is_nameless) = make_new(dir, name).map_err(failed("make a file for", target))?;
     let mut new = fs::File::from(opened);
     new.write_all(&file.content).map_err(failed("write", target))?;
+    if let Some(old) = old {
+        // The service that reads the file may depend on its owner or group.
+        let owned = std::os::unix::fs::fchown(&new, Some(old.st_uid), Some(old.st_gid));
+        owned.map_err(failed("keep the owner of", target))?;
+    }
     fchmod(&new, Mode::from_raw_mode(file.mode & MODE_MASK)).map_err(failed("set the mode of", target))?;
     let seconds = i64::try_from(file.mtime_ms / 1000).unwrap_or(i64::MAX);
     let nanos = i64::try_from(file.mtime_ms % 1000).unwrap_or(0) * 1_000_000;
@@ -314,13 +327,17 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_content_mode_and_time() {
+    fn a_copy_has_content_mode_and_time_and_keeps_the_owner() {
         let (_folder, dir) = folder();
         let path = dir.join("motd");
         let protected = Protected::new(&[&dir.join("state")], &[]);
         put(&protected, &file(&path, "one")).unwrap();
+        // Without root this fails, and the file keeps the test's own user.
+        std::os::unix::fs::chown(&path, Some(33), Some(33)).ok();
+        let old = fs::metadata(&path).unwrap();
         put(&protected, &file(&path, "two")).unwrap();
         let metadata = fs::metadata(&path).unwrap();
+        assert_eq!((metadata.uid(), metadata.gid()), (old.uid(), old.gid()));
         assert_eq!(fs::read_to_string(&path).unwrap(), "two");
         assert_eq!(metadata.permissions().mode() & 0o7777, 0o755, "without its set-user-id bit");
         assert_eq!((metadata.mtime(), metadata.mtime_nsec()), (1_700_000_000, 500_000_000));

@@ -5,7 +5,9 @@
     reason = "all of this crate is test code, helpers outside of test functions too"
 )]
 
+mod as_typed;
 mod ask;
+mod carried_over;
 mod certificates;
 mod cluster;
 mod corpus;
@@ -35,6 +37,7 @@ mod netns;
 mod network;
 mod node_commands;
 mod node_facts;
+mod one_rule;
 mod operations;
 mod operations_more;
 mod oses;

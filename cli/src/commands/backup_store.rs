@@ -77,7 +77,7 @@ impl<'a> Target<'a> {
             return Err(Failure::Usage(format!("{} is not a file name", file.display())));
         }
         let mut part = file.as_os_str().to_owned();
-        part.push(".part");
+        part.push(format!(".{}.part", &uuid::Uuid::new_v4().simple().to_string()[..8]));
         let target = Target { file, part: PathBuf::from(part), replace };
         target.check()?;
         Ok(target)
@@ -130,11 +130,6 @@ impl<'a> Target<'a> {
     }
 
     fn open(&self) -> io::Result<File> {
-        // One that was left by an interrupted backup may have another mode.
-        match fs::remove_file(&self.part) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Ok(()) | Err(_) => {}
-        }
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.part)
     }
 
@@ -201,17 +196,17 @@ mod tests {
         let file = folder.path().join("dev.backup");
         assert_eq!(Target::new(folder.path(), true).map(drop).unwrap_err().code(), 2);
         let target = Target::new(&file, false).unwrap();
-        fs::write(folder.path().join("dev.backup.part"), "left behind").unwrap();
+        fs::write(folder.path().join("dev.backup.part"), "the user's").unwrap();
         target.open().unwrap().write_all(b"new").unwrap();
         target.publish().unwrap();
         assert_eq!(fs::read(&file).unwrap(), b"new");
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        assert!(!folder.path().join("dev.backup.part").exists());
+        assert_eq!(fs::read(folder.path().join("dev.backup.part")).unwrap(), b"the user's");
         let failure = Target::new(&file, false).map(drop).unwrap_err();
         assert!(failure.code() == 1 && failure.to_string().contains("-f to replace"), "{failure}");
         let target = Target::new(&file, true).unwrap();
         target.open().unwrap();
         target.forget();
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
     }
 }

@@ -83,6 +83,9 @@ pub(super) async fn copyfile(master: &Master, flags: CopyfileFlags) -> Result<()
     let nodes = super::texts(flags.nodes);
     let mut rows = Vec::new();
     let mut missed = false;
+    let mut refused = None;
+    // A file that cannot be read must not leave the others half copied. Each is read again in its turn, to bound the memory.
+    flags.files.iter().try_for_each(|file| read(file, to.as_deref()).map(drop))?;
     for file in &flags.files {
         let (start, content) = read(file, to.as_deref())?;
         let path = start.path.clone();
@@ -93,7 +96,13 @@ pub(super) async fn copyfile(master: &Master, flags: CopyfileFlags) -> Result<()
             .collect();
         let mut commands = master.commands();
         let answer = timeout(COPY_LIMIT, commands.copy_file(tokio_stream::iter(parts))).await;
-        let copied = answer.map_err(|_| too_late(COPY_LIMIT))??.into_inner().nodes;
+        let copied = match answer.map_err(|_| too_late(COPY_LIMIT))? {
+            Ok(answer) => answer.into_inner().nodes,
+            Err(status) => {
+                refused = Some(status);
+                break;
+            }
+        };
         missed |= copied.iter().any(|node| node.failure.is_some());
         if flags.output.json {
             rows.extend(render::copied_json(&path, &copied));
@@ -101,9 +110,11 @@ pub(super) async fn copyfile(master: &Master, flags: CopyfileFlags) -> Result<()
             print(&render::copied_text(&path, &copied))?;
         }
     }
-    if flags.output.json {
+    // Files that were copied before a refusal are reported too.
+    if flags.output.json && (refused.is_none() || !rows.is_empty()) {
         print_json(&Json::Array(rows))?;
     }
+    refused.map_or(Ok(()), Err)?;
     if missed { Err(Failure::Told) } else { Ok(()) }
 }
 

@@ -254,7 +254,13 @@ async fn cases_by_node(
         }
         nodes.retain(|name, _| offline(name) == Some(false));
     } else {
-        nodes.retain(|name, _| wanted.nodes.contains(name));
+        // The master writes out short names.
+        let request = ListNodesRequest { names: super::texts(wanted.nodes.clone()), live: false };
+        let listed = answer(master.queries().list_nodes(request)).await?.nodes;
+        nodes.retain(|name, _| listed.iter().any(|node| node.name == name.as_str()));
+    }
+    for (name, _) in nodes.iter().filter(|(_, cases)| cases.len() == CASES_MAX) {
+        note(&format!("note: only the newest {CASES_MAX} cases of {name} are used"));
     }
     Ok(nodes)
 }

@@ -117,3 +117,18 @@ impl Cluster {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{master_address::MasterAddress, ops::examples};
+
+    #[test]
+    fn the_pool_leaves_out_the_master_address() {
+        let mut cluster = examples::networked();
+        let network = cluster.network_named(&examples::network_name("lan")).unwrap().clone();
+        let first = cluster.free_addresses(&network).next().unwrap();
+        let ip = first.to_string().parse().unwrap();
+        cluster.master_address = Some(MasterAddress { ip, ..examples::master_address() });
+        assert!(cluster.free_addresses(&network).all(|free| free != first));
+    }
+}

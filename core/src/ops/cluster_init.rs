@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
-    Row, Submitter, examples, hooks,
+    Row, Submitter, addresses, examples, hooks,
 };
 use crate::{
     calls::{Call, MasterCall},
@@ -70,6 +70,9 @@ impl Operation for ClusterInit {
         let node = node.ok_or_else(|| {
             Refusal(format!("the local node {} is not the new cluster's master", given.local))
         })?;
+        if let Some(address) = &self.master_address {
+            addresses::master_address_free(cluster, address.ip.ip())?;
+        }
         Ok(Checked { cluster: cluster.clone(), node: node.clone() })
     }
 

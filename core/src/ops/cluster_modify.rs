@@ -104,6 +104,9 @@ impl ClusterModify {
         let ip = match &self.master_ip {
             None => before.map(|before| before.ip),
             Some(Change::Set(ip)) => Some(*ip),
+            Some(Change::Clear) if self.master_netdev.is_some() => {
+                return Err(Refusal("--master-netdev has no effect with --master-ip none".to_owned()));
+            }
             Some(Change::Clear) => return Ok(None),
         };
         let netdev = self.master_netdev.clone().or_else(|| before.map(|before| before.netdev.clone()));
@@ -142,7 +145,13 @@ impl Operation for ClusterModify {
     }
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster().exclusive(LockName::ClusterParameters)
+        let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
+        // No node or instance may get the address in the meantime.
+        if matches!(self.master_ip, Some(Change::Set(_))) {
+            locks.exclusive(LockName::NodeAddresses)
+        } else {
+            locks
+        }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {

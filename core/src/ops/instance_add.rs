@@ -439,7 +439,10 @@ mod tests {
         let context =
             crate::ops::SubmitContext { mac: "aa:00:00:ff:ff:ff".to_owned(), ..examples::context() };
         let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
-        assert_eq!(check_nic(&op, given, op.network.as_ref(), &given.context.mac).unwrap().mac, "aa:00:00:00:00:01");
+        assert_eq!(
+            check_nic(&op, given, op.network.as_ref(), &given.context.mac).unwrap().mac,
+            "aa:00:00:00:00:01"
+        );
     }
 
     #[test]

@@ -74,6 +74,11 @@ impl NodeAdd {
     }
 }
 
+fn has_guest_data(cluster: &Cluster, node: &NodeName) -> bool {
+    cluster.primaries_on(node).chain(cluster.secondaries_on(node)).next().is_some()
+        || cluster.exports.values().any(|export| export.node == *node)
+}
+
 impl Operation for NodeAdd {
     const ROW: Row = Row {
         op_id: "OP_ADD_NODE",
@@ -121,6 +126,12 @@ impl Operation for NodeAdd {
         })?;
         let primary_ip = self.primary_ip.unwrap_or(pending.ip);
         let known = given.cluster.nodes.get(&self.name);
+        if pending.hooks_only && has_guest_data(given.cluster, &self.name) {
+            return Err(Refusal(format!(
+                "node {} has instances or exports, but the pending host runs hooks only: join it with muster-noded",
+                self.name
+            )));
+        }
         let separate = known.filter(|node| node.secondary_ip != node.primary_ip);
         let secondary_ip = self.secondary_ip.or(separate.map(|node| node.secondary_ip)).unwrap_or(primary_ip);
         for ip in [primary_ip, secondary_ip] {
@@ -243,6 +254,15 @@ mod tests {
         assert_eq!((after.secondary_ip, after.drained, after.tags), (before.secondary_ip, true, before.tags));
         let other = IpAddr::from([10, 9, 0, 33]);
         assert_eq!(NodeAdd { secondary_ip: Some(other), ..op }.check(given).unwrap().secondary_ip, other);
+    }
+
+    #[test]
+    fn a_node_with_instances_is_not_readded_as_hooks_only() {
+        let (cluster, mut context) = (examples::cluster(), examples::context_pending("node3"));
+        context.pending.as_mut().unwrap().hooks_only = true;
+        let name = examples::node_name("node3");
+        let op = NodeAdd { name, primary_ip: None, secondary_ip: None, readd: true, group: None };
+        examples::refused(&op, &cluster, &context, &cluster.master, "the pending host runs hooks only");
     }
 
     #[test]

@@ -5,9 +5,21 @@ set -eu
 from=$(dirname "$0")
 to=${1:-/etc/ganeti/hooks}
 versions=${2:-1 2}
+status=0
+for version in $versions; do
+    [ "$version" = 1 ] || [ "$version" = 2 ] || {
+        echo "install.sh: there is no version $version of the hook interface" >&2
+        exit 2
+    }
+done
 
 # put SCRIPT DIRECTORY
 put() {
+    if [ -e "$to/$2/$1" ] && ! cmp -s "$from/$1" "$to/$2/$1"; then
+        echo "install.sh: kept $to/$2/$1, which differs from the example; remove it to get the example" >&2
+        status=1
+        return
+    fi
     mkdir -p "$to/$2"
     cp "$from/$1" "$to/$2/.$1.new"
     chmod 755 "$to/$2/.$1.new"
@@ -25,12 +37,9 @@ for version in $versions; do
     2)
         interrupting="instance-stop instance-failover instance-remove instance-reboot instance-reinstall instance-move mirrors-replace"
         ;;
-    *)
-        echo "install.sh: there is no version $version of the hook interface" >&2
-        exit 2
-        ;;
     esac
     for operation in $interrupting; do
         put 20-maintenance-window "$operation-pre.d"
     done
 done
+exit "$status"

@@ -80,6 +80,9 @@ pub enum SubmitRefusal {
     /// It would wait for the job whose script waits for it.
     #[error("{0}")]
     Cycle(String),
+    /// It would give up a blocked job before its dependencies have ended.
+    #[error("job {0} is blocked and its repair gives it up at once: leave out --depend")]
+    RepairDepends(u64),
     /// The store can't be read.
     #[error("{0}")]
     Store(String),
@@ -96,12 +99,13 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
 
     fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
         self.engine.admit(request.is_by_admin)?;
-        if self.queue.drained {
+        // A queue cannot empty without repairs, and settling only records what has happened to mirrors already.
+        if self.queue.drained && !matches!(request.op, Op::JobRepair(_) | Op::MirrorsSettle(_)) {
             return Err(SubmitRefusal::Drained);
         }
         let depends = self.open_dependencies(&request.depends)?;
         let (priority, repair) = if let Op::JobRepair(JobRepair { job }) = request.op {
-            (Priority::FIRST, Some(self.repair(job)?))
+            (Priority::FIRST, Some(self.repair(job, &request)?))
         } else {
             (request.priority, None)
         };
@@ -115,7 +119,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             repair,
             node_facts: request.node_facts,
         };
-        let submission = Submission {
+        let mut submission = Submission {
             id,
             uuid: self.ids.uuid(),
             op: request.op,
@@ -130,6 +134,15 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         };
         if let (Some(parent), true) = (request.parent, request.will_wait) {
             self.refuse_cycle(parent, &submission)?;
+        }
+        if let (Op::JobRepair(JobRepair { job }), Some(repair)) =
+            (&submission.op, &mut submission.context.repair)
+            && repair.gave_up
+            && !submission.dry_run
+        {
+            // Only now, when nothing can refuse the repair any more.
+            self.input(Input::GiveUp(*job));
+            repair.calls = self.engine.undone_by(*job);
         }
         self.next_job += 1;
         if !submission.request_id.is_empty() {
@@ -160,16 +173,20 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         Ok(open)
     }
 
-    /// What there is to repair of a job; one that is blocked is given up first.
-    fn repair(&mut self, job: u64) -> Result<Repair, SubmitRefusal> {
+    /// Finds what there is to repair of a job, and whether it is blocked and must be given up first.
+    fn repair(&self, job: u64, request: &Request) -> Result<Repair, SubmitRefusal> {
         if self.engine.job(job).is_none() {
             // Nothing that was put away left anything undone; the check says so.
             self.stored_job(job)?.ok_or(SubmitRefusal::UnknownJob(job))?;
             return Ok(Repair::default());
         }
         let gave_up = self.engine.job(job).is_some_and(|job| job.blocked_call().is_some());
-        self.input(Input::GiveUp(job));
-        let locks = self.engine.job(job).map(|job| job.submission.locks()).unwrap_or_default();
+        if gave_up && !request.depends.is_empty() {
+            return Err(SubmitRefusal::RepairDepends(job));
+        }
+        // A dry run would wait for ever for the locks that the blocked job keeps.
+        let locking = self.engine.job(job).filter(|_| !(gave_up && request.dry_run));
+        let locks = locking.map(|job| job.submission.locks()).unwrap_or_default();
         Ok(Repair { locks, calls: self.engine.undone_by(job), gave_up })
     }
 

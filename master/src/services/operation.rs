@@ -66,9 +66,10 @@ fn refused(why: &SubmitRefusal) -> Status {
     match why {
         SubmitRefusal::Full(_) => Status::resource_exhausted(text),
         SubmitRefusal::UnknownJob(_) => Status::not_found(text),
-        SubmitRefusal::Drained | SubmitRefusal::Ended { .. } | SubmitRefusal::Cycle(_) => {
-            Status::failed_precondition(text)
-        }
+        SubmitRefusal::Drained
+        | SubmitRefusal::Ended { .. }
+        | SubmitRefusal::Cycle(_)
+        | SubmitRefusal::RepairDepends(_) => Status::failed_precondition(text),
         SubmitRefusal::Store(_) => Status::data_loss(text),
     }
 }

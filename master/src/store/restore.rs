@@ -130,6 +130,12 @@ fn generation(record: Option<String>) -> u64 {
 /// Makes one file of the backup beside the store, and examines it.
 fn prepare(copy: &Path, file: &Path) -> Result<(Contents, Found), RestoreError> {
     let unusable = |reason| RestoreError::Unusable { file: file.to_owned(), reason };
+    // A large file that is no backup is not copied first. The copy names any other problem with it.
+    if file.is_file()
+        && let Err(error @ StoreError::NotAStore { .. }) = check_magic(file)
+    {
+        return Err(unusable(reason(error)));
+    }
     copy_file(file, copy)?;
     // A file that was copied by hand may have its newest commits in the log beside it.
     let log = beside(file, "-wal");

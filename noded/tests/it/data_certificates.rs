@@ -152,9 +152,9 @@ impl Drop for Export {
     }
 }
 
-/// A name as long as names get: longer than X.509 has common names.
+/// A name as long as names get: longer than X.509 has common names. It has underscores, which DNS host names lack.
 fn long_name() -> String {
-    ["x".repeat(63), "y".repeat(63), "z".repeat(63), "w".repeat(61)].join(".")
+    ["x".repeat(63), "y".repeat(63), "z".repeat(63), "w_".repeat(30) + "w"].join(".")
 }
 
 #[tokio::test]

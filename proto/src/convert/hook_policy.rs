@@ -110,6 +110,9 @@ pub(super) fn limits_change(
 ) -> Result<HookLimitsChange, HookWireError> {
     let row = |row: &v1::HookPolicyRow| {
         let set = row.set.as_ref().map(DirectoryPolicy::try_from).transpose()?.unwrap_or_default();
+        if row.set.as_ref().is_some_and(|wire| *wire != v1::HookPolicy::from(set.clone())) {
+            return Err(HookWireError::ClusterWide);
+        }
         Ok(DirectoryChange { directory: row.directory.clone(), reset: row.reset, set })
     };
     Ok(HookLimitsChange {
@@ -123,6 +126,13 @@ pub(super) fn limits_change(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cluster_wide_settings_are_refused_for_one_directory() {
+        let set = Some(v1::HookPolicy { version: Some(2), ..v1::HookPolicy::default() });
+        let row = v1::HookPolicyRow { directory: "instance-add-pre.d".to_owned(), reset: false, set };
+        assert!(matches!(limits_change(&v1::HookPolicy::default(), &[row]), Err(HookWireError::ClusterWide)));
+    }
 
     #[test]
     fn what_differs_in_a_directory_survives_the_wire() {

@@ -16,6 +16,9 @@ pub enum HookWireError {
     /// An enumeration value that this version does not know.
     #[error("{field} has the unknown value {value}")]
     Unknown { field: &'static str, value: i64 },
+    /// A setting that one directory cannot have.
+    #[error("master_required, timeout_max_ms, version and directories cannot be set for one directory")]
+    ClusterWide,
     /// A number outside its range.
     #[error("{field} is {value}, which is not between {low} and {high}")]
     Range {

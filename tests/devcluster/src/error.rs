@@ -34,6 +34,9 @@ pub enum DevclusterError {
     /// The directory holds a cluster that runs.
     #[error("the cluster in {0} is up already: `muster-devcluster down --dir {0}` ends it")]
     AlreadyUp(PathBuf),
+    /// `up` would replace files that belong to no cluster.
+    #[error("{0} would be replaced, and belongs to no cluster: name another --dir")]
+    InUse(PathBuf),
     /// The record of the cluster can't be read.
     #[error("the cluster's record {path} is damaged")]
     Record {

@@ -39,6 +39,7 @@ pub(super) fn up(dir: &Path, wanted: Wanted<'_>) -> Result<Layout, DevclusterErr
     }
     fs::create_dir_all(dir).map_err(DevclusterError::file("make", dir))?;
     let layout = Layout::open(dir)?;
+    check_unused(&layout, wanted.nodes)?;
     let_guests_pass(layout.dir())?;
     layout.check_length(wanted.nodes)?;
     if layout.record_find()?.is_some() && holder::running(&layout).is_some() {
@@ -56,6 +57,20 @@ pub(super) fn up(dir: &Path, wanted: Wanted<'_>) -> Result<Layout, DevclusterErr
         let _ = down::down(&layout);
     }
     made.map(|()| layout)
+}
+
+/// Refuses a directory in which `up` would replace files that are not those of an earlier cluster.
+fn check_unused(layout: &Layout, nodes: u32) -> Result<(), DevclusterError> {
+    if layout.record_file().exists() {
+        return Ok(());
+    }
+    let fresh = (1..=nodes).flat_map(|number| NODE_DIRS_FRESH.map(|name| layout.node(number).join(name)));
+    let is_used =
+        |path: &std::path::PathBuf| fs::read_dir(path).map_or(path.exists(), |mut all| all.next().is_some());
+    fresh
+        .chain([layout.dir().join("env")])
+        .find(is_used)
+        .map_or(Ok(()), |path| Err(DevclusterError::InUse(path)))
 }
 
 fn make(layout: &Layout, record: &Record, wanted: Wanted<'_>) -> Result<(), DevclusterError> {

@@ -21,6 +21,7 @@ mod requests;
 mod scripts;
 mod submit;
 mod upgrade;
+mod user_input;
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -43,7 +44,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -57,6 +58,7 @@ pub const TARGETS: [Target; 13] = [
     Target { name: "scripts", read: scripts::read, seeds: scripts::seeds },
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
     Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
+    Target { name: "user-input", read: user_input::read, seeds: user_input::seeds },
 ];
 
 /// An example of an operation, with its cluster.

@@ -11,6 +11,7 @@ mod masters;
 mod metrics;
 mod parameters;
 mod requests;
+mod site_files;
 mod windows;
 
 use std::fs;
@@ -45,7 +46,7 @@ fn serve(cluster: &Cluster, more: &str) -> Web {
 /// The same, beside others, and with the masters' sockets.
 fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
     let directory = cluster.dir().join(name);
-    fs::create_dir(&directory).unwrap();
+    fs::create_dir_all(&directory).unwrap();
     let (users, log) = (directory.join("users"), directory.join("log"));
     fs::write(&users, "writer writer write\nreader reader read\n").unwrap();
     let config = format!(
