@@ -319,7 +319,7 @@ mod tests {
             MacPrefix::parse("aa:00:55").unwrap().instead_of("aa:00:00:01:02:03"),
             "aa:00:55:01:02:03"
         );
-        for wrong in ["", "aa:00", "aa:00:5", "aa:00:55:01", "ag:00:55", "ab:00:55", "aa-00-55", "+a:00:55"] {
+        for wrong in ["", "aa:00", "aa:00:5", "aa:00:55:01", "ag:00:55", "ab:00:55", "aa.00.55", "+a:00:55"] {
             assert!(MacPrefix::parse(wrong).is_err(), "{wrong}");
         }
         assert_eq!(LinkMode::parse("bridged"), Some(LinkMode::Bridged));

@@ -194,11 +194,11 @@ mod tests {
         let node = NodeName::parse("node3").unwrap();
         let reason = Some("\u{1b}]0;title\u{7}no room".to_owned());
         let objections = vec![Objection { node, script: None, reason }];
-        let message = "node3 said: \u{1b}[2Jgone\r".to_owned();
+        let message = "node3 said: \u{1b}[2Jgone\rnow".to_owned();
         let error = JobError { kind: ErrorKind::Failed, message, objections };
         let text = failure_text(&job(Outcome::Error(error))).unwrap();
         assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
-        assert!(text.contains("gone\\r\n") && text.contains("no room"), "{text:?}");
+        assert!(text.contains("gone\\rnow\n") && text.contains("no room"), "{text:?}");
     }
 
     #[test]

@@ -274,10 +274,10 @@ mod tests {
         let site = Site::new(&format!("{loud}; printf 'no \\033 power switch\\n\\n' >&2; exit 3"));
         let error = site.fence(FENCE_LIMIT).await.unwrap_err();
         assert!(
-            error.starts_with("the fence command COMMAND for node2 failed with exit code 3: "),
+            error.starts_with("the fence command COMMAND for node2 failed with exit code 3; output: "),
             "{error}"
         );
-        assert!(error.ends_with("line 19998; line 19999; no   power switch"), "{error}");
+        assert!(error.ends_with("line 19998\nline 19999\nno \x1b power switch"), "{error}");
         assert!(!error.contains("line 19900"), "{error}");
         let error = Site::new("exit 1").fence(FENCE_LIMIT).await.unwrap_err();
         assert_eq!(error, "the fence command COMMAND for node2 failed with exit code 1");
@@ -289,7 +289,8 @@ mod tests {
     async fn a_command_that_hangs_is_killed_with_its_group() {
         let site = Site::new("echo asking; sleep 600 & echo $! > pid; wait");
         let error = site.fence(Duration::from_secs(1)).await.unwrap_err();
-        let expected = "the fence command COMMAND for node2 did not end within 1 s and was killed: asking";
+        let expected =
+            "the fence command COMMAND for node2 did not end within 1 s and was killed; output: asking";
         assert_eq!(error, expected);
         gone(site.process().await).await;
     }

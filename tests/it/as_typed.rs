@@ -38,7 +38,7 @@ fn names_may_have_capitals_and_underscores_and_host_names_match_in_any_case() {
         cluster.ok(&format!("{kind} add-tags {name} Prod"));
         assert_eq!(cluster.ok(&format!("{kind} list-tags {name}")).stdout, "Prod\n");
     }
-    cluster.gnt("group remove -f RACK_1").exits(1).says(&["did you mean Rack_1?"]);
+    cluster.gnt("group remove RACK_1").exits(1).says(&["did you mean Rack_1?"]);
     cluster.ok("cluster verify");
 }
 
@@ -66,7 +66,7 @@ fn values_are_accepted_in_their_usual_spellings_and_ambiguous_ones_are_refused()
         cluster.gnt(&format!("{flag} 5M")).exits(2).says(&["5M", "ambiguous"]);
     }
     cluster.script(1, "instance-start-pre.d", "10-slow", "# HOOK_KILL_TIMEOUT = 1h30m\ntrue");
-    cluster.ok("hooks list").says(&["1 h 30 min"]);
+    cluster.ok("hooks list -o kill_after").says(&["1 h 30 min"]);
     cluster.ok("instance start a1");
     cluster.ok("hooks history --since 2020-12-01").says(&["10-slow"]);
     cluster.ok("hooks history --since 2999-12-01").does_not_say("10-slow");

@@ -73,7 +73,7 @@ fn flags_override_what_an_import_restores() {
     assert_eq!(import("--ip none --no-tags"), json!(["lan", null, []]));
     assert_eq!(import("--network dmz"), json!(["dmz", null, ["prod"]]));
     cluster.ok("network disconnect lan default");
-    cluster.ok("network remove -f lan");
+    cluster.ok("network remove lan");
     cluster.gnt(&format!("{IMPORT} a1")).exits(1).says(&["there is no network lan", "--network none"]);
     assert_eq!(import("--network none"), json!([null, "198.51.100.21", ["prod"]]));
 }

@@ -315,7 +315,7 @@ fn changed(site: &Site) {
         ["web1.example.org on node1: clean", "web1.example.org on node2: wants a check"]
     );
 
-    site.ok("instance reboot -t hard web1.example.org");
+    site.ok("instance reboot -t reset web1.example.org");
     assert_eq!(site.lines("audit").pop().unwrap(), "rebooted web1.example.org (hard)");
     assert_eq!(site.said("nodes"), "node1 node2 node3 ");
     assert_eq!(site.said("instances").split_whitespace().collect::<Vec<_>>(), ["web1.example.org", "node1"]);

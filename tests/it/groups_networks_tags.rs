@@ -29,7 +29,7 @@ fn groups_live(cluster: &Cluster) {
         cluster,
         &[
             ("group add rack2", 1, "there is a group rack2 already"),
-            ("group add Rack", 2, "'Rack' for '<NAME>': only lower-case letters"),
+            ("group add rack:1", 2, "'rack:1' for '<NAME>': only letters"),
             ("group add --alloc-policy never x", 2, "never"),
             ("group modify rack2", 2, "--alloc-policy"),
             (
@@ -189,7 +189,7 @@ fn tags_live(cluster: &Cluster) {
                 (&format!("{group} add-tags {name} a%b"), 2, "'a%b' for '[TAG]...': only letters"),
                 (&format!("{group} add-tags zzz x"), 1, "there is no"),
                 (&format!("{group} list-tags zzz"), 1, "there is no"),
-                (&format!("{group} list-tags Z"), 2, "only lower-case letters"),
+                (&format!("{group} list-tags z:z"), 2, "only letters"),
             ],
         );
         let listed = value(cluster, &format!("{group} list --json -o tags {name}"));

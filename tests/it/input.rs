@@ -36,7 +36,7 @@ fn refused(cluster: &Cluster, output: Output, named: &str) {
 /// Command line, what the error must name.
 const BAD_WORDS: &[(&str, &str)] = &[
     // Names.
-    ("instance add -t file -n node2 -s 16M -o none Web_1", "Web_1"),
+    ("instance add -t file -n node2 -s 16M -o none web:1", "web:1"),
     ("instance add -t file -n node2 -s 16M -o none .web", ".web"),
     ("instance add -t file -n node2 -s 16M -o none web..1", "web..1"),
     ("instance add -t file -n node2 -s 16M -o none web/../../etc", "web/../../etc"),
@@ -120,7 +120,7 @@ const BAD_WORDS: &[(&str, &str)] = &[
     ("job archive 999999", "999999"),
     ("job archive all", "all"),
     ("job autoarchive", "<AGE>"),
-    ("job autoarchive 7y", "7y"),
+    ("job autoarchive 7x", "7x"),
     ("job autoarchive -5", "-5"),
     ("job autoarchive soon", "12h or 7d"),
     ("job autoarchive 99999999999999999999", "99999999999999999999"),

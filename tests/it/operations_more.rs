@@ -200,7 +200,7 @@ fn a_cluster_under_another_name_is_the_same_cluster() {
     cluster.script(1, "cluster-rename-pre.d", "00-dump", &dump_body(&cluster.dumps()));
     let before = cluster.info();
     cluster.gnt("cluster rename -f dev").exits(1).says(&["the cluster's name is dev already"]);
-    cluster.gnt("cluster rename Prod").exits(2).says(&["Prod"]);
+    cluster.gnt("cluster rename pr:od").exits(2).says(&["pr:od"]);
     cluster.ok("cluster rename -f prod");
     let dump = cluster.take_dumps().remove(0);
     assert_eq!((dump.env["GANETI_CLUSTER"].as_str(), dump.env["GANETI_NEW_NAME"].as_str()), ("dev", "prod"));

@@ -179,6 +179,12 @@ fn tried_elsewhere(site: &Site) {
 
 fn tried_before_a_sync(site: &Site) {
     let cluster = &site.cluster;
+    // The master resolves the names, so that no spelling of one skips the rehearsal.
+    cluster
+        .gnt("hooks sync --rehearse --node node9")
+        .exits(1)
+        .says(&["node9"])
+        .does_not_say("nothing was tried");
     cluster.gnt("hooks sync --rehearse").exits(1).says(&["would deny 2", "not copied"]);
     cluster.ok("hooks list").does_not_say("20-quota");
     cluster.ok("hooks sync --rehearse --force").says(&["would deny 2"]);

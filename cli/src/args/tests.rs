@@ -224,11 +224,11 @@ fn wrong_usage_is_refused_and_names_the_value() {
         ("gnt-cluster modify --hook-exit-codes lax", "strict"),
         ("gnt-cluster modify --hook-master-required maybe", "yes or no"),
         ("gnt-cluster modify --hook-timeout-max 0s", "above zero"),
-        ("gnt-cluster init Dev", "'Dev' for '<NAME>': only lower-case letters"),
+        ("gnt-cluster init d:v", "'d:v' for '<NAME>': only letters"),
         ("gnt-cluster client-cert sign ci --role root", "operator"),
         ("gnt-node modify node1", "--offline"),
         ("gnt-node add -x", "-x"),
-        ("gnt-node add node_1", "'node_1'"),
+        ("gnt-node add node:1", "'node:1'"),
         ("gnt-node add node1 -s 1.2.3", "1.2.3"),
         (&format!("gnt-node add {long}"), "longer than 253"),
         ("gnt-instance add -t file -n node1 -o none web1", "--os-size"),
@@ -244,7 +244,7 @@ fn wrong_usage_is_refused_and_names_the_value() {
         ("gnt-instance add-mirror -b sdc -n node1 web1", "sda"),
         ("gnt-instance remove-mirror -b sda -p -1 web1", "-1"),
         ("gnt-hooks explain", "<OPERATION>"),
-        ("gnt-hooks explain --new-master node_2 cluster master-failover", "node_2"),
+        ("gnt-hooks explain --new-master node:2 cluster master-failover", "node:2"),
         ("gnt-hooks lint a b", "'b'"),
         ("gnt-job info x", "'x'"),
         ("gnt-job wait -1", "-1"),
@@ -253,7 +253,7 @@ fn wrong_usage_is_refused_and_names_the_value() {
         ("gnt-job repair 0", "1 or higher"),
         ("gnt-job archive x", "'x'"),
         ("gnt-job archive", "<ID>"),
-        ("gnt-job autoarchive 7y", "7y"),
+        ("gnt-job autoarchive 7x", "7x"),
         ("gnt-job autoarchive -5", "'-5'"),
         ("gnt-job autoarchive", "<AGE>"),
         ("gnt-cluster queue drian", "drain"),
@@ -278,7 +278,7 @@ fn wrong_usage_is_refused_and_names_the_value() {
     let long_reason = ["gnt-instance", "start", "web1", "--reason", &"x".repeat(1025)].map(OsString::from);
     let error = parse(long_reason.to_vec()).unwrap_err();
     assert_eq!(error.exit_code(), 2);
-    assert!(error.to_string().contains("1024 are the most"), "{error}");
+    assert!(error.to_string().contains("the limit is 1024"), "{error}");
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn wrong_usage_is_found_without_a_master() {
         ("instance failover web1", "-f means yes"),
         ("cluster destroy dev", "-f means yes"),
         ("cluster master-failover", "-f means yes"),
-        ("instance start Web1", "only lower-case letters"),
+        ("instance start web:1", "only letters"),
     ] {
         let (code, out, err) = run(&socket, line);
         assert_eq!((code, out.as_str()), (2, ""), "{line}: {err}");

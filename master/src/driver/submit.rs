@@ -99,8 +99,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
 
     fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
         self.engine.admit(request.is_by_admin)?;
-        // A queue cannot empty without repairs, and settling only records what has happened to mirrors already.
-        if self.queue.drained && !matches!(request.op, Op::JobRepair(_) | Op::MirrorsSettle(_)) {
+        if self.queue.drained {
             return Err(SubmitRefusal::Drained);
         }
         let depends = self.open_dependencies(&request.depends)?;

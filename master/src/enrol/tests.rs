@@ -251,7 +251,7 @@ async fn a_wrong_request_does_not_use_the_token_up() {
     let good = request("node2", &token);
     let facts = (0..=FACTS_MAX).map(|n| (n.to_string(), String::new())).collect();
     for wrong in [
-        EnrolRequest { name: "Node2".to_owned(), ..good.clone() },
+        EnrolRequest { name: "node 2".to_owned(), ..good.clone() },
         EnrolRequest { port: 0, ..good.clone() },
         EnrolRequest { port: 65_536, ..good.clone() },
         EnrolRequest { advertise_ip: Some("0.0.0.0".to_owned()), ..good.clone() },

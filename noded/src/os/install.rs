@@ -241,7 +241,10 @@ mod tests {
         bench.scripts("echo one; echo no mirror found >&2; exit 3");
         blocking(move || {
             let error = bench.create(&Cancel::default()).unwrap_err();
-            assert_eq!(error, "create of OS definition os1 failed with exit status 3: one\nno mirror found");
+            assert_eq!(
+                error,
+                "create of OS definition os1 failed with exit status 3; output: one\nno mirror found"
+            );
             bench.write("create", "#!/nonexistent/sh\n");
             let error = bench.create(&Cancel::default()).unwrap_err();
             assert!(error.contains("interpreter \"/nonexistent/sh\" not found"), "{error}");

@@ -235,7 +235,7 @@ mod tests {
         check(disk("disk", "").unwrap_err(), "disk is missing");
         check(
             node("primary", "a\0b").unwrap_err(),
-            "primary is wrong: node name \"a\\0b\" is not valid: only lower-case letters, digits, hyphens and dots are allowed",
+            "primary is wrong: node name \"a\\0b\" is not valid: only letters, digits, hyphens, underscores and dots are allowed",
         );
         let long = tonic::Status::from(uuid("disk_uuid", &"x".repeat(100_000)).unwrap_err());
         assert!(long.message().len() < 150, "{}", long.message());

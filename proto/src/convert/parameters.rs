@@ -11,7 +11,14 @@ const VALUE_CHARS_MAX: usize = 200;
 
 /// All parameters that were given, but not the object that the title names.
 pub(super) fn parameters(op: &Op) -> String {
-    let Ok(Value::Object(fields)) = serde_json::to_value(op) else { return String::new() };
+    let Ok(Value::Object(mut fields)) = serde_json::to_value(op) else { return String::new() };
+    if let Some(Value::Object(source)) = fields.get_mut("source") {
+        // The master adds these for the locks; nobody asked for them.
+        source.remove("expected_nics");
+        if let Some(Value::Object(omitted)) = source.remove("omitted") {
+            fields.extend(omitted.into_iter().map(|(name, value)| (format!("omit_{name}"), value)));
+        }
+    }
     // What a change does not name stays as it is; elsewhere `no` is the same as nothing.
     let is_change = op.row().title.starts_with("change of");
     let target = op.target();

@@ -83,7 +83,7 @@ fn a_token_lets_one_host_ask_once() {
         ("with a changed secret", &changed, "web2", no_good),
         ("empty", "", "web2", no_good),
         ("another host's", &bound, "web2", "PermissionDenied: the token is only valid for web9"),
-        ("good, for a name that is none", &good, "Web_2", "InvalidArgument: the request can't be used"),
+        ("good, for a name that is none", &good, "web 2", "InvalidArgument: the request can't be used"),
     ];
     for (what, token, name, words) in table {
         let refusal = enrol(&doors, token, name).unwrap_err();

@@ -128,8 +128,6 @@ fn a_dry_run_or_a_refused_repair_leaves_the_job_blocked() {
     cluster.ok(&format!("job repair --dry-run {id}"));
     cluster.gnt(&format!("job repair --depend 1 {id}")).exits(1).says(&["leave out --depend"]);
     assert_eq!(info(&cluster, id)["phase"], json!("blocked"));
-    // A drained queue takes the repair, without which it could never empty.
-    cluster.ok("cluster queue drain");
     cluster.submit(&format!("job repair {id}"));
     assert_ne!(info(&cluster, id)["phase"], json!("blocked"));
 }

@@ -214,3 +214,14 @@ pub(crate) fn links<'a>(kind: &str, names: impl IntoIterator<Item = &'a String>)
 pub(crate) fn link(kind: &str, name: &str) -> Markup {
     html! { a href={ "/console/" (kind) "/" (encoded(name)) } { (name) } }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn direction_overrides_are_escaped_wherever_they_are() {
+        let text = markup_text(&html! { p title="a\u{2066}" { "no\u{202e}sey <b>" } });
+        assert_eq!(text, r#"<p title="a\u{2066}">no\u{202e}sey &lt;b&gt;</p>"#);
+    }
+}

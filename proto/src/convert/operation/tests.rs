@@ -151,7 +151,7 @@ fn network(change: impl FnOnce(&mut v1::NetworkAdd)) -> Wire {
 #[test]
 fn bad_input_on_groups_and_networks_is_named() {
     let some = |text: &str| Some(text.to_owned());
-    check(Wire::GroupAdd(v1::GroupAdd { name: "Rack".into(), ..Default::default() }), "name is wrong");
+    check(Wire::GroupAdd(v1::GroupAdd { name: "rack 1".into(), ..Default::default() }), "name is wrong");
     let policy = v1::GroupAdd { name: "rack".into(), alloc_policy: "always".into() };
     check(Wire::GroupAdd(policy), "alloc_policy is wrong: \"always\": preferred, last_resort or");
     check(network(|add| add.name = "none".into()), "name is wrong: \"none\": it is the word for no network");
