@@ -134,6 +134,19 @@ fn oversize_files_are_refused_by_their_size() {
 }
 
 #[test]
+fn the_manual_states_the_limits_that_the_code_has() {
+    let page = include_str!("../../docs/limits.md").replace(',', "");
+    for (what, limit) in [
+        ("tags of one object", muster_core::tags::TAGS_MAX.to_string()),
+        ("`--reason`", format!("{} bytes", muster_proto::convert::operation::REASON_BYTES_MAX)),
+        ("scripts in one directory", muster_core::hooks::SCRIPTS_MAX.to_string()),
+    ] {
+        let row = page.lines().find(|row| row.starts_with(&format!("| {what}"))).unwrap();
+        assert!(row.contains(&format!("| {limit}")), "{row} lacks {limit}");
+    }
+}
+
+#[test]
 fn paths_and_script_output_are_never_rewritten() {
     let cluster = Cluster::up(1);
     cluster.ok("instance add -t file -n node1 -s 1M -o none --no-start a1");

@@ -310,7 +310,7 @@ pub(crate) struct NewInstance {
     #[arg(value_parser = values::instance)]
     pub(crate) name: InstanceName,
     /// How its disks are stored
-    #[arg(short = 't', long, value_parser = values::disk_template())]
+    #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: DiskTemplate,
     /// Primary node and, for mirror, secondary node
     #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]

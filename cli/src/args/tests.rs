@@ -232,6 +232,7 @@ fn wrong_usage_is_refused_and_names_the_value() {
         ("gnt-node add node1 -s 1.2.3", "1.2.3"),
         (&format!("gnt-node add {long}"), "longer than 253"),
         ("gnt-instance add -t file -n node1 -o none web1", "--os-size"),
+        ("gnt-instance add -t FILE -n node1 -o none web1", "--os-size"),
         ("gnt-instance add -t tape -n node1 -s 1G -o none web1", "mirror"),
         ("gnt-instance add -t file -n node1 -s 0 -o none web1", "above zero"),
         ("gnt-instance add -t file -n node1 -s -5G -o none web1", "-5G' for"),

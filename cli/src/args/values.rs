@@ -318,7 +318,9 @@ pub(super) fn file_path(text: &str) -> Result<FilePath, String> {
 pub(super) fn nic(text: &str) -> Result<NicMode, String> {
     let right =
         "it must be none, user or bridge:NAME, where NAME has at most 15 letters, digits, dots and hyphens";
-    NicMode::parse(text).ok_or_else(|| right.to_owned())
+    // The bridge's name keeps its case.
+    let (mode, bridge) = text.split_at(text.find(':').unwrap_or(text.len()));
+    NicMode::parse(&(mode.to_ascii_lowercase() + bridge)).ok_or_else(|| right.to_owned())
 }
 
 /// The master address.
@@ -412,7 +414,7 @@ pub(super) fn network_or_none(text: &str) -> Result<Change<NetworkName>, String>
 
 /// The name of an OS definition.
 pub(super) fn os(text: &str) -> Result<OsName, String> {
-    OsName::parse(text).map_err(|error| error.why().to_owned())
+    OsName::parse(if is_none(text) { "none" } else { text }).map_err(|error| error.why().to_owned())
 }
 
 /// The name of a client certificate.
@@ -490,6 +492,11 @@ mod tests {
     #[test]
     fn other_values() {
         assert!(network("none").is_err() && network_or_none("none").is_ok());
+        assert_eq!(
+            (nic("None"), nic("Bridge:brLAN")),
+            (nic("none"), Ok(NicMode::Bridge("brLAN".to_owned())))
+        );
+        assert!(os("None").unwrap().is_none());
         assert!(tagged("A b").unwrap_err().starts_with("only letters"));
         assert!(or_none(ipv4)("none").is_ok() && or_none(ipv4)("::1").unwrap_err().ends_with("(or none)"));
         assert_eq!(ip_or_word("none"), Ok(IpChange::Clear));
