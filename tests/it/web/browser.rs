@@ -42,19 +42,37 @@ impl Drop for Browser {
     }
 }
 
+/// Starts chromedriver and returns its port; `None` if it is not installed.
+///
+/// It takes a free IPv6 port, and exits if a parallel test has the same port for IPv4. Then it is started again.
+fn start_driver() -> Option<(Child, u16)> {
+    for _ in 0..10 {
+        let mut driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn().ok()?;
+        let mut output = Vec::new();
+        for line in BufReader::new(driver.stdout.take().unwrap()).lines().map_while(Result::ok) {
+            if let Some((_, port)) = line.split_once("successfully on port ") {
+                return Some((driver, port.trim_end_matches('.').parse().unwrap()));
+            }
+            output.push(line);
+        }
+        driver.wait().unwrap();
+        assert!(
+            output.iter().any(|line| line.contains("port not available")),
+            "chromedriver exited: {output:?}"
+        );
+    }
+    panic!("chromedriver finds no free port");
+}
+
 impl Browser {
     /// Opens an address; `None` where there is no browser.
     pub(super) fn open(address: &str) -> Option<Self> {
-        let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
-        let Ok(mut driver) = driver else {
+        let Some((driver, port)) = start_driver() else {
             not_run(
                 "the console in a browser: there is no chromedriver (on Debian: apt install chromium-driver)",
             );
             return None;
         };
-        let mut said = BufReader::new(driver.stdout.take().unwrap()).lines().map_while(Result::ok);
-        let port = said.find_map(|line| Some(line.split_once("successfully on port ")?.1.to_owned()));
-        let port = port.expect("chromedriver says where it is").trim_end_matches('.').parse().unwrap();
         let mut arguments = ARGUMENTS.to_vec();
         if rustix::process::geteuid().is_root() {
             arguments.push("--no-sandbox");
