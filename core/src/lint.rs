@@ -174,7 +174,7 @@ pub struct File {
     /// Its filesystem is mounted noexec.
     pub no_exec_mount: bool,
     pub access: Access,
-    /// What it holds; `None` where it is longer than [`CONTENT_BYTES_MAX`] and no script.
+    /// The content; `None` where it is longer than [`CONTENT_BYTES_MAX`] and no script.
     pub content: Option<Vec<u8>>,
 }
 

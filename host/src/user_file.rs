@@ -20,7 +20,7 @@ pub const CONFIG_BYTES_MAX: u64 = 64 * 1024;
 pub const PEM_BYTES_MAX: u64 = 1024 * 1024;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
-/// What decoding puts in place of invalid bytes.
+/// The replacement for invalid bytes.
 const INVALID: char = char::REPLACEMENT_CHARACTER;
 const NOT_UTF8: &str = "it has a byte that is not UTF-8 outside a comment; save the file as UTF-8";
 

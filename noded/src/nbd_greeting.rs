@@ -9,7 +9,7 @@ use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
 /// How long a new connection may wait for its greeting.
 const GREETING_LIMIT: Duration = Duration::from_secs(3);
-/// What every NBD server says first, before any TLS.
+/// The start of an NBD server's greeting, which precedes TLS.
 const GREETING: &[u8; 8] = b"NBDMAGIC";
 
 /// Waits for the greeting without a limit. Returns false if the connection fails or something else answers.

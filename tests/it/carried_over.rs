@@ -1,4 +1,4 @@
-//! What is recreated keeps its attributes, and no file of the site is replaced.
+//! A recreated object keeps its attributes, and no file of the site is replaced.
 
 use std::{fs, path::Path, process::Command};
 

@@ -31,7 +31,7 @@ pub enum Value {
 pub struct Unit {
     /// Parses a literal that is not a plain number, such as `2G`.
     pub parse: fn(&str) -> Option<f64>,
-    /// What the field is, for errors: `a size, for example 512M`.
+    /// The field's type, for errors: `a size, for example 512M`.
     pub description: &'static str,
 }
 

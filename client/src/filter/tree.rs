@@ -76,7 +76,7 @@ impl Operator {
     ];
 }
 
-/// What a field is compared with.
+/// The operand of a comparison.
 #[derive(Debug, Clone)]
 pub(super) enum Literal {
     /// From the text form: it takes the type of the field.

@@ -12,7 +12,7 @@ use crate::{
 const PHASES: [(&str, HookPhase); 3] =
     [("pre", HookPhase::Pre), ("post", HookPhase::Post), ("failed", HookPhase::Failed)];
 
-/// What is known of a directory that no operation uses.
+/// A hint about a directory that no operation uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UnusedDirectory {
     /// The name that was probably meant.

@@ -1,6 +1,6 @@
 //! Ganeti's remote API, version 2: its resources, and what stands behind them here.
 //!
-//! What Muster has no word for is answered as Ganeti answers for a cluster that does not use it. Every parameter is honoured
+//! A feature that Muster lacks is answered as Ganeti answers for a cluster that does not use it. Every parameter is honoured
 //! or refused: see `params`.
 
 mod changes;

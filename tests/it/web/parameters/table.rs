@@ -81,7 +81,7 @@ impl Section {
     }
 }
 
-/// What a `with` row expects of one value.
+/// A `with` row's expectation of one value.
 pub(super) struct Check {
     /// Empty for the answer.
     pub(super) path: &'static str,

@@ -17,7 +17,7 @@ use crate::{
 /// How long a request waits for its dry runs, so as to answer with the one that failed. Later its jobs fail by their dependencies.
 const CHECK_WAIT: Duration = Duration::from_secs(5);
 
-/// What a request asks for.
+/// The jobs that a request asks for.
 pub(super) enum Change {
     /// Nothing; the answer is null.
     None,
