@@ -1,7 +1,7 @@
 //! What operations share: preparation, look-ups, the variables of instance operations.
 
 use super::{
-    CheckInput, HookNodes, ObjectKind, Operation, Plan, Prepared, ROWS, Refusal, groups, hook_points,
+    CheckInput, HookNodes, ObjectKind, Operation, Plan, Prepared, ROWS, Refusal, groups, hooks::points,
     point_directories,
 };
 use crate::{
@@ -91,7 +91,7 @@ fn hooks<O: Operation>(
     job: &JobFacts<'_>,
 ) -> (HookNodes, Env, Env) {
     let (row, cluster, version) = (O::ROW, given.cluster, given.cluster.hooks.version);
-    let common = hook_points::operation_env(&row, op.target(), Some(cluster), job);
+    let common = points::operation_env(&row, op.target(), Some(cluster), job);
     if row.prefix_in(version).is_none() {
         return (HookNodes::default(), common, Env::new());
     }

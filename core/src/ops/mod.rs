@@ -2,8 +2,8 @@
 //!
 //! An operation has nine places. Begin with the first three; who asks for the others stands behind them.
 //!
-//! 1. `core/src/ops/<noun>_<verb>.rs`: what it locks, checks and plans, what its scripts see, and examples.
-//! 2. Here, its `mod` line.
+//! 1. `core/src/ops/<noun>/<verb>.rs`: what it locks, checks and plans, what its scripts see, and examples.
+//! 2. `core/src/ops/<noun>/mod.rs`: its `mod` line.
 //! 3. Here, its row in `operations!`. The laws run on its examples from then on.
 //! 4. `proto/src/convert/operation.rs`: its fields in the table (compiler).
 //! 5. `proto/proto/muster/v1/operation.proto`: its message (compiler).
@@ -32,82 +32,35 @@ use crate::{
 };
 
 mod addresses;
-mod backup_export;
-mod backup_remove;
-mod bounds;
-mod certificates_renew;
-mod client_certificate_revoke;
-mod client_certificate_sign;
-mod cluster_destroy;
-mod cluster_init;
-mod cluster_modify;
-mod cluster_rename;
-mod cluster_verify;
+mod backup;
+mod certificate;
+mod cluster;
 mod common;
-mod copy_check;
-mod disk_grow;
-mod disks_recreate;
-mod disks_replace;
+mod disk;
 pub mod examples;
-mod fencing;
 mod full_names;
-mod group_add;
-mod group_assign_nodes;
-mod group_modify;
-mod group_remove;
-mod group_rename;
+mod group;
 mod groups;
-mod hook_limits;
-mod hook_points;
 mod hooks;
-mod import;
-mod instance_add;
-mod instance_failover;
-mod instance_migrate;
-mod instance_modify;
-mod instance_move;
-mod instance_reboot;
-mod instance_reinstall;
-mod instance_remove;
-mod instance_rename;
-mod instance_shutdown;
-mod instance_start;
-mod job_repair;
-mod master_failover;
-mod mirror_add;
-mod mirror_remove;
-mod mirroring;
-mod mirrors_settle;
-mod mirrors_sync;
-mod network_add;
-mod network_connect;
-mod network_disconnect;
-mod network_modify;
-mod network_remove;
-mod network_rename;
-mod networks;
-mod node_add;
-mod node_evacuate;
-mod node_migrate;
-mod node_modify;
-mod node_remove;
+mod instance;
+mod job;
+mod mirror;
+mod network;
+mod node;
 mod plan;
 mod plan_parts;
-mod relocate;
-mod tags_del;
-mod tags_set;
+mod tags;
 #[cfg(test)]
 mod tests;
-mod unused_directory;
 
-pub use copy_check::{CopyCheck, Witness};
 pub use full_names::KnownName;
-pub use hook_points::{
+pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
     EventPoint, GLOBAL_PREFIX, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, event_env, job_env,
     point_directories, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
+pub use mirror::replica_check::{CopyCheck, Witness};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 
 /// The kind of thing that an operation is about (`GANETI_OBJECT_TYPE`).
@@ -299,14 +252,14 @@ pub trait Operation: Sized {
 }
 
 macro_rules! operations {
-    ($($module:ident :: $name:ident),+ $(,)?) => {
-        $(pub use $module::$name;)+
+    ($($object:ident :: $module:ident :: $name:ident),+ $(,)?) => {
+        $(pub use $object::$module::$name;)+
 
         /// An operation with its parameters.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         #[serde(tag = "operation")]
         pub enum Op {
-            $(#[doc = concat!("See `", stringify!($module), "`.")] $name($name),)+
+            $(#[doc = concat!("See `", stringify!($name), "`.")] $name($name),)+
         }
 
         $(impl From<$name> for Op {
@@ -375,67 +328,67 @@ macro_rules! operations {
 }
 
 operations! {
-    cluster_init::ClusterInit,
-    master_failover::MasterFailover,
-    node_add::NodeAdd,
-    node_remove::NodeRemove,
-    instance_add::InstanceAdd,
-    backup_export::BackupExport,
-    instance_start::InstanceStart,
-    instance_shutdown::InstanceShutdown,
-    instance_modify::InstanceModify,
-    instance_failover::InstanceFailover,
-    instance_remove::InstanceRemove,
-    mirror_add::MirrorAdd,
-    mirror_remove::MirrorRemove,
-    disks_replace::DisksReplace,
-    cluster_modify::ClusterModify,
-    cluster_destroy::ClusterDestroy,
-    node_modify::NodeModify,
-    certificates_renew::CertificatesRenew,
-    client_certificate_sign::ClientCertificateSign,
-    client_certificate_revoke::ClientCertificateRevoke,
-    job_repair::JobRepair,
-    instance_reboot::InstanceReboot,
-    instance_reinstall::InstanceReinstall,
-    instance_rename::InstanceRename,
-    disk_grow::DiskGrow,
-    instance_migrate::InstanceMigrate,
-    mirrors_settle::MirrorsSettle,
-    mirrors_sync::MirrorsSync,
-    group_add::GroupAdd,
-    group_modify::GroupModify,
-    group_remove::GroupRemove,
-    group_rename::GroupRename,
-    group_assign_nodes::GroupAssignNodes,
-    network_add::NetworkAdd,
-    network_remove::NetworkRemove,
-    network_modify::NetworkModify,
-    network_rename::NetworkRename,
-    network_connect::NetworkConnect,
-    network_disconnect::NetworkDisconnect,
-    tags_set::TagsSet,
-    tags_del::TagsDel,
-    node_migrate::NodeMigrate,
-    node_evacuate::NodeEvacuate,
-    instance_move::InstanceMove,
-    disks_recreate::DisksRecreate,
-    cluster_rename::ClusterRename,
-    cluster_verify::ClusterVerify,
-    backup_remove::BackupRemove,
+    cluster::init::ClusterInit,
+    cluster::master_failover::MasterFailover,
+    node::add::NodeAdd,
+    node::remove::NodeRemove,
+    instance::add::InstanceAdd,
+    backup::export::BackupExport,
+    instance::start::InstanceStart,
+    instance::shutdown::InstanceShutdown,
+    instance::modify::InstanceModify,
+    instance::failover::InstanceFailover,
+    instance::remove::InstanceRemove,
+    mirror::add::MirrorAdd,
+    mirror::remove::MirrorRemove,
+    disk::replace::DisksReplace,
+    cluster::modify::ClusterModify,
+    cluster::destroy::ClusterDestroy,
+    node::modify::NodeModify,
+    certificate::renew::CertificatesRenew,
+    certificate::client_sign::ClientCertificateSign,
+    certificate::client_revoke::ClientCertificateRevoke,
+    job::repair::JobRepair,
+    instance::reboot::InstanceReboot,
+    instance::reinstall::InstanceReinstall,
+    instance::rename::InstanceRename,
+    disk::grow::DiskGrow,
+    instance::migrate::InstanceMigrate,
+    mirror::settle::MirrorsSettle,
+    mirror::sync::MirrorsSync,
+    group::add::GroupAdd,
+    group::modify::GroupModify,
+    group::remove::GroupRemove,
+    group::rename::GroupRename,
+    group::assign_nodes::GroupAssignNodes,
+    network::add::NetworkAdd,
+    network::remove::NetworkRemove,
+    network::modify::NetworkModify,
+    network::rename::NetworkRename,
+    network::connect::NetworkConnect,
+    network::disconnect::NetworkDisconnect,
+    tags::set::TagsSet,
+    tags::del::TagsDel,
+    node::migrate::NodeMigrate,
+    node::evacuate::NodeEvacuate,
+    instance::r#move::InstanceMove,
+    disk::recreate::DisksRecreate,
+    cluster::rename::ClusterRename,
+    cluster::verify::ClusterVerify,
+    backup::remove::BackupRemove,
 }
 
-pub use bounds::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX};
-pub use cluster_modify::OnErrorChange;
+pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
+pub(crate) use cluster::master_failover::master_edits;
+pub use cluster::modify::OnErrorChange;
 pub use common::{JobFacts, cluster_for, hook_directories, used_directories};
-pub use fencing::{lost_host_steps, steps_for_guests};
-pub use hook_limits::{DirectoryChange, HookLimitsChange};
-pub use import::{ImportSource, Omitted};
-pub use instance_modify::IpChange;
-pub use instance_reboot::RebootKind;
-pub use instance_shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
-pub use job_repair::Repair;
-pub(crate) use master_failover::master_edits;
-pub use network_modify::Change;
-pub use node_evacuate::EvacuationScope;
-pub use unused_directory::UnusedDirectory;
+pub use hooks::unused_directory::UnusedDirectory;
+pub use instance::bounds::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX};
+pub use instance::import::{ImportSource, Omitted};
+pub use instance::modify::IpChange;
+pub use instance::reboot::RebootKind;
+pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
+pub use job::repair::Repair;
+pub use network::modify::Change;
+pub use node::evacuate::EvacuationScope;
+pub use node::fencing::{lost_host_steps, steps_for_guests};

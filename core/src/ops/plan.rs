@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Op, copy_check::CopyCheck};
+use super::{Op, mirror::replica_check::CopyCheck};
 use crate::{
     calls::Call,
     edit::Edit,

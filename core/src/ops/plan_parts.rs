@@ -2,7 +2,9 @@
 
 use uuid::Uuid;
 
-use super::{CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, common, groups, networks};
+use super::{
+    CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, common, groups, network::allocation,
+};
 use crate::{
     calls::{Call, Image, MasterCall, NodeCall},
     disk_template::{DiskTemplate, Reach},
@@ -194,7 +196,7 @@ pub(super) fn next_primary(
         }
         (Reach::AnyNode, Some(node)) => {
             groups::allocatable(cluster, common::node_with_disks(cluster, node)?)?;
-            networks::node_for(cluster, instance, node)?;
+            allocation::node_for(cluster, instance, node)?;
             Ok(node.clone())
         }
     }

@@ -1,4 +1,4 @@
-//! One operation is one file in `core/src/ops/`, one `mod` line, one message on the wire.
+//! One operation is one file in `core/src/ops/<object>/`, one row of the table, one message on the wire.
 
 use std::collections::BTreeSet;
 
@@ -19,18 +19,18 @@ fn on_the_wire() -> Vec<(String, String)> {
 fn every_operation_is_one_file_and_one_message() {
     let wire = on_the_wire();
     assert!(wire.len() >= 20, "{wire:?}");
-    let files: BTreeSet<String> = sources("rs")
-        .iter()
-        .filter(|source| source.text.contains("\nimpl Operation for "))
-        .filter_map(|source| {
-            source.path.strip_prefix("core/src/ops/")?.strip_suffix(".rs").map(str::to_owned)
-        })
-        .collect();
-    let fields: BTreeSet<String> = wire.iter().map(|(_, field)| field.clone()).collect();
-    assert_eq!(files, fields, "files of core/src/ops on the left, messages on the right");
-    let table = read("core/src/ops/mod.rs");
-    for (message, field) in &wire {
-        assert_eq!(table.matches(&format!("\nmod {field};")).count(), 1, "one mod line for {field}");
-        assert!(table.contains(message.as_str()), "{message} has a row");
+    let table = read("core/src/ops/mod.rs").replace("r#", "");
+    let mut operations = BTreeSet::new();
+    for source in sources("rs") {
+        let Some(path) = source.path.strip_prefix("core/src/ops/") else { continue };
+        let names: Vec<&str> =
+            source.text.lines().filter_map(|line| line.strip_prefix("impl Operation for ")).collect();
+        assert!(names.len() <= 1, "{path} has several operations");
+        let Some(name) = names.first().map(|name| name.trim_end_matches(" {")) else { continue };
+        let row = format!("    {}::{name},\n", path.trim_end_matches(".rs").replace('/', "::"));
+        assert!(table.contains(&row), "the table lacks {row}");
+        operations.insert(name.to_owned());
     }
+    let messages: BTreeSet<String> = wire.into_iter().map(|(message, _)| message).collect();
+    assert_eq!(operations, messages, "operations of core/src/ops on the left, messages on the right");
 }

@@ -7,6 +7,8 @@
 mod instance;
 mod network;
 mod node;
+pub(super) mod points;
+pub(super) mod unused_directory;
 
 use super::{CheckInput, HookNodes, Plan, common};
 use crate::{

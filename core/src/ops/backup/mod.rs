@@ -1,0 +1,4 @@
+//! Operations on exports of instances.
+
+pub(super) mod export;
+pub(super) mod remove;

@@ -1,0 +1,93 @@
+//! OP_CLIENT_CERTIFICATE_SIGN: a remote client gets a certificate with a role.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    calls::{Call, MasterCall},
+    certificates::ClientRole,
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::{Client, Cluster},
+    names::ClientName,
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts},
+};
+
+/// Signs a client's request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientCertificateSign {
+    pub name: ClientName,
+    pub role: ClientRole,
+    /// Whether it may ask for people who have logged in to it.
+    pub is_gateway: bool,
+    /// PKCS#10, DER, hexadecimal.
+    pub csr_hex: String,
+}
+
+impl Operation for ClientCertificateSign {
+    const ROW: Row = Row {
+        op_id: "OP_CLIENT_CERTIFICATE_SIGN",
+        title: "certificate for client",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-cluster client-cert sign",
+        hooks1: None,
+        hooks2: None,
+    };
+    /// The client; its certificate is not signed yet.
+    type Checked = Client;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Client(&self.name))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {
+        if given.cluster.clients.contains_key(&self.name) {
+            return Err(Refusal(format!(
+                "there is a client {} already: revoke its certificate first",
+                self.name
+            )));
+        }
+        Ok(Client {
+            name: self.name.clone(),
+            uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
+            role: self.role,
+            is_gateway: self.is_gateway,
+            fingerprint: String::new(),
+            created_ms: given.context.now_ms,
+        })
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, client: &Client) -> Plan {
+        let sign = MasterCall::ClientSign {
+            uuid: client.uuid,
+            role: client.role,
+            is_gateway: client.is_gateway,
+            csr_hex: self.csr_hex.clone(),
+        };
+        // A certificate whose fingerprint was not committed opens nothing.
+        Plan::new().harmless(Call::Master(sign)).edit(Edit::ClientPut { client: client.clone() })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let name = ClientName::parse("backup").expect("a label");
+        let role = ClientRole::Operator;
+        let op = ClientCertificateSign { name, role, is_gateway: false, csr_hex: "3000".to_owned() };
+        vec![(examples::cluster(), examples::context(), op)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let (cluster, context, op) = ClientCertificateSign::examples().remove(0);
+        let op = ClientCertificateSign { name: ClientName::parse("ci").unwrap(), ..op };
+        examples::refused(&op, &cluster, &context, &cluster.master, "there is a client ci already");
+    }
+}

@@ -1,0 +1,155 @@
+//! OP_INIT_CLUSTER: makes the cluster, with the local node as its master.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    calls::{Call, MasterCall},
+    edit::Edit,
+    hooks::{Env, HooksVersion},
+    hypervisor::HypervisorKind,
+    locks::Locks,
+    master_address::MasterAddress,
+    model::{Cluster, Node},
+    names::ClusterName,
+    ops::{
+        CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
+        Row, Submitter, addresses, examples, hooks,
+    },
+};
+
+/// Makes a cluster of the local node alone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterInit {
+    /// The new cluster's name.
+    pub name: ClusterName,
+    pub hypervisor: HypervisorKind,
+    /// Of the interface to its scripts.
+    pub hooks_version: HooksVersion,
+    /// Taken by a job of its own, once there is a cluster.
+    pub master_address: Option<MasterAddress>,
+}
+
+/// What check proved: the cluster that was drawn at submit, and its one node.
+#[derive(Debug)]
+pub struct Checked {
+    cluster: Box<Cluster>,
+    node: Node,
+}
+
+impl Operation for ClusterInit {
+    const ROW: Row = Row {
+        op_id: "OP_INIT_CLUSTER",
+        title: "creation of cluster",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Local,
+        command: "gnt-cluster init",
+        hooks1: Some(HookRow::both("cluster-init", "OP_CLUSTER_INIT", hooks::MASTER)),
+        hooks2: Some(HookRow::post_only("cluster-init", "OP_CLUSTER_POST_INIT", hooks::MASTER)),
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::cluster()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let Some(cluster) = &given.context.new_cluster else {
+            return Err(Refusal(format!("there is a cluster already: {}", given.cluster.name)));
+        };
+        if cluster.name != self.name {
+            return Err(Refusal(format!(
+                "the new cluster was prepared as {}, not as {}: submit again",
+                cluster.name, self.name
+            )));
+        }
+        let node = cluster.nodes.get(given.local).filter(|_| cluster.master == *given.local);
+        let node = node.ok_or_else(|| {
+            Refusal(format!("the local node {} is not the new cluster's master", given.local))
+        })?;
+        if let Some(address) = &self.master_address {
+            addresses::master_address_free(cluster, address.ip.ip())?;
+        }
+        Ok(Checked { cluster: cluster.clone(), node: node.clone() })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        match given.cluster.hooks.version {
+            HooksVersion::V1 => {
+                let env = {
+                    // CLUSTER and MASTER are common variables.
+                    Env::new()
+                };
+                Hooks::on(HookNodes::both(vec![checked.cluster.master.clone()])).with(env)
+            }
+            HooksVersion::V2 => {
+                Hooks::cluster(given).at(HookNodes::both(vec![checked.cluster.master.clone()]))
+            }
+        }
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let node = &checked.node;
+        let sign = MasterCall::LocalNodeSign {
+            node: node.name.clone(),
+            uuid: node.uuid,
+            addresses: node.addresses(),
+            hypervisor: checked.cluster.hypervisor.clone(),
+            hooks_version: checked.cluster.hooks.version,
+        };
+        let address = self
+            .master_address
+            .clone()
+            .map(|address| FollowUp { op: ClusterModify::of_address(address).into(), after: None });
+        Plan { follow_ups: address.into_iter().collect(), ..Plan::new() }
+            .step(
+                Call::Master(MasterCall::CaCreate { cluster: checked.cluster.uuid }),
+                Call::Master(MasterCall::CaRemove),
+            )
+            .step(Call::Master(sign), Call::Master(MasterCall::LocalNodeLeave))
+            .edit(Edit::ClusterCreate { cluster: checked.cluster.clone() })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let cluster = examples::new_cluster();
+        let context =
+            crate::ops::SubmitContext { new_cluster: Some(Box::new(cluster.clone())), ..examples::context() };
+        let op = ClusterInit {
+            name: cluster.name.clone(),
+            hypervisor: HypervisorKind::Fake,
+            hooks_version: HooksVersion::V1,
+            master_address: None,
+        };
+        let with_address = ClusterInit { master_address: Some(examples::master_address()), ..op.clone() };
+        [op, with_address].map(|op| (cluster.clone(), context.clone(), op)).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let (cluster, context, op) = ClusterInit::examples().remove(0);
+        examples::refused(
+            &op,
+            &cluster,
+            &examples::context(),
+            &cluster.master,
+            "there is a cluster already: dev",
+        );
+        let other = ClusterInit { name: ClusterName::parse("other").unwrap(), ..op.clone() };
+        examples::refused(&other, &cluster, &context, &cluster.master, "prepared as dev, not as other");
+        examples::refused(
+            &op,
+            &cluster,
+            &context,
+            &examples::node_name("node9"),
+            "not the new cluster's master",
+        );
+    }
+}

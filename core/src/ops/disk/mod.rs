@@ -1,0 +1,5 @@
+//! Operations on an instance's disks.
+
+pub(super) mod grow;
+pub(super) mod recreate;
+pub(super) mod replace;

@@ -1,0 +1,84 @@
+//! OP_GROUP_ADD: makes a group of nodes, still without any.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    edit::Edit,
+    groups::{AllocPolicy, Group},
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::GroupName,
+    ops::{
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, groups, hooks, plan_parts,
+    },
+    tags::Tags,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupAdd {
+    pub name: GroupName,
+    /// Whether its nodes get new instances.
+    pub alloc_policy: AllocPolicy,
+}
+
+impl Operation for GroupAdd {
+    const ROW: Row = Row {
+        op_id: "OP_GROUP_ADD",
+        title: "addition of group",
+        object: ObjectKind::Group,
+        submitter: Submitter::Operator,
+        command: "gnt-group add",
+        hooks1: None,
+        hooks2: Some(HookRow::both("group-add", "OP_GROUP_ADD", hooks::MASTER)),
+    };
+    type Checked = Group;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Group(&self.name))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
+        groups::name_free(given.cluster, &self.name)?;
+        Ok(Group {
+            uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
+            name: self.name.clone(),
+            alloc_policy: self.alloc_policy,
+            tags: Tags::default(),
+        })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, group: &Group) -> Hooks {
+        Hooks::on_master(given, HookObject::Group(Box::new(group.clone())))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, group: &Group) -> Plan {
+        Plan::new().edit(Edit::GroupPut { group: group.clone() })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let name = examples::group_name("rack9");
+        let second = GroupAdd { name: name.clone(), alloc_policy: AllocPolicy::Preferred };
+        let more = GroupAdd { name, alloc_policy: AllocPolicy::LastResort };
+        vec![
+            (examples::cluster(), examples::context(), second),
+            (examples::networked(), examples::context(), more),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let (cluster, context, op) = GroupAdd::examples().remove(1);
+        let op = GroupAdd { name: examples::group_name("rack2"), ..op };
+        examples::refused(&op, &cluster, &context, &cluster.master, "there is a group rack2 already");
+    }
+}

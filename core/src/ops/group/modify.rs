@@ -1,0 +1,92 @@
+//! OP_GROUP_MODIFY: whether a group's nodes get new instances.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    edit::Edit,
+    groups::{AllocPolicy, Group},
+    hooks::Env,
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::GroupName,
+    ops::{
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, groups, hooks,
+    },
+};
+
+/// Changes a group; what is absent stays.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupModify {
+    pub name: GroupName,
+    /// Whether its nodes get new instances.
+    pub alloc_policy: Option<AllocPolicy>,
+}
+
+/// The group before and after.
+#[derive(Debug)]
+pub struct Checked {
+    before: Group,
+    after: Group,
+}
+
+impl Operation for GroupModify {
+    const ROW: Row = Row {
+        op_id: "OP_GROUP_MODIFY",
+        title: "change of group",
+        object: ObjectKind::Group,
+        submitter: Submitter::Operator,
+        command: "gnt-group modify",
+        hooks1: None,
+        hooks2: Some(HookRow::both("group-modify", "OP_GROUP_SET_PARAMS", hooks::MASTER)),
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Group(&self.name))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let before = groups::group(given.cluster, &self.name)?.clone();
+        let Some(alloc_policy) = self.alloc_policy else {
+            return Err(Refusal("nothing to change: give an allocation policy".to_owned()));
+        };
+        Ok(Checked { after: Group { alloc_policy, ..before.clone() }, before })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let policy = self.alloc_policy.map_or("", AllocPolicy::as_str);
+        Hooks::on_master(given, HookObject::Group(Box::new(checked.before.clone())))
+            .with(Env::new().set("NEW_ALLOC_POLICY", policy))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
+        Plan::new().edit(Edit::GroupPut { group: checked.after.clone() })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let name = examples::group_name("rack2");
+        let op = GroupModify { name, alloc_policy: Some(AllocPolicy::Unallocable) };
+        vec![(examples::networked(), examples::context(), op)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let (cluster, context, op) = GroupModify::examples().remove(0);
+        let check = |op: GroupModify, text: &str| {
+            examples::refused(&op, &cluster, &context, &cluster.master, text);
+        };
+        check(GroupModify { alloc_policy: None, ..op.clone() }, "nothing to change");
+        let name = examples::group_name("rack3");
+        check(GroupModify { name, ..op }, "there is no group rack3; did you mean rack2?");
+    }
+}

@@ -1,0 +1,263 @@
+//! Hook points beside an operation's own directories: the global ones of every operation, those of a failed one, and
+//! those of events that are no operation, such as another host taking the master address.
+
+use crate::{
+    hooks::{Env, HookPhase, HooksVersion},
+    master_address::MasterAddress,
+    model::Cluster,
+    ops::{JobFacts, ObjectKind, Op, Row},
+};
+
+/// The prefix of the directories that every operation runs on the master: `global-pre.d`, `global-post.d`.
+pub const GLOBAL_PREFIX: &str = "global";
+
+/// The prefix of the directory that may refuse a new set of the cluster's hooks on a node: `hooks-sync-pre.d`.
+pub const SYNC_PREFIX: &str = "hooks-sync";
+/// What its scripts see beside the common variables: name without prefix, and meaning.
+pub const SYNC_VARIABLES: [(&str, &str); 3] = [
+    ("HOOK_SET_OLD", "the digest of the set in use on this node; empty where there is none"),
+    ("HOOK_SET_NEW", "the digest of the set that is to be used"),
+    ("HOOK_SET_PATH", "the directory in which the new set lies on this node"),
+];
+
+/// A host takes the master address, or gives it up: scripts run there before and after it, and are only logged. The codes are
+/// those that Ganeti exports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AddressPoint {
+    /// `master-ip-turnup` means `master-ip-turnup-pre.d` and `master-ip-turnup-post.d`.
+    pub prefix: &'static str,
+    op_code: &'static str,
+    /// What it does to the address, in words.
+    pub does: &'static str,
+}
+
+pub const ADDRESS_TAKEN: AddressPoint =
+    AddressPoint { prefix: "master-ip-turnup", op_code: "OP_CLUSTER_IP_TURNUP", does: "takes" };
+pub const ADDRESS_GIVEN_UP: AddressPoint =
+    AddressPoint { prefix: "master-ip-turndown", op_code: "OP_CLUSTER_IP_TURNDOWN", does: "gives up" };
+
+/// What scripts of [`AddressPoint`]s see beside the common variables: name without prefix, and meaning.
+pub const ADDRESS_VARIABLES: [(&str, &str); 4] = [
+    ("MASTER_NETDEV", "the network device that has the master address"),
+    ("MASTER_IP", "the master address"),
+    ("MASTER_NETMASK", "the length of its network's prefix, such as 24"),
+    ("CLUSTER_IP_VERSION", "4 or 6"),
+];
+
+/// An event that is no operation: its scripts run on the master and are only logged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EventPoint {
+    /// `config-update` means `config-update-post.d`.
+    pub prefix: &'static str,
+    /// When it runs, in words.
+    pub when: &'static str,
+    /// Variables of its own, without prefix, with what they are.
+    pub own: &'static [(&'static str, &'static str)],
+}
+
+const NODE_NAME: (&str, &str) = ("NODE_NAME", "the node");
+const FACTS_PATH: (&str, &str) = ("FACTS_PATH", "a file with what the node said, JSON, gone after the run");
+const OS_NAME: (&str, &str) = ("NODE_OS_NAME", "its host's operating system; may be empty");
+const OS_VERSION: (&str, &str) = ("NODE_OS_VERSION", "the system's version; may be empty");
+const OS_SP: (&str, &str) = ("NODE_OS_SP", "the system's service pack or patch level; may be empty");
+const OS_STRING: (&str, &str) = ("NODE_OS_STRING", "the system and its version in a line; may be empty");
+const IPS: (&str, &str) = ("NODE_IPS", "its host's addresses, a blank between; may be empty");
+
+/// All events that run a directory.
+pub const EVENT_POINTS: [EventPoint; 4] = [
+    EventPoint {
+        prefix: "config-update",
+        when: "after a change of the configuration was committed; changes close together are one run",
+        own: &[("CONFIG_SERIAL", "the configuration's serial number")],
+    },
+    EventPoint {
+        prefix: "node-pending",
+        when: "when a node has asked to join",
+        own: &[
+            NODE_NAME,
+            ("NODE_PIP", "its address"),
+            OS_NAME,
+            OS_VERSION,
+            OS_SP,
+            OS_STRING,
+            IPS,
+            FACTS_PATH,
+        ],
+    },
+    EventPoint {
+        prefix: "node-enrol-failed",
+        when: "when a node's request to join could not be processed",
+        own: &[
+            ("NODE_NAME", "the name that it gave; may be empty"),
+            ("NODE_PIP", "the address that it came from"),
+            FACTS_PATH,
+            ("ERROR_MESSAGE_PATH", "a file with the reason, gone after the run"),
+        ],
+    },
+    EventPoint {
+        prefix: "node-facts",
+        when: "when a node's facts have changed",
+        own: &[NODE_NAME, OS_NAME, OS_VERSION, OS_SP, OS_STRING, IPS, FACTS_PATH],
+    },
+];
+
+/// What scripts see after every operation, beside what it tells before: name without prefix, meaning, and whether it is
+/// there after a success too. Global scripts, and those of a failed operation, see all of them; an operation's own post
+/// scripts those of a success, where the interface version tells them ([`HooksVersion::tells_of_job`]).
+pub const AFTER_VARIABLES: [(&str, &str, bool); 6] = [
+    ("JOB_STARTED", "when the job began, ISO 8601 in UTC", true),
+    ("JOB_ENDED", "when all that the operation does was done or undone", true),
+    ("POST_NODES_COUNT", "on how many nodes something was done", true),
+    ("POST_NODES_PATH", "a file with the names of these nodes, one a line, gone after the run", true),
+    ("POST_STATUS", "success, error, canceled or disappeared", false),
+    ("ERROR_MESSAGE_PATH", "a file with the error's text, gone after the run", false),
+];
+
+/// The points of the master address that a version has, each with its phases.
+pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoint, HookPhase)> {
+    let points = match version {
+        HooksVersion::V1 => &[][..],
+        HooksVersion::V2 => &[ADDRESS_TAKEN, ADDRESS_GIVEN_UP][..],
+    };
+    points.iter().flat_map(|point| [HookPhase::Pre, HookPhase::Post].map(|phase| (*point, phase)))
+}
+
+/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`] and [`SYNC_PREFIX`].
+pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
+    let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
+    let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
+    let address = address_points(version).map(|(point, phase)| phase.directory(point.prefix));
+    global.into_iter().chain(events).chain(address).chain([HookPhase::Pre.directory(SYNC_PREFIX)])
+}
+
+/// What every script sees, whatever it is run for.
+fn cluster_env(cluster: Option<&Cluster>, object: ObjectKind, prefix: &str) -> Env {
+    let version = cluster.map_or(HooksVersion::default(), |cluster| cluster.hooks.version);
+    Env::new()
+        .set("HOOKS_VERSION", version.value())
+        .set("HOOKS_PATH", prefix)
+        .set("CLUSTER", cluster.map(|cluster| cluster.name.as_str()).unwrap_or_default())
+        .set("MASTER", cluster.map(|cluster| cluster.master.as_str()).unwrap_or_default())
+        .set("OBJECT_TYPE", object.as_str())
+}
+
+/// What every script of an operation sees, its own or a global one, but for the phase. Without a target the operation is
+/// about the cluster.
+pub(crate) fn operation_env(row: &Row, target: String, cluster: Option<&Cluster>, job: &JobFacts<'_>) -> Env {
+    let version = cluster.map_or(HooksVersion::default(), |cluster| cluster.hooks.version);
+    let env = cluster_env(cluster, row.object, row.prefix_in(version).unwrap_or(GLOBAL_PREFIX));
+    let target = match env.get("CLUSTER") {
+        Some(cluster) if target.is_empty() => cluster.to_owned(),
+        Some(_) | None => target,
+    };
+    env.set("OP_ID", row.op_id)
+        .set("OP_CODE", row.code_in(version))
+        .set("OP_TARGET", target)
+        .set("JOB_ID", job.id.to_string())
+        .set("JOB_USER", job.user)
+        .set("JOB_REASON", job.reason)
+        .flag("DRY_RUN", job.dry_run)
+}
+
+/// What scripts see of a job that was not prepared: it was refused, or was over before it began.
+pub fn job_env(op: &Op, cluster: Option<&Cluster>, job: &JobFacts<'_>) -> Env {
+    operation_env(op.row(), op.target(), cluster, job)
+}
+
+/// What scripts see of an event.
+pub fn event_env(prefix: &str, cluster: &Cluster, own: Env) -> Env {
+    let object = if own.get("NODE_NAME").is_some() { ObjectKind::Node } else { ObjectKind::Cluster };
+    cluster_env(Some(cluster), object, prefix)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Post))
+        .with(own)
+}
+
+/// What scripts see of the master address.
+pub fn address_env(
+    point: AddressPoint,
+    phase: HookPhase,
+    cluster: &Cluster,
+    MasterAddress { netdev, ip }: &MasterAddress,
+) -> Env {
+    cluster_env(Some(cluster), ObjectKind::Cluster, point.prefix)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(phase))
+        .set("OP_ID", point.op_code)
+        .set("OP_CODE", point.op_code)
+        .set("OP_TARGET", cluster.name.as_str())
+        .set("MASTER_NETDEV", netdev)
+        .set("MASTER_IP", ip.ip().to_string())
+        .set("MASTER_NETMASK", ip.prefix().to_string())
+        .set("CLUSTER_IP_VERSION", if ip.ip().is_ipv4() { "4" } else { "6" })
+}
+
+/// What `hooks-sync-pre.d` sees as the operation, which is none.
+const SYNC_OP_ID: &str = "OP_HOOKS_SYNC";
+
+/// What scripts of [`SYNC_PREFIX`] see, without what the node adds ([`SYNC_VARIABLES`] among it).
+pub fn sync_env(cluster: &Cluster, user: &str) -> Env {
+    cluster_env(Some(cluster), ObjectKind::Cluster, SYNC_PREFIX)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
+        .set("OP_ID", SYNC_OP_ID)
+        .set("OP_CODE", SYNC_OP_ID)
+        .set("OP_TARGET", cluster.name.as_str())
+        .set("JOB_ID", "0")
+        .set("JOB_USER", user)
+        .set("JOB_REASON", "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::examples;
+
+    #[test]
+    fn directories_of_points() {
+        let names: Vec<String> = point_directories(HooksVersion::V2).collect();
+        let all = [
+            "global-pre.d",
+            "global-post.d",
+            "config-update-post.d",
+            "node-pending-post.d",
+            "node-enrol-failed-post.d",
+            "node-facts-post.d",
+            "master-ip-turnup-pre.d",
+            "master-ip-turnup-post.d",
+            "master-ip-turndown-pre.d",
+            "master-ip-turndown-post.d",
+            "hooks-sync-pre.d",
+        ];
+        assert_eq!(names, all);
+        let of_both: Vec<String> = point_directories(HooksVersion::V1).collect();
+        let of_both_right: Vec<&str> =
+            all.into_iter().filter(|name| !name.starts_with("master-ip-")).collect();
+        assert_eq!(of_both, of_both_right);
+    }
+
+    #[test]
+    fn scripts_see_the_master_address_as_in_ganeti() {
+        let mut cluster = examples::cluster();
+        cluster.hooks.version = HooksVersion::V2;
+        let mut address = examples::master_address();
+        let env = address_env(ADDRESS_TAKEN, HookPhase::Pre, &cluster, &address);
+        for (name, right) in [
+            ("CLUSTER", "dev"),
+            ("MASTER", "node1"),
+            ("OBJECT_TYPE", "CLUSTER"),
+            ("HOOKS_PATH", "master-ip-turnup"),
+            ("HOOKS_PHASE", "pre"),
+            ("HOOKS_VERSION", "2"),
+            ("OP_CODE", "OP_CLUSTER_IP_TURNUP"),
+            ("MASTER_NETDEV", "eth0"),
+            ("MASTER_IP", "192.0.2.100"),
+            ("MASTER_NETMASK", "24"),
+            ("CLUSTER_IP_VERSION", "4"),
+        ] {
+            assert_eq!(env.get(name), Some(right), "{name}");
+        }
+        address.ip = "2001:db8::a".parse().unwrap();
+        let env = address_env(ADDRESS_GIVEN_UP, HookPhase::Post, &cluster, &address);
+        let seen =
+            ["HOOKS_PATH", "HOOKS_PHASE", "MASTER_NETMASK", "CLUSTER_IP_VERSION"].map(|name| env.get(name));
+        assert_eq!(seen, ["master-ip-turndown", "post", "128", "6"].map(Some));
+    }
+}

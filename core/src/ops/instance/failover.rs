@@ -1,0 +1,386 @@
+//! OP_INSTANCE_FAILOVER: an instance is stopped, and goes on from its copies on the secondary node, with which its primary
+//! changes places; or on any node, where all see its disks.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    edit::Edit,
+    hooks::{Env, HooksVersion},
+    locks::{LockName, Locks},
+    model::{Cluster, CopyState, Disk, Instance, Mirror},
+    names::{InstanceName, NodeName},
+    ops::{
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
+        examples, hooks,
+        mirror::mirroring::{self, Copy, Starting},
+        node::fencing::{self, OldPrimary},
+        plan_parts,
+    },
+};
+
+/// What can be done where the copies miss writes.
+const ADVICE: &str = "wait until it is in sync again, or use it as it is with --ignore-consistency";
+
+/// What can be done where nobody has served a copy all the time.
+const ADVICE_UNSERVED: &str = "the guest may have gone on without it; where it did not, as when all nodes lost their power \
+                               at once, or what it misses is given up, --ignore-consistency goes on from it";
+
+/// Fails an instance over.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstanceFailover {
+    pub instance: InstanceName,
+    /// Where it goes; for one that has no secondary, as it can go to any node.
+    pub node: Option<NodeName>,
+    /// Goes on from copies that miss writes.
+    pub ignore_consistency: bool,
+    /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
+    pub fenced: bool,
+    /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
+}
+
+#[derive(Debug)]
+pub struct Checked {
+    before: Instance,
+    after: Instance,
+    /// Second copies of a disk on the new primary, which have no use there.
+    spare: Vec<Mirror>,
+    old_primary: OldPrimary,
+    warning: Option<String>,
+}
+
+/// Best first.
+fn rank(copy: &Mirror) -> u8 {
+    match copy.state {
+        CopyState::Consistent => 0,
+        CopyState::Stale => 1,
+        CopyState::Inconsistent => 2,
+    }
+}
+
+/// The disk after the change of places, and the copies that are left over.
+fn check_disk(
+    op: &InstanceFailover,
+    instance: &Instance,
+    disk: &Disk,
+) -> Result<(Disk, Vec<Mirror>), Refusal> {
+    let name = disk.name.as_str();
+    let mut copies = disk.mirrors.clone();
+    copies.sort_by_key(rank);
+    let mut copies = copies.into_iter();
+    let Some(taken) = copies.next() else {
+        return Err(Refusal(format!("disk {name} of {} has no copy: add a mirror first", instance.name)));
+    };
+    if taken.state != CopyState::Consistent && !op.ignore_consistency {
+        return Err(Refusal(format!(
+            "the copy of {name} on {} is {}: it misses writes (--ignore-consistency uses it as it is)",
+            taken.node,
+            taken.state.as_str()
+        )));
+    }
+    // Two equal files are equal the other way round too; of two that differ, the old primary's is the one left behind.
+    let state = match taken.state {
+        CopyState::Consistent => CopyState::Consistent,
+        CopyState::Stale | CopyState::Inconsistent => CopyState::Stale,
+    };
+    let old = Mirror { id: taken.id, node: instance.primary.clone(), uuid: disk.uuid, state };
+    Ok((Disk { uuid: taken.uuid, mirrors: vec![old], ..disk.clone() }, copies.collect()))
+}
+
+/// The copies that the guest goes on from, and that hold everything as far as the configuration says.
+fn relied_on(op: &InstanceFailover, before: &Instance, after: &Instance) -> Vec<Copy> {
+    if op.ignore_consistency {
+        return Vec::new();
+    }
+    mirroring::copies(before, |copy| after.disks.iter().any(|disk| disk.uuid == copy.uuid))
+}
+
+impl Operation for InstanceFailover {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_FAILOVER",
+        title: "failover of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-instance failover",
+        hooks1: Some(HookRow::both("instance-failover", "OP_INSTANCE_FAILOVER", hooks::INSTANCE_NODES)),
+        hooks2: Some(HookRow::new(
+            "instance-failover",
+            "OP_INSTANCE_FAILOVER",
+            "the master and the new primary node",
+            hooks::MOVED,
+        )),
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        std::iter::once(KnownName::Instance(&mut self.instance))
+            .chain(self.node.as_mut().map(KnownName::Node))
+            .collect()
+    }
+
+    fn locks(&self) -> Locks {
+        let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
+        plan_parts::lock_next_primary(locks, self.node.as_ref())
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
+        let before = common::instance(given.cluster, &self.instance)?.clone();
+        let new_primary = plan_parts::next_primary(given.cluster, &before, self.node.as_ref())?;
+        let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
+        let old_primary = fencing::check_old_primary(given.cluster, &before, self.fenced)?;
+        let generation = before.generation + 1;
+        let mut after = Instance { primary: new_primary, generation, ..before.clone() };
+        let mut spare = Vec::new();
+        if before.template.has_copies() {
+            for disk in &mut after.disks {
+                let (turned, left) = check_disk(self, &before, disk)?;
+                *disk = turned;
+                spare.extend(left);
+            }
+        }
+        Ok(Checked { before, after, spare, old_primary, warning })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        match given.cluster.hooks.version {
+            HooksVersion::V1 => Hooks::instance(given, &checked.before)
+                .at(plan_parts::instance_nodes_and(given, &checked.before, &checked.after.primary))
+                .with(
+                    Env::new()
+                        .set("OLD_PRIMARY", checked.before.primary.as_str())
+                        .set("NEW_PRIMARY", checked.after.primary.as_str())
+                        .flag("IGNORE_CONSISTENCY", self.ignore_consistency),
+                ),
+            HooksVersion::V2 => {
+                let own = Env::new()
+                    .boolean("IGNORE_CONSISTENCY", self.ignore_consistency)
+                    .set(
+                        "SHUTDOWN_TIMEOUT",
+                        hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
+                    )
+                    .boolean("FAILOVER_CLEANUP", false);
+                let mut hooks = hooks::turned(given, &checked.before, &checked.after.primary).with(own);
+                // The old primary is not asked: often it is the reason of the failover.
+                hooks.nodes.pre = vec![given.cluster.master.clone(), checked.after.primary.clone()];
+                hooks
+            }
+        }
+    }
+
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let Checked { before, after, spare, old_primary, warning } = checked;
+        let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
+        plan.warnings.extend(warning.clone());
+        let on = relied_on(self, before, after);
+        let rely_on_server =
+            |plan| mirroring::plan_rely_on_server(plan, given.cluster, before, &on, ADVICE_UNSERVED);
+        match old_primary {
+            // A primary that does not answer fails the failover, lest the guest runs twice.
+            OldPrimary::Stops => {
+                let rely = |plan| mirroring::plan_rely(plan, given.cluster, before, &on, ADVICE);
+                if before.up {
+                    // Nothing is stopped in vain.
+                    plan = rely(plan);
+                }
+                plan = plan_parts::plan_stop(
+                    plan,
+                    given.cluster,
+                    before,
+                    plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
+                );
+                // A mirror may break off while the guest shuts down; then the guest goes on where it was.
+                plan = rely(plan);
+            }
+            // It can't be asked: the new one is, before anything is done, and once nothing is written any more.
+            OldPrimary::Fence { address, command } => {
+                plan = rely_on_server(plan);
+                plan = rely_on_server(fencing::plan_fence(plan, before, *address, command));
+            }
+            OldPrimary::Gone => plan = rely_on_server(plan),
+        }
+        // Nobody can say any more what an offline primary's file holds.
+        let mut turned = mirroring::stopped(given.cluster, before, after);
+        if after.up {
+            plan = plan_parts::plan_elsewhere(plan, given, after);
+            let how = Starting { force: false, undone: true };
+            plan = mirroring::plan_start(plan, given.cluster, Some(before), after, how);
+            turned = mirroring::started(given.cluster, Some(before), after);
+        }
+        plan = plan.edit(Edit::InstancePut { instance: Box::new(turned) });
+        for copy in spare {
+            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.uuid));
+        }
+        plan
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let failover = |cluster: Cluster, name: &str, ignore_consistency: bool| {
+            let instance = examples::instance_name(name);
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency,
+                fenced: false,
+                shutdown_timeout_s: None,
+            };
+            (cluster, examples::context(), op)
+        };
+        let (cluster, context, mut anywhere) = failover(examples::cluster(), "null1", false);
+        anywhere.node = Some(examples::node_name("node3"));
+        vec![
+            failover(examples::cluster(), "mail1", true),
+            failover(examples::cluster(), "db1", false),
+            failover(examples::offline("node2"), "mail1", true),
+            failover(examples::second_copy("mail1"), "mail1", true),
+            failover(examples::in_sync("mail1"), "mail1", false),
+            failover(examples::fenced("mail1"), "mail1", false),
+            (cluster, context.clone(), anywhere.clone()),
+            (
+                examples::shared(true),
+                context,
+                InstanceFailover { instance: examples::instance_name("web1"), ..anywhere },
+            ),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(cluster: &Cluster, name: &str, text: &str) {
+        let op = InstanceFailover {
+            instance: examples::instance_name(name),
+            node: None,
+            ignore_consistency: false,
+            fenced: false,
+            shutdown_timeout_s: None,
+        };
+        examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+    }
+
+    #[test]
+    fn refusals() {
+        let mut cluster = examples::cluster();
+        check(&cluster, "mail2", "there is no instance mail2");
+        check(&cluster, "web1", "web1 has the template file, and its disks are on node1 alone");
+        check(&cluster, "mail1", "the copy of sda on node3 is stale");
+        check(&examples::offline("node3"), "db1", "node node3 is marked offline");
+        let mut unfenced = examples::fenced("mail1");
+        unfenced.fence_command = None;
+        check(&unfenced, "mail1", "node node2 is marked offline, and its guests may still run: name a fence");
+        let db1 = cluster.instances.get_mut(&examples::instance_name("db1")).unwrap();
+        db1.disks[0].mirrors.clear();
+        check(&cluster, "db1", "db1 has no secondary node");
+    }
+
+    #[test]
+    fn what_any_node_can_run_goes_to_the_one_that_is_named() {
+        let (cluster, context, op) = InstanceFailover::examples().remove(6);
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let steps: Vec<String> = plan.steps.iter().map(|step| step.call.text()).collect();
+        assert_eq!(steps, ["stop null1", "start null1"]);
+        let [Edit::InstancePut { instance: after }] = &plan.edits[..] else { panic!("one edit") };
+        let before = &cluster.instances[&op.instance];
+        assert_eq!((after.primary.as_str(), after.generation), ("node3", before.generation + 1));
+        let check = |cluster: &Cluster, name: &str, node: Option<&str>, text: &str| {
+            let (instance, node) = (examples::instance_name(name), node.map(examples::node_name));
+            let op = InstanceFailover { instance, node, ..op.clone() };
+            examples::refused(&op, cluster, &context, &cluster.master, text);
+        };
+        check(
+            &cluster,
+            "null1",
+            None,
+            "null1 has no secondary node, and can go to any: name one with -n NODE",
+        );
+        check(&cluster, "null1", Some("node1"), "null1 is on node node1 already");
+        check(&cluster, "null1", Some("node9"), "there is no node node9");
+        check(&examples::drained("node3"), "null1", Some("node3"), "node node3 is drained");
+        check(&cluster, "db1", Some("node2"), "the copies of db1 are on node3, not on node2");
+        // Two guests on one disk would destroy it.
+        let mut away = examples::shared(true);
+        away.nodes.get_mut(&examples::node_name("node1")).unwrap().offline = true;
+        check(&away, "web1", Some("node3"), "node node1 is marked offline, and its guests may still run");
+    }
+
+    #[test]
+    fn an_offline_primary_is_fenced_by_the_sites_command_or_by_the_operator() {
+        let steps = |cluster: &Cluster, fenced: bool| -> Vec<String> {
+            let instance = examples::instance_name("mail1");
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency: false,
+                fenced,
+                shutdown_timeout_s: None,
+            };
+            let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
+            prepared.plan.steps.iter().map(|step| step.call.text()).collect()
+        };
+        let cluster = examples::fenced("mail1");
+        let ask = "ask whether copies are still served to node2";
+        assert_eq!(steps(&cluster, false), [ask, "fence node2", ask, "start mail1"]);
+        assert_eq!(steps(&cluster, true), [ask, "start mail1"]);
+        let mut down = cluster;
+        down.instances.get_mut(&examples::instance_name("mail1")).unwrap().up = false;
+        assert_eq!(
+            steps(&down, true),
+            Vec::<String>::new(),
+            "its copies are what they were when it was stopped"
+        );
+    }
+
+    #[test]
+    fn the_primary_is_asked_what_its_mirrors_do_before_and_after_its_guest_is_stopped() {
+        let steps = |cluster: &Cluster, ignore_consistency: bool| -> Vec<String> {
+            let instance = examples::instance_name("mail1");
+            let op = InstanceFailover {
+                instance,
+                node: None,
+                ignore_consistency,
+                fenced: false,
+                shutdown_timeout_s: None,
+            };
+            let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
+            prepared.plan.steps.iter().take(3).map(|step| step.call.text()).collect()
+        };
+        let ask = "ask what the mirrors do";
+        let mut cluster = examples::in_sync("mail1");
+        assert_eq!(steps(&cluster, false), [ask, "stop mail1", ask]);
+        assert_eq!(steps(&cluster, true)[0], "stop mail1");
+        cluster.instances.get_mut(&examples::instance_name("mail1")).unwrap().up = false;
+        assert_eq!(steps(&cluster, false), ["stop mail1", ask]);
+    }
+
+    #[test]
+    fn the_nodes_and_their_files_change_places() {
+        for (cluster, context, op) in InstanceFailover::examples() {
+            let before = cluster.instances[&op.instance].clone();
+            if !before.template.has_copies() {
+                continue;
+            }
+            let prepared = examples::prepared(&op, &cluster, &context, &cluster.master);
+            let [Edit::InstancePut { instance: after }] = &prepared.plan.edits[..] else {
+                panic!("one edit")
+            };
+            let left_behind = cluster.nodes[&before.primary].offline;
+            assert_eq!(after.generation, before.generation + 1);
+            assert_eq!(after.primary, before.secondaries()[0]);
+            assert_eq!(after.secondaries(), std::slice::from_ref(&before.primary));
+            for (new, old) in after.disks.iter().zip(&before.disks) {
+                assert_eq!(new.mirrors[0].uuid, old.uuid);
+                assert_eq!(new.uuid, old.mirrors[0].uuid);
+                assert_eq!(new.mirrors[0].id, old.mirrors[0].id);
+                let expected = if left_behind { CopyState::Stale } else { old.mirrors[0].state };
+                assert_eq!(new.mirrors[0].state, expected);
+            }
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! OP_INSTANCE_MOVE: an instance without copies goes to another node; it is down while its disks are copied there. Those that
+//! all nodes see stay where they are.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    calls::Image,
+    disk_template::Reach,
+    edit::Edit,
+    hooks::Env,
+    locks::{LockName, Locks},
+    model::{Cluster, Instance},
+    names::{InstanceName, NodeName},
+    ops::{
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        Submitter, common, examples, hooks, network::allocation, plan_parts,
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstanceMove {
+    pub instance: InstanceName,
+    pub node: NodeName,
+}
+
+#[derive(Debug)]
+pub struct Checked {
+    before: Instance,
+    after: Instance,
+}
+
+/// What has nothing on its node can leave one that is marked offline.
+fn check_left(before: &Instance) -> Result<(), Refusal> {
+    let (name, node) = (&before.name, &before.primary);
+    if before.up {
+        return Err(Refusal(format!(
+            "node {node} is marked offline, and {name} is up there: gnt-instance shutdown marks it down first"
+        )));
+    }
+    if before.template.reach() == Reach::Primary {
+        return Err(Refusal(format!(
+            "node {node} is marked offline, and has the disks of {name}: gnt-instance recreate-disks -n NODE makes them \
+             anew elsewhere, empty"
+        )));
+    }
+    Ok(())
+}
+
+impl Operation for InstanceMove {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_MOVE",
+        title: "move of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-instance move",
+        hooks1: None,
+        hooks2: Some(HookRow::both(
+            "instance-move",
+            "OP_INSTANCE_MOVE",
+            "the master, the instance's primary node and the new one",
+        )),
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Instance(&mut self.instance), KnownName::Node(&mut self.node)]
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster()
+            .exclusive(LockName::Instance(&self.instance))
+            .shared(LockName::Node(&self.node))
+            .shared(LockName::InstanceNetworks)
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let before = common::instance(given.cluster, &self.instance)?.clone();
+        if before.template.has_copies() {
+            return Err(Refusal(format!(
+                "{} has the template {}: replace its secondary by {} (replace-disks -n) and migrate it or fail it over",
+                self.instance,
+                before.template.as_str(),
+                self.node
+            )));
+        }
+        if common::node(given.cluster, &before.primary)?.offline {
+            check_left(&before)?;
+        } else {
+            plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        }
+        if self.node == before.primary {
+            return Err(Refusal(format!("{} is on node {} already", self.instance, self.node)));
+        }
+        common::node_for_instances(given.cluster, &self.node)?;
+        allocation::node_for(given.cluster, &before, &self.node)?;
+        let generation = before.generation + 1;
+        let mut after = Instance { primary: self.node.clone(), generation, ..before.clone() };
+        if before.template.reach() == Reach::Primary {
+            for (index, disk) in after.disks.iter_mut().enumerate() {
+                disk.uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + index);
+            }
+        }
+        Ok(Checked { before, after })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let before = &checked.before;
+        let nodes = vec![given.cluster.master.clone(), before.primary.clone(), self.node.clone()];
+        let own = Env::new()
+            .set("TARGET_NODE", self.node.as_str())
+            .set("SHUTDOWN_TIMEOUT", hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS));
+        Hooks::instance(given, before).at(HookNodes::both(nodes)).with(own)
+    }
+
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let Checked { before, after } = checked;
+        let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
+        let copied = || before.disks.iter().zip(&after.disks).filter(|(old, new)| old.uuid != new.uuid);
+        for (_, disk) in copied() {
+            plan = plan_parts::plan_disk(plan, after.template, &after.primary, disk.uuid, disk.size_mib);
+        }
+        if common::node_online(given.cluster, &before.primary).is_ok() {
+            // Also where nobody wants it up: a guest that runs all the same would write to what is copied.
+            plan = plan_parts::plan_stop(plan, given.cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
+        }
+        let image = |uuid: Uuid| Image::Disk { disk: uuid };
+        for (old, new) in copied() {
+            let (from, to) = ((&before.primary, image(old.uuid)), (&after.primary, image(new.uuid)));
+            plan = plan.harmless(plan_parts::copy(from, to));
+        }
+        if after.up {
+            plan = plan_parts::plan_elsewhere(plan, given, after);
+            let start = plan_parts::guest_start(given.cluster, after, false);
+            plan = plan.step(start, plan_parts::guest_stop(after, plan_parts::SHUTDOWN_TIMEOUT_MS));
+        }
+        plan = plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) });
+        for (old, _) in copied() {
+            plan = plan.cleanup(plan_parts::disk_remove(&before.primary, old.uuid));
+        }
+        plan
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let moved = |cluster: Cluster, name: &str, node: &str| {
+            let (instance, node) = (examples::instance_name(name), examples::node_name(node));
+            (cluster, examples::context(), InstanceMove { instance, node })
+        };
+        let mut down = examples::cluster();
+        down.instances.get_mut(&examples::instance_name("web1")).expect("it is an example").up = false;
+        let mut left = examples::offline("node1");
+        left.master = examples::node_name("node2");
+        left.instances.get_mut(&examples::instance_name("null1")).expect("it is an example").up = false;
+        vec![
+            moved(examples::cluster(), "web1", "node3"),
+            moved(examples::cluster(), "null1", "node2"),
+            moved(down, "web1", "node2"),
+            moved(left, "null1", "node2"),
+            moved(examples::shared(true), "web1", "node2"),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let check = |cluster: &Cluster, name: &str, node: &str, text: &str| {
+            let op =
+                InstanceMove { instance: examples::instance_name(name), node: examples::node_name(node) };
+            examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+        };
+        let cluster = examples::cluster();
+        check(&cluster, "web3", "node2", "there is no instance web3");
+        check(&cluster, "web1", "node9", "there is no node node9");
+        check(&cluster, "web1", "node1", "web1 is on node node1 already");
+        check(&cluster, "mail1", "node1", "mail1 has the template mirror: replace its secondary by node1");
+        check(&examples::drained("node2"), "web1", "node2", "node node2 is drained");
+        check(&examples::offline("node2"), "web1", "node2", "node node2 is marked offline");
+        check(&examples::hooks_only("node2"), "web1", "node2", "node node2 runs hooks only");
+        let mut left = examples::offline("node1");
+        check(&left, "web1", "node2", "and web1 is up there: gnt-instance shutdown marks it down");
+        left.instances.get_mut(&examples::instance_name("web1")).unwrap().up = false;
+        check(&left, "web1", "node2", "and has the disks of web1: gnt-instance recreate-disks -n NODE makes");
+    }
+
+    #[test]
+    fn what_all_nodes_see_stays_where_it_is() {
+        let (cluster, context, op) = InstanceMove::examples().remove(4);
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let [Edit::InstancePut { instance: after }] = &plan.edits[..] else { panic!("one edit") };
+        assert_eq!(after.disks, cluster.instances[&op.instance].disks);
+        // A look for each disk, a stop and a start.
+        assert_eq!((plan.steps.len(), plan.cleanups.len()), (4, 0));
+    }
+
+    #[test]
+    fn files_are_new_and_the_old_ones_go_after_the_commit() {
+        let (cluster, context, op) = InstanceMove::examples().remove(0);
+        let before = &cluster.instances[&op.instance];
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let [Edit::InstancePut { instance: after }] = &plan.edits[..] else { panic!("one edit") };
+        assert_eq!((after.primary.as_str(), after.generation), ("node3", before.generation + 1));
+        assert!(after.disks.iter().zip(&before.disks).all(|(new, old)| new.uuid != old.uuid));
+        // Two files made, a stop, two copies, a start.
+        assert_eq!((plan.steps.len(), plan.cleanups.len()), (6, 2));
+    }
+}

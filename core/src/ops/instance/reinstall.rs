@@ -1,0 +1,125 @@
+//! OP_INSTANCE_REINSTALL: installs an OS definition on an instance's disks again; what they held is gone.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    calls::{Call, NodeCall},
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::{Cluster, Instance},
+    names::{InstanceName, OsName},
+    ops::{
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
+        examples, hooks, mirror::mirroring, plan_parts,
+    },
+};
+
+/// Reinstalls an instance that is down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstanceReinstall {
+    pub instance: InstanceName,
+    /// Another OS definition than its own.
+    pub os: Option<OsName>,
+    /// For dry runs only: checks an instance that is up as if it had been shut down first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_shutdown: bool,
+}
+
+impl InstanceReinstall {
+    /// Returns the instance in the state in which the reinstallation will find it.
+    fn as_checked(&self, instance: &Instance) -> Instance {
+        Instance { up: instance.up && !self.after_shutdown, ..instance.clone() }
+    }
+}
+
+impl Operation for InstanceReinstall {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_REINSTALL",
+        title: "reinstallation of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-instance reinstall",
+        hooks1: None,
+        hooks2: Some(HookRow::both("instance-reinstall", "OP_INSTANCE_REINSTALL", hooks::INSTANCE_NODES)),
+    };
+    /// The instance afterwards.
+    type Checked = Instance;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Instance(&mut self.instance)]
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
+        let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        let instance = &self.as_checked(instance);
+        plan_parts::refuse_up(instance)?;
+        if instance.disks.is_empty() {
+            return Err(Refusal(format!("instance {} has no disks to install on", self.instance)));
+        }
+        let os = self.os.clone().unwrap_or_else(|| instance.os.clone());
+        if os.is_none() {
+            return Err(Refusal(format!("instance {} has no OS definition: name one", self.instance)));
+        }
+        Ok(Instance { os, ..instance.clone() })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, _instance: &Instance) -> Hooks {
+        Hooks::instance(given, &self.as_checked(hooks::instance_before(given, &self.instance)))
+    }
+
+    fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
+        let guest = common::guest(given.cluster, instance);
+        let install = Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall: true });
+        let after = mirroring::left_behind(given.cluster, None, instance);
+        mirroring::plan_refresh(Plan::new().last(install), given.cluster, instance)
+            .edit(Edit::InstancePut { instance: Box::new(after) })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let instance = examples::instance_name("db1");
+        let os = Some(OsName::parse("debian").expect("examples use good names"));
+        vec![(
+            examples::cluster(),
+            examples::context(),
+            InstanceReinstall { instance, os, after_shutdown: false },
+        )]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_shutdown_checks_a_running_instance() {
+        let (cluster, context) = (examples::cluster(), examples::context());
+        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let os = Some(OsName::parse("debian").unwrap());
+        let op = InstanceReinstall { instance: examples::instance_name("web1"), os, after_shutdown: true };
+        assert!(cluster.instances[&op.instance].up && !op.check(given).unwrap().up);
+    }
+
+    #[test]
+    fn refusals() {
+        let check = |name: &str, text: &str| {
+            let cluster = examples::cluster();
+            let op = InstanceReinstall {
+                instance: examples::instance_name(name),
+                os: None,
+                after_shutdown: false,
+            };
+            examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
+        };
+        check("web3", "there is no instance web3");
+        check("web1", "instance web1 is up: shut it down first");
+        check("db1", "instance db1 has no OS definition: name one");
+    }
+}

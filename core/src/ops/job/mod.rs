@@ -1,0 +1,3 @@
+//! Operations on finished jobs.
+
+pub(super) mod repair;

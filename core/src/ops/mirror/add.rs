@@ -1,0 +1,176 @@
+//! OP_INSTANCE_ADD_MDDRBD: one disk of an instance gets one more copy on the secondary node.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::mirroring;
+use crate::{
+    disk_template::{DiskTemplate, Reach},
+    edit::Edit,
+    hooks::{Env, HooksVersion},
+    locks::{LockName, Locks},
+    model::{Cluster, CopyState, Instance},
+    names::{DiskName, InstanceName, NodeName},
+    ops::{
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
+        examples, hooks, network::allocation, plan_parts,
+    },
+};
+
+/// Adds a copy of a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorAdd {
+    pub instance: InstanceName,
+    pub disk: DiskName,
+    /// The node that gets the copy.
+    pub node: NodeName,
+}
+
+#[derive(Debug)]
+pub struct Checked {
+    before: Instance,
+    after: Instance,
+    uuid: Uuid,
+}
+
+/// The node may hold copies of this instance.
+fn check_node(op: &MirrorAdd, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
+    common::node_for_instances(cluster, &op.node)?;
+    if op.node == instance.primary {
+        return Err(Refusal(format!(
+            "node {} is the primary of {}: a copy goes elsewhere",
+            op.node, op.instance
+        )));
+    }
+    allocation::node_for(cluster, instance, &op.node)?;
+    match plan_parts::secondary(instance) {
+        Some(other) if other != op.node => Err(Refusal(format!(
+            "{} has the secondary {other} already: an instance has one at most",
+            op.instance
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
+
+impl Operation for MirrorAdd {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_ADD_MDDRBD",
+        title: "addition of a mirror to",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-instance add-mirror",
+        hooks1: Some(HookRow::both("mirror-add", "OP_INSTANCE_ADD_MDDRBD", hooks::INSTANCE_NODES_AND_NEW)),
+        hooks2: Some(HookRow::both("mirror-add", "OP_INSTANCE_ADD_MDDRBD", hooks::INSTANCE_NODES_AND_NEW)),
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Instance(&mut self.instance), KnownName::Node(&mut self.node)]
+    }
+
+    fn locks(&self) -> Locks {
+        let locks = Locks::within_cluster()
+            .exclusive(LockName::Instance(&self.instance))
+            .shared(LockName::Node(&self.node));
+        locks.shared(LockName::InstanceNetworks)
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
+        check_node(self, given.cluster, &before)?;
+        let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES);
+        let mut after = Instance { template: DiskTemplate::Mirror, ..before.clone() };
+        let mirror = plan_parts::new_mirror(&mut after, &self.node, uuid, CopyState::Consistent);
+        let disk = after.disks.iter_mut().find(|disk| disk.name == self.disk);
+        let disk =
+            disk.ok_or_else(|| Refusal(format!("{} has no disk {}", self.instance, self.disk.as_str())))?;
+        if before.template.reach() == Reach::AnyNode {
+            let template = before.template.as_str();
+            return Err(Refusal(format!(
+                "{} has the template {template}: all nodes see its disks, so it needs no copies",
+                self.instance
+            )));
+        }
+        if disk.mirrors.len() >= plan_parts::COPIES_MAX {
+            return Err(Refusal(format!(
+                "disk {} of {} has {} copies, the most there may be: remove one first",
+                self.disk.as_str(),
+                self.instance,
+                disk.mirrors.len()
+            )));
+        }
+        disk.mirrors.push(mirror);
+        Ok(Checked { before, after, uuid })
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let nodes = plan_parts::instance_nodes_and(given, &checked.before, &self.node);
+        let own = Env::new().set("NEW_SECONDARY", self.node.as_str()).set("DISK_NAME", self.disk.as_str());
+        match given.cluster.hooks.version {
+            HooksVersion::V1 => Hooks::on(nodes).with(common::instance_env(&checked.before).with(own)),
+            HooksVersion::V2 => Hooks::instance(given, &checked.before).at(nodes).with(own),
+        }
+    }
+
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let size_mib = checked.before.disk_size_mib(self.disk);
+        let plan =
+            plan_parts::plan_disk(Plan::new(), checked.after.template, &self.node, checked.uuid, size_mib);
+        let new = mirroring::copies(&checked.after, |mirror| mirror.uuid == checked.uuid);
+        mirroring::plan_fill(plan, given.cluster, &checked.after, &new)
+            .edit(Edit::InstancePut { instance: Box::new(checked.after.clone()) })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let add = |name: &str, disk: DiskName, node: &str| {
+            let (instance, node) = (examples::instance_name(name), examples::node_name(node));
+            (examples::cluster(), examples::context(), MirrorAdd { instance, disk, node })
+        };
+        let (_, context, real) = add("mail1", DiskName::Sda, "node3");
+        vec![
+            add("web1", DiskName::Sdb, "node2"),
+            add("mail1", DiskName::Sda, "node3"),
+            (examples::in_sync("mail1"), context, real),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(cluster: &Cluster, name: &str, disk: DiskName, node: &str, text: &str) {
+        let (instance, node) = (examples::instance_name(name), examples::node_name(node));
+        let op = MirrorAdd { instance, disk, node };
+        examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+    }
+
+    #[test]
+    fn refusals() {
+        let cluster = examples::cluster();
+        check(&cluster, "mail2", DiskName::Sda, "node3", "there is no instance mail2");
+        check(&cluster, "null1", DiskName::Sda, "node3", "null1 has no disk sda");
+        check(&cluster, "db1", DiskName::Sdb, "node3", "db1 has no disk sdb");
+        check(&cluster, "web1", DiskName::Sda, "node1", "node node1 is the primary of web1");
+        check(&cluster, "mail1", DiskName::Sda, "node1", "mail1 has the secondary node3 already");
+        let text = "web1 has the template sharedfile: all nodes see its disks";
+        check(&examples::shared(true), "web1", DiskName::Sda, "node2", text);
+        check(&cluster, "web1", DiskName::Sda, "node9", "there is no node node9");
+        check(&examples::offline("node3"), "web1", DiskName::Sda, "node3", "node node3 is marked offline");
+        check(&examples::second_copy("mail1"), "mail1", DiskName::Sda, "node3", "has 2 copies");
+    }
+
+    #[test]
+    fn a_new_copy_has_a_new_disk_id_and_all_data() {
+        let (cluster, context, op) = MirrorAdd::examples().remove(1);
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let [Edit::InstancePut { instance }] = &plan.edits[..] else { panic!("one edit") };
+        let copies: Vec<(u32, CopyState)> =
+            instance.disks[0].mirrors.iter().map(|copy| (copy.id, copy.state)).collect();
+        assert_eq!(copies, [(1, CopyState::Stale), (3, CopyState::Consistent)]);
+    }
+}

@@ -1,0 +1,131 @@
+//! OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again, beside the guest. The master asks for it by
+//! itself; the job ends when copying has begun, and OP_INSTANCE_MIRRORS_SETTLE says when a copy holds everything.
+
+use serde::{Deserialize, Serialize};
+
+use super::mirroring;
+use crate::{
+    calls::Sync,
+    locks::{LockName, Locks},
+    model::{Cluster, CopyState, Instance},
+    names::InstanceName,
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples,
+        plan_parts,
+    },
+};
+
+/// Brings an instance's copies in sync.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorsSync {
+    pub instance: InstanceName,
+}
+
+impl Operation for MirrorsSync {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_MIRRORS_SYNC",
+        title: "synchronisation of the mirrors of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-instance sync-mirrors",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Instance;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Instance(&mut self.instance)]
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
+        let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        let (name, hypervisor) = (&instance.name, given.cluster.hypervisor.kind.as_str());
+        if !instance.template.has_copies() {
+            let template = instance.template.as_str();
+            return Err(Refusal(format!("{name} has the template {template}, and so no copies")));
+        }
+        if !given.cluster.copies_follow(instance) {
+            return Err(Refusal(format!(
+                "the hypervisor {hypervisor} writes nothing to the disks of {name}, so its copies stay as they are"
+            )));
+        }
+        if !instance.up {
+            return Err(Refusal(format!(
+                "{name} is shut down; its copies are brought in sync when it starts"
+            )));
+        }
+        if let Some(node) = plan_parts::secondary(instance) {
+            common::node_with_disks(given.cluster, &node)?;
+        }
+        Ok(instance.clone())
+    }
+
+    fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
+        let behind = mirroring::copies(instance, |mirror| mirror.state != CopyState::Consistent);
+        let mut plan = Plan::new();
+        let serve = mirroring::serve(given.cluster, instance, &behind);
+        let start = mirroring::start(given.cluster, instance, &behind, Sync::Full, false);
+        let release = mirroring::release(&behind);
+        if let (Some(release), Some(serve), Some(start)) = (release, serve, start) {
+            // Writes that were on their way when a mirror broke off may arrive much later, and must not come after newer
+            // ones: whoever would still take them is ended first.
+            plan = plan.harmless(mirroring::stop(instance, &behind)).harmless(release);
+            // A copy that is written over is inconsistent before the first write.
+            plan = plan.harmless(serve).cleanup_once(start);
+        }
+        for edit in mirroring::set_all(instance, &behind, CopyState::Inconsistent) {
+            plan = plan.edit(edit);
+        }
+        plan
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let mut cluster = examples::in_sync("mail1");
+        let instance = examples::instance_name("mail1");
+        let mail = cluster.instances.get_mut(&instance).expect("it is an example");
+        mail.disks
+            .iter_mut()
+            .flat_map(|disk| &mut disk.mirrors)
+            .for_each(|copy| copy.state = CopyState::Stale);
+        vec![(cluster, examples::context(), MirrorsSync { instance })]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{edit::Edit, hypervisor::HypervisorKind};
+
+    #[test]
+    fn refusals() {
+        let check = |cluster: &Cluster, name: &str, text: &str| {
+            let op = MirrorsSync { instance: examples::instance_name(name) };
+            examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+        };
+        let mut cluster = examples::in_sync("mail1");
+        check(&cluster, "mail2", "there is no instance mail2");
+        check(&cluster, "web1", "web1 has the template file, and so no copies");
+        check(&cluster, "db1", "db1 is shut down; its copies are brought in sync when it starts");
+        cluster.hypervisor.kind = HypervisorKind::Fake;
+        check(&cluster, "mail1", "the hypervisor fake writes nothing to the disks of mail1");
+    }
+
+    #[test]
+    fn only_what_is_behind_is_copied_and_it_is_inconsistent_before() {
+        let (mut cluster, context, op) = MirrorsSync::examples().remove(0);
+        let mail = cluster.instances.get_mut(&op.instance).unwrap();
+        mail.disks[0].mirrors[0].state = CopyState::Consistent;
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        assert_eq!((plan.steps.len(), plan.cleanups.len()), (3, 1));
+        let [Edit::CopySet { disk, state, .. }] = &plan.edits[..] else { panic!("one edit") };
+        assert_eq!((disk.as_str(), *state), ("sdb", CopyState::Inconsistent));
+    }
+}

@@ -1,0 +1,74 @@
+//! How it is made sure that a guest does not run on its primary any more, where that node is to be left or can't be asked.
+
+use std::net::IpAddr;
+
+use crate::{
+    calls::{Call, MasterCall},
+    model::{Cluster, Instance},
+    names::NodeName,
+    ops::{Plan, Refusal, common},
+};
+
+/// Instances that a message names.
+const NAMED_MAX: usize = 5;
+
+/// What makes sure of it.
+#[derive(Debug)]
+pub(crate) enum OldPrimary {
+    /// Its node stops it.
+    Stops,
+    /// The site's command is asked.
+    Fence { address: IpAddr, command: String },
+    /// Somebody says that it does not.
+    Gone,
+}
+
+/// A guest must never run twice: a node that can't be asked must be known to be off. `fenced` is the operator's word for that.
+pub(crate) fn check_old_primary(
+    cluster: &Cluster,
+    instance: &Instance,
+    fenced: bool,
+) -> Result<OldPrimary, Refusal> {
+    let node = common::node(cluster, &instance.primary)?;
+    if !node.offline {
+        return Ok(OldPrimary::Stops);
+    }
+    if fenced || !cluster.hypervisor.kind.writes_to_disks() {
+        return Ok(OldPrimary::Gone);
+    }
+    match &cluster.fence_command {
+        Some(command) => Ok(OldPrimary::Fence { address: node.primary_ip, command: command.clone() }),
+        None => Err(Refusal(format!(
+            "node {} is marked offline, and its guests may still run: name a fence command (gnt-cluster modify \
+             --fence-command), or make sure that it is off and say --fenced",
+            instance.primary
+        ))),
+    }
+}
+
+/// What somebody does for the guests of a node whose host may be down; `None` where none is to run there.
+pub fn lost_host_steps(cluster: &Cluster, node: &NodeName) -> Option<String> {
+    let there = cluster.primaries_on(node).filter(|instance| instance.up);
+    let there: Vec<&str> = there.map(|instance| instance.name.as_str()).collect();
+    steps_for_guests(node.as_str(), &there, cluster.fence_command.is_some())
+}
+
+/// The same for these guests.
+pub fn steps_for_guests(node: &str, there: &[&str], has_fence_command: bool) -> Option<String> {
+    let (named, rest) = there.split_at(there.len().min(NAMED_MAX));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    let fenced = if has_fence_command { "" } else { "--fenced " };
+    (!there.is_empty()).then(|| {
+        format!(
+            "it is the primary node of {}{more}. If its host is down for long, make sure that it stays off, and start them elsewhere: \
+             gnt-node modify --offline yes {node}; gnt-node evacuate -p {fenced}{node}",
+            named.join(", ")
+        )
+    })
+}
+
+/// Asks the site's command.
+pub(crate) fn plan_fence(plan: Plan, instance: &Instance, address: IpAddr, command: &str) -> Plan {
+    let (node, command) = (instance.primary.clone(), command.to_owned());
+    plan.harmless(Call::Master(MasterCall::Fence { node, address, command }))
+}

@@ -1,0 +1,124 @@
+//! OP_NODE_MIGRATE: all instances leave their primary node, a job each.
+
+use serde::{Deserialize, Serialize};
+
+use super::relocate::{Leave, Leaving, Load, Relocation};
+use crate::{
+    hooks::Env,
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::NodeName,
+    ops::{
+        CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        Submitter, common, examples, hooks,
+    },
+};
+
+/// Migrates what a node is the primary of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeMigrate {
+    pub name: NodeName,
+    /// What can't leave stays, and is told; else nothing leaves then.
+    pub ignore_unmovable: bool,
+}
+
+impl Operation for NodeMigrate {
+    const ROW: Row = Row {
+        op_id: "OP_NODE_MIGRATE",
+        title: "migration of the instances of",
+        object: ObjectKind::Node,
+        submitter: Submitter::Operator,
+        command: "gnt-node migrate",
+        hooks1: None,
+        hooks2: Some(HookRow::both("node-migrate", "OP_NODE_MIGRATE", hooks::MASTER)),
+    };
+    type Checked = Leaving;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Node(&mut self.name)]
+    }
+
+    fn locks(&self) -> Locks {
+        // Whoever puts an instance on the node at the moment is waited for.
+        Locks::within_cluster().exclusive(LockName::Node(&self.name))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Leaving, Refusal> {
+        let cluster = given.cluster;
+        common::node_online(cluster, &self.name)?;
+        let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
+        for instance in cluster.primaries_on(&self.name) {
+            relocation.leave_primary(given, instance, Leave::default(), &mut load);
+        }
+        relocation.leaving(&self.name, self.ignore_unmovable)
+    }
+
+    fn hooks(&self, given: CheckInput<'_>, _leaving: &Leaving) -> Hooks {
+        let node = hooks::node_before(given, &self.name).clone();
+        Hooks::on_master(given, HookObject::Node(Box::new(node)))
+            .with(Env::new().boolean("ALLOW_RUNTIME_CHANGES", false))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, leaving: &Leaving) -> Plan {
+        leaving.plan()
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let migrate = |cluster: Cluster, name: &str| {
+            (
+                cluster,
+                examples::context(),
+                NodeMigrate { name: examples::node_name(name), ignore_unmovable: false },
+            )
+        };
+        vec![migrate(examples::in_sync("mail1"), "node2"), migrate(examples::cluster(), "node3")]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        hypervisor::HypervisorKind,
+        ops::{FollowUp, Op},
+    };
+
+    fn jobs(cluster: &Cluster, name: &str) -> Vec<FollowUp> {
+        let op = NodeMigrate { name: examples::node_name(name), ignore_unmovable: false };
+        examples::prepared(&op, cluster, &examples::context(), &cluster.master).plan.follow_ups
+    }
+
+    #[test]
+    fn refusals() {
+        let check = |cluster: &Cluster, name: &str, text: &str| {
+            let op = NodeMigrate { name: examples::node_name(name), ignore_unmovable: false };
+            examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+        };
+        let cluster = examples::cluster();
+        check(&cluster, "node9", "there is no node node9");
+        check(&examples::offline("node2"), "node2", "node node2 is marked offline");
+        // All that can't leave are named.
+        let text = "not all instances can leave node1: web1: it has the template file: gnt-instance move -n NODE moves it";
+        check(&cluster, "node1", text);
+        check(&cluster, "node2", "mail1: the copy of sda on node3 is stale");
+    }
+
+    #[test]
+    fn a_guest_that_computes_migrates_and_any_other_fails_over() {
+        let mut cluster = examples::in_sync("mail1");
+        let [FollowUp { op: Op::InstanceMigrate(op), after: None }] = &jobs(&cluster, "node2")[..] else {
+            panic!("a migration")
+        };
+        assert_eq!(op.instance.as_str(), "mail1");
+        cluster.instances.get_mut(&op.instance).unwrap().up = false;
+        assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
+        cluster.instances.get_mut(&op.instance).unwrap().up = true;
+        cluster.hypervisor.kind = HypervisorKind::Fake;
+        assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
+        assert_eq!(jobs(&cluster, "node3"), [], "a node that is the primary of nothing has nothing to do");
+    }
+}

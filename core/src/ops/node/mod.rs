@@ -1,0 +1,9 @@
+//! Operations on nodes, with evacuation and fencing.
+
+pub(super) mod add;
+pub(super) mod evacuate;
+pub(super) mod fencing;
+pub(super) mod migrate;
+pub(super) mod modify;
+pub(super) mod relocate;
+pub(super) mod remove;

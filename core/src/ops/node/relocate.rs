@@ -1,0 +1,205 @@
+//! Instances that leave a node: which jobs take them where. The jobs are ordinary ones, each checked once more when it starts.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    disk_template::Reach,
+    model::{Cluster, Instance},
+    names::NodeName,
+    ops::{
+        CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation, Plan, Refusal,
+        common, network::allocation, plan_parts,
+    },
+};
+
+/// Most jobs that one job asks for.
+const FOLLOW_UPS_MAX: usize = 1_000;
+
+/// What an operator says of all failovers.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Leave {
+    /// Goes on from copies that miss writes.
+    pub(crate) ignore_consistency: bool,
+    /// The node, which is marked offline, runs nothing any more.
+    pub(crate) fenced: bool,
+}
+
+/// Jobs as they are collected, and what speaks against some.
+#[derive(Debug, Default)]
+pub(crate) struct Relocation {
+    jobs: Vec<FollowUp>,
+    refused: Vec<String>,
+}
+
+impl Relocation {
+    /// The instance goes to its secondary, or to the node with the least memory in use where any will do; the position of the
+    /// job that does it.
+    pub(crate) fn leave_primary(
+        &mut self,
+        given: CheckInput<'_>,
+        instance: &Instance,
+        leave: Leave,
+        load: &mut Load,
+    ) -> Option<usize> {
+        match leave_job(given, instance, leave, load) {
+            Ok(op) => {
+                self.jobs.push(FollowUp { op, after: None });
+                Some(self.jobs.len() - 1)
+            }
+            Err(why) => {
+                self.refused.push(format!("{}: {why}", instance.name));
+                None
+            }
+        }
+    }
+
+    /// The copies go to another node, after an earlier job where one is given.
+    pub(crate) fn leave_secondary(
+        &mut self,
+        given: CheckInput<'_>,
+        instance: &Instance,
+        node: Result<NodeName, Refusal>,
+        after: Option<usize>,
+    ) {
+        let job = node.and_then(|node| {
+            let op = DisksReplace {
+                instance: instance.name.clone(),
+                new_secondary: Some(node.clone()),
+                on_primary: false,
+            };
+            match after {
+                // As things are now; the node is looked at alone where the primary is another one by then.
+                None => op.check(given).map(|_| ())?,
+                Some(_) => {
+                    common::node_for_instances(given.cluster, &node)?;
+                    allocation::node_for(given.cluster, instance, &node)?;
+                }
+            }
+            Ok(FollowUp { op: Op::DisksReplace(op), after })
+        });
+        match job {
+            Ok(job) => self.jobs.push(job),
+            Err(why) => self.refused.push(format!("{}: {why}", instance.name)),
+        }
+    }
+
+    /// All jobs. If something speaks against one of them nothing is begun, unless whoever asks lets those stay that can't
+    /// leave.
+    pub(crate) fn leaving(self, node: &NodeName, ignore_unmovable: bool) -> Result<Leaving, Refusal> {
+        let nothing_leaves = self.jobs.is_empty() && !self.refused.is_empty();
+        if nothing_leaves || (!self.refused.is_empty() && !ignore_unmovable) {
+            let hint = if nothing_leaves { "" } else { " (--ignore-unmovable moves the others)" };
+            let refused = self.refused.join("; ");
+            return Err(Refusal(format!("not all instances can leave {node}: {refused}{hint}")));
+        }
+        if self.jobs.len() > FOLLOW_UPS_MAX {
+            let jobs = self.jobs.len();
+            return Err(Refusal(format!(
+                "that would be {jobs} jobs; at most {FOLLOW_UPS_MAX} are made at once"
+            )));
+        }
+        let warnings = self.refused.iter().map(|why| format!("stays on {node}: {why}")).collect();
+        Ok(Leaving { jobs: self.jobs, warnings })
+    }
+}
+
+/// What is asked for, and what is told of the rest.
+#[derive(Debug)]
+pub struct Leaving {
+    jobs: Vec<FollowUp>,
+    warnings: Vec<String>,
+}
+
+impl Leaving {
+    /// A plan of this alone.
+    pub(crate) fn plan(&self) -> Plan {
+        Plan { follow_ups: self.jobs.clone(), warnings: self.warnings.clone(), ..Plan::new() }
+    }
+}
+
+/// A guest that computes migrates where guests can; one that is down, or whose node is marked offline, fails over.
+fn leave_job(
+    given: CheckInput<'_>,
+    instance: &Instance,
+    leave: Leave,
+    load: &mut Load,
+) -> Result<Op, Refusal> {
+    let is_away = common::node(given.cluster, &instance.primary)?.offline;
+    let template = instance.template.as_str();
+    let node = match instance.template.reach() {
+        Reach::Secondary => None,
+        Reach::AnyNode => Some(load.place(given.cluster, instance, &instance.primary, &instance.primary)?),
+        Reach::Primary if is_away => {
+            return Err(Refusal(format!(
+                "it has the template {template}: once gnt-instance shutdown has marked it down, recreate-disks -n NODE \
+                 creates new, empty disks elsewhere"
+            )));
+        }
+        Reach::Primary => {
+            return Err(Refusal(format!(
+                "it has the template {template}: gnt-instance move -n NODE moves it"
+            )));
+        }
+    };
+    let name = instance.name.clone();
+    if instance.up && !is_away && given.cluster.hypervisor.kind.migrates_live() {
+        let op = InstanceMigrate { instance: name, node };
+        op.check(given)?;
+        return Ok(Op::InstanceMigrate(op));
+    }
+    let Leave { ignore_consistency, fenced } = leave;
+    let op = InstanceFailover { instance: name, node, ignore_consistency, fenced, shutdown_timeout_s: None };
+    op.check(given)?;
+    Ok(Op::InstanceFailover(op))
+}
+
+/// How much memory the instances of each node are configured to have, copies counted as if they ran there.
+#[derive(Debug)]
+pub(crate) struct Load(BTreeMap<NodeName, u64>);
+
+impl Load {
+    pub(crate) fn of(cluster: &Cluster) -> Self {
+        let mut load: BTreeMap<NodeName, u64> = cluster.nodes.keys().map(|name| (name.clone(), 0)).collect();
+        for instance in cluster.instances.values() {
+            for node in std::iter::once(instance.primary.clone()).chain(instance.secondaries()) {
+                *load.entry(node).or_default() += instance.memory_mib;
+            }
+        }
+        Load(load)
+    }
+
+    /// The node that gets an instance or its copies: of those of its primary's group that may get some, the one with the
+    /// least memory in use; of two equal ones the first by name. It counts from now on.
+    pub(crate) fn place(
+        &mut self,
+        cluster: &Cluster,
+        instance: &Instance,
+        leaving: &NodeName,
+        primary: &NodeName,
+    ) -> Result<NodeName, Refusal> {
+        let group = common::node(cluster, primary)?.group;
+        let is_candidate = |name: &NodeName| {
+            name != leaving
+                && name != primary
+                && common::node_for_instances(cluster, name).is_ok_and(|node| node.group == group)
+        };
+        let least =
+            self.0.iter().filter(|(name, _)| is_candidate(name)).min_by_key(|(name, load)| (**load, *name));
+        let node = least.map(|(name, _)| name.clone()).ok_or_else(|| {
+            let (what, hint) = match instance.template.has_copies() {
+                true => ("its copies", "; to do without them: gnt-instance remove-mirror"),
+                false => ("it", ""),
+            };
+            Refusal(format!(
+                "no other node of the group of {primary} may get {what} (online, not drained){hint}"
+            ))
+        })?;
+        *self.0.entry(node.clone()).or_default() += instance.memory_mib;
+        Ok(node)
+    }
+}
+
+/// The node on which a mirrored instance runs once it has changed its places.
+pub(crate) fn primary_after(instance: &Instance) -> NodeName {
+    plan_parts::secondary(instance).unwrap_or_else(|| instance.primary.clone())
+}

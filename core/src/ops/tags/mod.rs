@@ -1,0 +1,4 @@
+//! Operations on tags.
+
+pub(super) mod del;
+pub(super) mod set;
