@@ -12,9 +12,8 @@ use listenfd::ListenFd;
 use muster_host::{Config, Daemon, LogFormat, error_chain, init_logging, return_memory_regularly};
 use muster_master::{
     candidate::Candidate,
-    failpoint::{self, Failpoints},
-    local_socket::LocalSocket,
-    restore,
+    daemon::{local_socket::LocalSocket, restore},
+    driver::failpoint::{self, Failpoints},
 };
 
 /// Tasks that don't end by themselves are left behind after this time.
@@ -94,7 +93,7 @@ fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let program = std::env::current_exe()?;
     return_memory_regularly()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let left = runtime.block_on(muster_master::serve::run(config, socket, failpoints));
+    let left = runtime.block_on(muster_master::daemon::serve::run(config, socket, failpoints));
     // What still runs was the master's, or waits for it.
     runtime.shutdown_timeout(SHUTDOWN_LIMIT);
     match left? {

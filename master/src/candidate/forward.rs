@@ -17,10 +17,10 @@ use tower::{Service, ServiceExt};
 
 use super::{
     Candidate,
-    passed_on::{MOVED, PassedOn},
+    forwarded_response::{MOVED, PassedOn},
     wire,
 };
-use crate::users::{login_name, name_at_gateway};
+use crate::candidate::local_users::{login_name, name_at_gateway};
 
 /// Connections have so long to hear the end of what they wait for, before a daemon begins anew.
 pub(crate) const PARTING_LIMIT: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use muster_proto::transport::{
 };
 use uuid::Uuid;
 
-use crate::cluster_keys::moment;
+use crate::pki::cluster_keys::moment;
 
 /// The file in the master's directory.
 pub(super) const FILE: &str = "member.key";

@@ -5,12 +5,17 @@
 //! - A host that lost its disk comes back as another member, with a new key: nobody takes it for what it was.
 //! - Without a majority an admin can have one host continue alone: [`new_group`].
 
+pub(crate) mod active_routes;
 mod forward;
+mod forwarded_response;
 mod key;
+pub(crate) mod local_users;
 mod members;
 mod new_group;
-mod passed_on;
+pub(crate) mod node_membership;
 mod service;
+pub(crate) mod standby;
+pub(crate) mod tcp_port;
 mod wire;
 
 use std::{
@@ -42,8 +47,7 @@ pub(crate) use self::{
     service::server,
 };
 use crate::{
-    cluster_keys::KeyError,
-    lost,
+    pki::cluster_keys::KeyError,
     store::{
         DirectoryLock, Founder, ReplicatedStore, Store, StoreError, StoreMachine, remove_database,
         remove_leftovers, remove_store,
@@ -171,7 +175,7 @@ impl Candidate {
     async fn go_on(&self) -> Result<(), CandidateError> {
         self.follow_notes().await?;
         let (log, store) = (self.directory().join(LOG), self.store());
-        let in_cluster = lost::node_cluster(&self.state_dir).is_some();
+        let in_cluster = node_membership::node_cluster(&self.state_dir).is_some();
         if store.exists() && !log.exists() {
             return Err(StoreError::NoLog { path: store }.into());
         }
@@ -197,7 +201,7 @@ impl Candidate {
 
     /// The node on this host.
     pub(crate) fn node(&self) -> Uuid {
-        lost::node_uuid(&self.state_dir).unwrap_or_default()
+        node_membership::node_uuid(&self.state_dir).unwrap_or_default()
     }
 
     /// The file with the records.
@@ -381,7 +385,7 @@ impl Candidate {
         match *known {
             Some(on_disk) if on_disk.read.elapsed() <= READ_AGE_MAX => on_disk,
             Some(_) | None => {
-                let obeyed = lost::node_master_key(&self.state_dir);
+                let obeyed = node_membership::node_master_key(&self.state_dir);
                 *known.insert(OnDisk { read: Instant::now(), obeyed, epoch: self.epoch() })
             }
         }

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::{Candidate, CandidateError};
 use crate::{
-    epoch::{epoch, generation_above},
+    nodes::epoch::{epoch, generation_above},
     store::{self, Reader, StoreError, StoreMachine, decode, keys},
 };
 

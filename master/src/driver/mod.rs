@@ -4,9 +4,14 @@
 //! their replies and effects are released in order. A store error is returned and ends the process: the memory is ahead
 //! of the disk then, and a restart from the disk is the way back.
 
+pub mod failpoint;
 mod follow_up;
+pub mod hook_progress;
+pub(crate) mod job_log;
+pub(crate) mod metrics;
 mod queue;
 mod submit;
+pub mod view;
 
 pub use queue::{ArchiveWhich, Archived, QueueChange, QueueFacts, QueueState};
 pub use submit::{Request, SubmitRefusal};
@@ -25,7 +30,7 @@ use muster_core::{
 use uuid::Uuid;
 
 use crate::{
-    failpoint::{Failpoints, place},
+    driver::failpoint::{Failpoints, place},
     store::{Batch, Store, StoreError, encode, keys, records_of},
 };
 

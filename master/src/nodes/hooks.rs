@@ -20,7 +20,7 @@ use muster_proto::{
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::hooks_going::HookNews;
+use crate::driver::hook_progress::HookNews;
 
 use super::{
     client::{NodeClient, Tries},

@@ -14,12 +14,14 @@ mod client;
 mod command;
 mod console;
 mod copy;
+pub(crate) mod epoch;
 mod error;
 mod execute;
 mod facts;
 mod fence;
 mod hooks;
 mod hookset;
+pub(crate) mod inactive_scripts;
 mod limits;
 mod link;
 mod paced_channel;
@@ -29,6 +31,7 @@ mod registry;
 mod rehearse;
 mod script;
 mod shared;
+pub(crate) mod stale_master;
 mod watch;
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{BeforeHooks, Limits, facts::facts_of};
-use crate::view::View;
+use crate::driver::view::View;
 
 /// Told each state that a node pushes.
 pub type HostTold = Arc<dyn Fn(&NodeName, &v1::NodeState) + Send + Sync>;

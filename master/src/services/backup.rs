@@ -26,8 +26,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    cluster_handle::ClusterHandle,
-    cluster_keys::KeyKeeper,
+    leader::cluster_handle::ClusterHandle,
+    pki::cluster_keys::KeyKeeper,
     store::{self, Contents, keys},
 };
 

@@ -6,8 +6,8 @@ use tonic::Status;
 use uuid::Uuid;
 
 use crate::{
-    users::{login_name, name_at_gateway},
-    view::View,
+    candidate::local_users::{login_name, name_at_gateway},
+    driver::view::View,
 };
 
 /// The name that a job's record and `GANETI_JOB_USER` have.

@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{caller, query::nodes_named};
 use crate::{
-    cluster_handle::ClusterHandle,
+    leader::cluster_handle::ClusterHandle,
     nodes::{NodeClient, SentFile},
 };
 

@@ -12,7 +12,7 @@ use tokio::{
 use tonic::{Code, Status, Streaming};
 
 use super::query::instances_named;
-use crate::{cluster_handle::ClusterHandle, nodes::CallError};
+use crate::{leader::cluster_handle::ClusterHandle, nodes::CallError};
 
 /// Consoles that are open at once: each holds a stream to the client and one to the node.
 const CONSOLES_MAX: usize = 100;

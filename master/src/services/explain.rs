@@ -24,7 +24,7 @@ use muster_proto::{
 use tonic::Status;
 
 use super::{caller, query::node_hooks};
-use crate::{cluster_handle::ClusterHandle, master::Master};
+use crate::leader::{cluster_handle::ClusterHandle, master::Master};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";

@@ -17,9 +17,9 @@ use muster_proto::{convert::hook_runs::history_filter, transport::Role, v1};
 use tokio::{sync::Semaphore, time::sleep};
 use tonic::Status;
 
-use super::{hook_runs::blocking, waiting::in_turn};
+use super::{hook_runs::blocking, permits::in_turn};
 use crate::{
-    cluster_handle::ClusterHandle,
+    leader::cluster_handle::ClusterHandle,
     store::{ArchivedJobs, StoreError},
 };
 

@@ -16,7 +16,7 @@ use muster_proto::{convert::fields, v1};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-use super::{hook_runs::blocking, waiting::in_turn};
+use super::{hook_runs::blocking, permits::in_turn};
 use crate::store::ArchivedJobs;
 
 /// A part ends when it has so many bytes, or took so long: it uses a processor that the master may need.

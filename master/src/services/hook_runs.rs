@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::{caller, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
-    cluster_handle::ClusterHandle,
+    leader::cluster_handle::ClusterHandle,
     nodes::{CallError, NodeClient, RunHooks},
 };
 

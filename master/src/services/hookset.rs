@@ -15,8 +15,8 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{caller, query::nodes_named, waiting::in_turn};
-use crate::hookset::{Changes, HookSets, SyncFailure, Wish, diff, sync};
+use super::{caller, permits::in_turn, query::nodes_named};
+use crate::leader::hookset::{Changes, HookSets, SyncFailure, Wish, diff, sync};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);

@@ -13,9 +13,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    cluster_handle::ClusterHandle,
-    driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting},
-    view::JobView,
+    driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting, view::JobView},
+    leader::cluster_handle::ClusterHandle,
 };
 
 /// Events a slow follower may lag behind.

@@ -13,16 +13,11 @@ mod hookset;
 mod job;
 mod operation;
 mod oses;
+mod permits;
 mod preflight;
 mod query;
 mod rehearse;
 mod verify;
-mod verify_busy;
-mod verify_hooks;
-mod verify_memory;
-mod verify_mirrors;
-mod verify_versions;
-mod waiting;
 mod watch;
 
 use std::sync::Arc;
@@ -35,7 +30,7 @@ use muster_proto::v1::{
 };
 use tonic::service::Routes;
 
-use crate::{enrol, master::Master};
+use crate::leader::{enrol, master::Master};
 
 /// What a master serves; the same on the local socket and on the port, where the caller's role makes the difference.
 pub(crate) fn routes(master: &Arc<Master>) -> Routes {

@@ -12,8 +12,7 @@ use tonic::{Request, Response, Status};
 use super::{caller, preflight};
 use crate::{
     driver::{self, SubmitRefusal},
-    master::Master,
-    term::Term,
+    leader::{master::Master, state::Term},
 };
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);

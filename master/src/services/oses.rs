@@ -3,7 +3,7 @@
 use muster_core::model::Node;
 use muster_proto::v1;
 
-use crate::{cluster_handle::ClusterHandle, nodes::NodeClient};
+use crate::{leader::cluster_handle::ClusterHandle, nodes::NodeClient};
 
 /// What nodes say of their OS definitions. Each is waited for within one limit, and one that is silent is named.
 pub(super) async fn node_oses(handle: &ClusterHandle, nodes: Vec<&Node>) -> Vec<v1::NodeOses> {

@@ -19,7 +19,10 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::explain;
-use crate::{cluster_handle::ClusterHandle, host_facts::HostFactsKeeper, nodes::CallError};
+use crate::{
+    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsKeeper},
+    nodes::CallError,
+};
 
 /// A node is asked for its OS definitions no longer than this: the job will say what is wrong with it.
 const OSES_LIMIT: Duration = Duration::from_secs(3);

@@ -22,12 +22,13 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{console, explain, groups, oses, verify, watch};
 use crate::{
     candidate::CopyState,
-    cluster_handle::ClusterHandle,
-    idle_scripts::unused_directories,
-    master::Master,
-    mirrors::{ObservedMirrors, degraded, mirror_of, mirrors_of},
-    nodes::NodeClient,
-    term::Term,
+    leader::{
+        cluster_handle::ClusterHandle,
+        master::Master,
+        mirrors::{ObservedMirrors, degraded, mirror_of, mirrors_of},
+        state::Term,
+    },
+    nodes::{NodeClient, inactive_scripts::unused_directories},
 };
 
 fn copy_state(copy: &CopyState) -> v1::CopyState {

@@ -9,7 +9,7 @@ use tokio::{sync::Semaphore, time::timeout};
 use tonic::{Code, Status, Streaming};
 
 use super::{console::held_by, query::nodes_named};
-use crate::{cluster_handle::ClusterHandle, nodes::CallError};
+use crate::{leader::cluster_handle::ClusterHandle, nodes::CallError};
 
 /// Rehearsals at once, each on a node of its own: they hold little here.
 const AT_ONCE_MAX: usize = 64;

@@ -13,7 +13,7 @@ use tokio::{
 };
 use tonic::Status;
 
-use crate::{cluster_handle::ClusterHandle, view::Changed};
+use crate::{driver::view::Changed, leader::cluster_handle::ClusterHandle};
 
 /// Between two messages: what changes meanwhile is told in one.
 const PAUSE: Duration = Duration::from_millis(200);

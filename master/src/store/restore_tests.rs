@@ -207,7 +207,7 @@ fn a_backup_from_which_no_master_could_start_is_refused() {
     store.backup(&file).unwrap();
     fs::write(&settings, format!("state_dir = {:?}", folder.path())).unwrap();
     let config = muster_host::Config::load(muster_host::Daemon::Master, Some(&settings)).unwrap();
-    let error = muster_host::error_chain(&crate::restore::run(&config, &file, None).unwrap_err());
+    let error = muster_host::error_chain(&crate::daemon::restore::run(&config, &file, None).unwrap_err());
     assert!(error.contains("host_facts/node1"), "{error}");
     assert!(!config.store().exists());
 }

@@ -12,7 +12,7 @@ use std::{
 
 use muster_devcluster::{Daemon, Layout, rpc, wait_until};
 use muster_host::Config;
-use muster_master::{failpoint::Failpoints, serve};
+use muster_master::{daemon::serve, driver::failpoint::Failpoints};
 use muster_proto::transport::{ClientTls, Expect, TlsState, channel_tls};
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;

@@ -10,6 +10,9 @@ const CIRCLES: [(&str, usize, &str); 2] = [
     ("tests/sim", 9, "the simulated world is one state that its parts change"),
 ];
 
+/// Directories that only group modules: those within form layers too.
+const GROUPS: [(&str, &str); 3] = [("master", "daemon"), ("master", "leader"), ("master", "pki")];
+
 /// What each module uses of its own crate.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
@@ -26,6 +29,16 @@ fn modules_do_not_use_each_other_in_circles() {
             used.extend(names_after(&code, "super::"));
         }
         used.retain(|used| *used != module);
+        if GROUPS.contains(&(name, &module)) {
+            let file = &file[module.len() + 1..];
+            let inner = file.split('/').next().unwrap().trim_end_matches(".rs").to_owned();
+            let mut used = names_after(&code, &format!("{module}::"));
+            if !file.contains('/') {
+                used.extend(names_after(&code, "super::"));
+            }
+            used.retain(|used| *used != inner);
+            crates.entry(format!("{name}::{module}")).or_default().entry(inner).or_default().extend(used);
+        }
         crates.entry(name.to_owned()).or_default().entry(module).or_default().extend(used);
     }
     for (name, uses) in &crates {

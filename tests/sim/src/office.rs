@@ -8,8 +8,7 @@ use muster_core::{
     model::Cluster,
 };
 use muster_master::{
-    driver::{Command, Driver, Loaded, QueueState, Released},
-    failpoint::Failpoints,
+    driver::{Command, Driver, Loaded, QueueState, Released, failpoint::Failpoints},
     store::{Batch, Records, Store, cluster_from, decode, encode, jobs_from, keys},
 };
 

@@ -13,7 +13,7 @@ use muster_proto::{transport::Keepalive, v1};
 use uuid::Uuid;
 
 use super::super::{Limits, NodeRegistry, Office, RunHooks, Settings};
-use crate::view::View;
+use crate::driver::view::View;
 
 /// No wait of a test takes longer; a test that gets here has failed.
 const TEST_LIMIT: Duration = Duration::from_secs(30);

@@ -16,7 +16,7 @@ use muster_proto::{
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::hooks_going::HookNews;
+use crate::driver::hook_progress::HookNews;
 
 use super::{
     super::{CallError, Limits, Office, OnNews, OnProgress, Progress, RunHooks},

@@ -10,7 +10,7 @@ use muster_proto::transport::Keepalive;
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use uuid::Uuid;
 
-use crate::hooks_going::HookNews;
+use crate::driver::hook_progress::HookNews;
 
 use super::{
     super::{CallError, Limits, OnNews},

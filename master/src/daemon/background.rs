@@ -1,0 +1,168 @@
+//! What the master does by itself: tries left-over cleanups again, renews certificates that are due, repairs mirrors.
+
+use std::{sync::Arc, time::Duration};
+
+use muster_core::{
+    engine::Input,
+    names::NodeName,
+    ops::{CertificatesRenew, Op},
+};
+use muster_host::{error_chain, wall_clock_ms};
+use muster_proto::{transport::LEASE_RENEWAL_INTERVAL, v1};
+
+use super::promotion::ALIVE_PERIOD_MS;
+use crate::{
+    driver::{Command, Request, SubmitRefusal},
+    leader::{
+        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, state::Term,
+    },
+    pki::ca::may_have_data_certificate,
+    store::{Batch, RecordWriter, encode, keys},
+};
+
+/// How often left-over cleanups are tried again, besides when a node is back.
+const CLEANUP_PERIOD: Duration = Duration::from_secs(30);
+/// Between two times: nodes that come back one after the other are served together.
+const CLEANUP_PAUSE: Duration = Duration::from_millis(500);
+/// A master that stops waits no longer for the note.
+const ALIVE_LIMIT: Duration = Duration::from_secs(1);
+/// How often certificates are looked at.
+const RENEW_PERIOD: Duration = Duration::from_secs(3600);
+/// How often the master's own one is: it has a wrong date if the clock was wrong when the master started.
+const OWN_PERIOD: Duration = Duration::from_secs(10);
+/// A leaf certificate lives for 365 days and is renewed at two thirds of that.
+const RENEW_DAYS_LEFT: i64 = 122;
+
+/// Starts the periodic work; it ends with the daemon.
+pub(crate) fn start(master: &Master) {
+    let (term, events) = (&master.term, &master.events);
+    let Term { handle, hook_sets, host_facts, .. } = &**term;
+    until_stopped(handle, clean_up(term.clone()));
+    until_stopped(handle, mirrors::keep(handle.clone()));
+    until_stopped(handle, hookset::keep(hook_sets.clone()));
+    if master.config.hooks_on_change {
+        until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
+    }
+    let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
+    until_stopped(handle, facts);
+    until_stopped(handle, events::keep(events.clone(), handle.clone()));
+    until_stopped(handle, every(Duration::from_millis(ALIVE_PERIOD_MS), term.clone(), note_alive));
+    until_stopped(handle, every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address));
+    until_stopped(handle, every(RENEW_PERIOD, term.clone(), renew_due));
+    until_stopped(handle, every(OWN_PERIOD, term.clone(), renew_own));
+}
+
+fn until_stopped(handle: &ClusterHandle, work: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(handle.stop.clone().run_until_cancelled_owned(work));
+}
+
+/// Tries left-over cleanups again: a guest that must not run any more is stopped as soon as its node is back.
+async fn clean_up(term: Arc<Term>) {
+    let mut ticks = tokio::time::interval(CLEANUP_PERIOD);
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = term.handle.nodes.connected() => {}
+        }
+        if term.handle.has_cluster() {
+            term.handle.answer(Input::Retry).await;
+            term.forget_old_keys().await;
+        }
+        tokio::time::sleep(CLEANUP_PAUSE).await;
+    }
+}
+
+async fn every<F: Future<Output = ()>>(period: Duration, term: Arc<Term>, work: fn(Arc<Term>) -> F) {
+    let mut ticks = tokio::time::interval(period);
+    loop {
+        ticks.tick().await;
+        if term.handle.has_cluster() {
+            work(term.clone()).await;
+        }
+    }
+}
+
+/// Whoever starts after a long time without a master finds out from this that it was long.
+pub(crate) async fn note_alive(term: Arc<Term>) {
+    if !term.handle.has_cluster() {
+        return;
+    }
+    let puts = vec![(keys::ALIVE.to_owned(), encode(&wall_clock_ms()))];
+    let noted = term.handle.commands.write(Batch { puts, ..Batch::default() });
+    if !matches!(tokio::time::timeout(ALIVE_LIMIT, noted).await, Ok(Ok(()))) {
+        tracing::debug!("could not note that the master runs");
+    }
+}
+
+async fn keep_address(term: Arc<Term>) {
+    term.address.renew().await;
+}
+
+/// Renews the master's own certificate when that is due.
+async fn renew_own(term: Arc<Term>) {
+    let Some(cluster) = term.handle.view.cluster() else { return };
+    if term.port.is_renewal_due()
+        && let Err(error) = term.renew_own(&cluster)
+    {
+        tracing::error!(error = %error_chain(&error), "could not renew the master's own certificate");
+    }
+}
+
+/// Renews the nodes' certificates that are due, by a job like an operator's.
+async fn renew_due(term: Arc<Term>) {
+    let Some(cluster) = term.handle.view.cluster() else { return };
+    let due = |name: &&NodeName| {
+        let is_due = term.handle.nodes.state(name).is_some_and(|(state, _)| is_due(name, &state));
+        is_due && term.handle.nodes.not_reached(name).is_none()
+    };
+    let nodes: Vec<NodeName> = cluster.nodes.keys().filter(due).cloned().collect();
+    if nodes.is_empty() || term.handle.why_no_jobs().is_some() {
+        return;
+    }
+    let op = Op::CertificatesRenew(CertificatesRenew { nodes, new_ca: false });
+    let reason = "certificates are due for renewal".to_owned();
+    let request = Request { reason, ..Request::new(op, "muster-masterd") };
+    let submitted = Box::new(|result: Result<u64, SubmitRefusal>| match result {
+        Ok(job) => tracing::info!(job, "renewing certificates that are due"),
+        Err(error) => tracing::error!(%error, "could not submit the renewal of certificates"),
+    });
+    if let Err(error) = term.handle.send(Command::Submit(Box::new(request), submitted)).await {
+        tracing::warn!(%error, "could not submit the renewal of certificates");
+    }
+}
+
+/// Whether a node's certificate is in the last third of its life, or its data certificate is. A node that has no certificate at all is not renewed but added.
+fn is_due(name: &NodeName, state: &v1::NodeState) -> bool {
+    let data_due = state.data_certificate_due && may_have_data_certificate(name);
+    !state.certificate_fingerprint.is_empty() && (state.certificate_days < RENEW_DAYS_LEFT || data_due)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_are_renewed_in_the_last_third_of_their_life() {
+        for (name, days, fingerprint, data_due, due) in [
+            ("node2", 364, "ab", false, false),
+            ("node2", 122, "ab", false, false),
+            ("node2", 121, "ab", false, true),
+            ("node2", -1, "ab", false, true),
+            ("node2", 0, "", false, false),
+            ("node2", 364, "ab", true, true),
+            ("node2", 0, "", true, false),
+            // It would be due for ever: its data certificate is never signed.
+            ("muster-master", 364, "ab", true, false),
+            ("muster-master", 121, "ab", true, true),
+        ] {
+            let state = v1::NodeState {
+                certificate_days: days,
+                certificate_fingerprint: fingerprint.to_owned(),
+                data_certificate_due: data_due,
+                ..v1::NodeState::default()
+            };
+            let found = is_due(&NodeName::parse(name).unwrap(), &state);
+            assert_eq!(found, due, "{name}, {days} days, fingerprint {fingerprint:?}, data {data_due}");
+        }
+    }
+}

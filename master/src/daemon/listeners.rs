@@ -1,0 +1,140 @@
+//! How others reach this daemon: a socket for this host, a port for the others. What is served there changes when the daemon
+//! becomes the master; connections stay.
+
+use std::{net::IpAddr, sync::Arc};
+
+use arc_swap::ArcSwapOption;
+use muster_host::error_chain;
+use muster_proto::transport::{
+    Admission, Certificate, Connections, IdentityKind, NotAdmitted, Role, SocketPolicy, common_services,
+    serve_tls, serve_unix,
+};
+use tokio::{sync::mpsc::Receiver, task::JoinHandle};
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tonic_health::{ServingStatus, server::HealthReporter};
+
+use super::{
+    local_socket::LocalSocket,
+    start_error::{StartError, system},
+};
+use crate::{
+    candidate::{
+        self, Candidate,
+        active_routes::{Present, Trouble},
+        standby::Standby,
+        tcp_port::{OpenPort, TcpPort},
+    },
+    pki::accepted_certificates::AcceptedCertificates,
+};
+
+/// Candidates are known by their keys. Whom the master accepts, it says itself; who asks another candidate is told where the
+/// master is, and no request that came before is carried out by a daemon that becomes the master meanwhile.
+struct Admissions {
+    candidate: Arc<Candidate>,
+    master: Arc<ArcSwapOption<AcceptedCertificates>>,
+}
+
+impl Admission for Admissions {
+    fn admit(&self, certificate: &Certificate) -> Result<Role, NotAdmitted> {
+        if matches!(certificate.identity.kind, IdentityKind::Master { .. }) {
+            return self.candidate.admit(certificate);
+        }
+        match &*self.master.load() {
+            Some(accepted) => accepted.admit(certificate),
+            None => Err(self.candidate.not_here().into()),
+        }
+    }
+
+    fn is_member(&self, address: IpAddr) -> bool {
+        let accepted = self.master.load();
+        self.candidate.is_member(address)
+            || accepted.as_ref().is_some_and(|accepted| accepted.is_member(address))
+    }
+}
+
+pub(crate) struct Doors {
+    present: Present,
+    accepted: Arc<ArcSwapOption<AcceptedCertificates>>,
+    pub(crate) connections: Connections,
+    pub(crate) port: Arc<TcpPort>,
+    local: JoinHandle<()>,
+    health: HealthReporter,
+}
+
+impl Doors {
+    /// Serves on the local socket, and on the port whenever that is open.
+    ///
+    /// # Errors
+    /// When the socket can't be used.
+    pub(crate) async fn open(
+        config: &muster_host::Config,
+        socket: &LocalSocket,
+        candidate: &Arc<Candidate>,
+        stop: &CancellationToken,
+    ) -> Result<Self, StartError> {
+        let present = Present::default();
+        let standby = Standby { candidate: candidate.clone(), present: present.clone() };
+        present.set(standby.routes(), None);
+        let (common, health) = common_services();
+        health.set_service_status("", ServingStatus::NotServing).await;
+        let routes = common.add_service(candidate::server(candidate));
+        let routes = Routes::from(routes.into_axum_router().fallback_service(present.clone()));
+        let accepted = Arc::new(ArcSwapOption::empty());
+        let admissions = Arc::new(Admissions { candidate: candidate.clone(), master: accepted.clone() });
+        let connections = Connections::default();
+        let (port, opened) = TcpPort::new(config.listen, candidate.own.tls.clone(), stop.clone());
+        tokio::spawn(serve_port(opened, routes.clone(), admissions, connections.clone(), stop.clone()));
+        let listener = socket.listener().map_err(|error| system("use the local socket", error))?;
+        let serving = serve_unix(listener, SocketPolicy::Master, routes, stop.clone());
+        let local = tokio::spawn(async move {
+            if let Err(error) = serving.await {
+                tracing::error!(error = error_chain(&error), "stopped serving the local socket");
+            }
+        });
+        Ok(Self { present, accepted, connections, port: Arc::new(port), local, health })
+    }
+
+    /// Serves what a master does, from the next request on.
+    pub(crate) fn become_master(
+        &self,
+        accepted: &Arc<AcceptedCertificates>,
+        routes: Routes,
+        trouble: Trouble,
+    ) {
+        self.accepted.store(Some(accepted.clone()));
+        self.present.set(routes, Some(trouble));
+    }
+
+    /// Tells who asks for this daemon's health that it serves.
+    pub(crate) async fn ready(&self) {
+        self.health.set_service_status("", ServingStatus::Serving).await;
+    }
+
+    /// Returns when nobody is served any more. The daemon's end has begun.
+    pub(crate) async fn close(self) {
+        self.port.close();
+        self.local.await.unwrap_or_default();
+    }
+}
+
+/// Serves on the TCP port whenever it is open.
+async fn serve_port(
+    mut opened: Receiver<OpenPort>,
+    routes: Routes,
+    admissions: Arc<Admissions>,
+    connections: Connections,
+    stop: CancellationToken,
+) {
+    while let Some(OpenPort { listener, tls, closed }) = opened.recv().await {
+        let serving =
+            serve_tls(listener, tls, routes.clone(), admissions.clone(), connections.clone(), closed);
+        let stop = stop.clone();
+        tokio::spawn(async move {
+            if let Err(error) = serving.await {
+                tracing::error!(error = error_chain(&error), "stopped serving the port for other hosts");
+                stop.cancel();
+            }
+        });
+    }
+}

@@ -1,0 +1,246 @@
+//! How a daemon begins to be the master: from what its store holds, all that a master has is made at once.
+
+use std::{
+    net::SocketAddr,
+    panic::resume_unwind,
+    sync::{Arc, Mutex, atomic::AtomicU64},
+    thread,
+};
+
+use muster_core::model::Cluster;
+use muster_host::{Config, wall_clock_ms};
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::task::{block_in_place, spawn_blocking};
+use uuid::Uuid;
+
+use super::{
+    listeners::Doors,
+    start_error::{StartError, system},
+};
+use crate::{
+    candidate::{Candidate, node_membership},
+    driver::{Driver, Loaded, failpoint::Failpoints, job_log::JobLog, view::View},
+    leader::{
+        cluster_handle::{ClusterHandle, Commands},
+        commits,
+        driver_thread::{self, RandomIds, SystemClock},
+        election_job,
+        enrol::Enrolment,
+        hookset::{self, HookSets},
+        host_facts::HostFactsKeeper,
+        master::Master,
+        master_address::AddressKeeper,
+        state::Term,
+    },
+    nodes::{
+        Limits, NodeRegistry, Settings,
+        epoch::{epoch, generation_above},
+        stale_master::check_at_start,
+    },
+    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyKeeper},
+    store::{
+        Batch, MasterStore, Records, Store, StoreError, ValueError, cluster_from, decode, encode, jobs_from,
+        keys,
+    },
+};
+
+/// How often the master notes that it runs.
+pub(crate) const ALIVE_PERIOD_MS: u64 = 60_000;
+
+/// What a master is made of.
+pub(crate) struct Begin<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) candidate: &'a Arc<Candidate>,
+    pub(crate) doors: &'a Doors,
+    pub(crate) stop: &'a tokio_util::sync::CancellationToken,
+    pub(crate) failpoints: Failpoints,
+    /// The group's count of masters; 0 before there is a cluster.
+    pub(crate) term: u64,
+}
+
+impl Begin<'_> {
+    /// Begins; what was going goes on.
+    ///
+    /// # Errors
+    /// When the store can't be used, or the nodes speak against it.
+    pub(crate) async fn run(self, mut store: MasterStore) -> Result<Arc<Master>, StartError> {
+        let records = block_in_place(|| store.load())?;
+        let (cluster, jobs) =
+            block_in_place(|| side_by_side(|| cluster_from(&records), || jobs_from(&records)));
+        let (cluster, (mut jobs, finished)) = (cluster?, jobs?);
+        let next_job = optional_record(&records, keys::NEXT_JOB)?;
+        if let Some(cluster) = &cluster {
+            let local = &self.config.name;
+            jobs.extend(election_job::job(cluster, local, &jobs, &finished, next_job, wall_clock_ms()));
+        }
+        // The configuration says so with the first commit.
+        let shown = cluster.clone().map(|cluster| Cluster { master: self.config.name.clone(), ..cluster });
+        let view = Arc::new(View::new(shown, jobs.clone(), &finished));
+        let (commands, waiting) = Commands::new(driver_thread::COMMANDS_MAX);
+        let term = Arc::new(self.term(view, commands, &records, cluster.as_ref())?);
+        let mut stale = Vec::new();
+        if let Some(cluster) = &cluster {
+            stale = self.meet_nodes(&term, &mut store, cluster, &records).await?;
+        }
+        let queue = optional_record(&records, keys::QUEUE)?;
+        // The one place where the time of two hosts may be compared: another one may have been the master.
+        let noted_ms: u64 = optional_record(&records, keys::ALIVE)?;
+        // It was noted once in a while.
+        let alive_ms = if noted_ms == 0 { 0 } else { noted_ms + ALIVE_PERIOD_MS };
+        let loaded = Loaded { cluster: cluster.clone(), jobs, finished, queue, next_job, alive_ms };
+        let local = self.config.name.clone();
+        let driver = Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
+        let job_log =
+            JobLog::start(self.config.store(), self.config.state_dir.join("last"), self.config.name.clone());
+        let master = Arc::new(Master {
+            config: self.config.clone(),
+            proposed: Uuid::new_v4(),
+            term: term.clone(),
+            events: Arc::default(),
+            job_log: job_log.map_err(|error| system("make a thread", error))?,
+            farewell: Mutex::default(),
+            lost: Default::default(),
+            fatal: Mutex::default(),
+        });
+        driver_thread::start(driver, waiting, master.clone())
+            .map_err(|source| system("start the driver's thread", source))?;
+        if let Some(cluster) = &cluster {
+            // Who left just before the master of before ended.
+            commits::follow_candidates(&term, cluster);
+            if !stale.is_empty() {
+                commits::delete(&term, stale);
+            }
+        }
+        // To free as many takes a while.
+        spawn_blocking(move || drop(records));
+        Ok(master)
+    }
+
+    /// All parts, each with what the records say.
+    fn term(
+        &self,
+        view: Arc<View>,
+        commands: Commands,
+        records: &Records,
+        cluster: Option<&Cluster>,
+    ) -> Result<Term, StartError> {
+        let host_facts = Arc::new(HostFactsKeeper::default());
+        let nodes = NodeRegistry::new(node_settings(self.config, &view, &host_facts));
+        let candidate = self.candidate.clone();
+        let no_majority = Arc::new(move || candidate.no_majority());
+        let (sender, stop) = (commands.clone(), self.stop.clone());
+        let handle = ClusterHandle { commands: sender, view, nodes, no_majority, stop };
+        let address = cluster.and_then(|cluster| cluster.master_address.clone());
+        let address = AddressKeeper::new(handle.clone(), self.candidate.clone(), address);
+        let accepted = Arc::new(AcceptedCertificates::new(self.doors.connections.clone()));
+        let authority = Arc::new(KeyKeeper::new(Arc::new(commands.clone())));
+        authority.load(records)?;
+        let own =
+            cluster.and_then(|cluster| cluster.nodes.get(&self.config.name)).map(|node| node.primary_ip);
+        let Config { listen, advertise, .. } = self.config;
+        let enrolment = Enrolment::new(
+            authority.clone(),
+            accepted.clone(),
+            Arc::new(commands),
+            handle.clone(),
+            SocketAddr::new(advertise.or(own).unwrap_or(listen.ip()), listen.port()),
+            Arc::new(wall_clock_ms),
+        );
+        let (source, state_dir) = (self.config.hooks_source.clone(), &self.config.state_dir);
+        let hook_sets = Arc::new(HookSets::new(handle.clone(), source, state_dir));
+        hook_sets.load(records)?;
+        handle.nodes.set_before_hooks(hookset::before_hooks(Arc::downgrade(&hook_sets)));
+        Ok(Term {
+            handle,
+            candidate: self.candidate.clone(),
+            epoch: AtomicU64::new(0),
+            authority,
+            accepted,
+            enrolment,
+            hook_sets,
+            host_facts,
+            port: self.doors.port.clone(),
+            address,
+            advertised_ip: self.config.advertised_ip(),
+            renewing: Mutex::default(),
+        })
+    }
+
+    /// Takes in what is known of nodes, and greets them. Gives the records that serve no more: they are deleted when there is time,
+    /// since that may wait for other candidates.
+    async fn meet_nodes(
+        &self,
+        term: &Term,
+        store: &mut MasterStore,
+        cluster: &Cluster,
+        records: &Records,
+    ) -> Result<Vec<String>, StartError> {
+        // Before any node is met, whose words are newer.
+        let mut stale = term.host_facts.load(cluster, records)?;
+        stale.extend(term.enrolment.load(cluster, records)?);
+        let is_alone = self.candidate.continues_alone();
+        let mut now = epoch(optional_record(records, keys::GENERATION)?, self.term);
+        if is_alone {
+            now = self.pass(store, now.max(node_membership::node_epoch(&self.config.state_dir)))?;
+        }
+        term.enter(cluster, now)?;
+        commits::accept_renewals(term, cluster.nodes.keys());
+        if self.candidate.state().members.len() < 2 {
+            // Nobody else has a copy that could be newer, but the nodes know what they have carried out.
+            let path = self.candidate.store().display().to_string();
+            let pass = |seen| {
+                let epoch = self.pass(store, seen)?;
+                term.enter(cluster, epoch)?;
+                Ok::<_, StartError>(epoch)
+            };
+            check_at_start(&term.handle.nodes, cluster, &path, now, is_alone, pass).await?;
+        }
+        if is_alone {
+            self.candidate.has_taken_over()?;
+        }
+        term.handle.nodes.update(cluster);
+        Ok(stale)
+    }
+
+    /// An epoch above this one.
+    fn pass(&self, store: &mut MasterStore, seen: u64) -> Result<u64, StoreError> {
+        let generation = generation_above(seen);
+        let puts = vec![(keys::GENERATION.to_owned(), encode(&generation))];
+        block_in_place(|| store.commit(&Batch { puts, ..Batch::default() }))?;
+        Ok(epoch(generation, self.term))
+    }
+}
+
+fn side_by_side<A, B: Send>(one: impl FnOnce() -> A, other: impl FnOnce() -> B + Send) -> (A, B) {
+    thread::scope(|scope| {
+        let other = scope.spawn(other);
+        (one(), other.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
+}
+
+/// A record that may be missing.
+fn optional_record<T: Serialize + DeserializeOwned + Default>(
+    records: &Records,
+    key: &str,
+) -> Result<T, ValueError> {
+    records.get(key).map_or_else(|| Ok(T::default()), |text| decode(key, text))
+}
+
+/// What the connections to nodes ask of the master, and tell it.
+fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsKeeper>) -> Settings {
+    Settings {
+        local: config.name.clone(),
+        local_socket: config.run_dir.join("node.sock"),
+        limits: Limits::default(),
+        view: view.clone(),
+        host_told: {
+            let (view, facts) = (view.clone(), host_facts.clone());
+            Arc::new(move |name, state| {
+                let Some(cluster) = view.cluster() else { return };
+                if let Some(node) = cluster.nodes.get(name) {
+                    facts.told(name, node.uuid, state, wall_clock_ms());
+                }
+            })
+        },
+    }
+}

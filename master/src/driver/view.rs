@@ -1,0 +1,253 @@
+//! What clients see: jobs and configuration as they are on disk, never ahead of it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, RwLock, RwLockReadGuard},
+};
+
+use muster_core::{
+    calls::AliveJobs,
+    engine::{Job, JobBrief},
+    hooks::HookPhase,
+    locks::Locks,
+    model::Cluster,
+    names::NodeName,
+};
+use muster_host::{lock_read, lock_write};
+use tokio::sync::{broadcast, watch};
+use uuid::Uuid;
+
+use super::hook_progress::{HookNews, HooksGoing};
+
+/// Changes that a slow watcher may lag behind; then it is told that all may have changed.
+const CHANGES_MAX: usize = 1024;
+
+/// How far the present step of a job is; volatile.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress {
+    /// The step in words.
+    pub step: String,
+    pub node: Option<NodeName>,
+    /// 0 to 100.
+    pub percent: Option<u32>,
+}
+
+/// A job as it is on disk, and how far its present step is.
+#[derive(Debug, Clone)]
+pub struct JobView {
+    pub job: Arc<Job>,
+    /// The present step.
+    pub progress: Option<Progress>,
+    /// The present phase of hooks, or the last one.
+    pub hooks: Option<Arc<HooksGoing>>,
+}
+
+/// Something that clients can see is different now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Changed {
+    /// The configuration.
+    Cluster,
+    Job(u64),
+}
+
+#[derive(Debug)]
+struct Changes(broadcast::Sender<Changed>);
+
+impl Default for Changes {
+    fn default() -> Self {
+        Self(broadcast::Sender::new(CHANGES_MAX))
+    }
+}
+
+impl Changes {
+    /// Mostly nobody watches.
+    fn tell(&self, changed: Changed) {
+        drop(self.0.send(changed));
+    }
+}
+
+/// Shared by all services; written by the driver's thread alone (progress excepted).
+#[derive(Debug, Default)]
+pub struct View {
+    cluster: RwLock<Option<Arc<Cluster>>>,
+    jobs: RwLock<Jobs>,
+    changes: Changes,
+}
+
+#[derive(Debug, Default)]
+struct Jobs {
+    /// Jobs that something can still happen to.
+    present: BTreeMap<u64, watch::Sender<JobView>>,
+    /// The others, until they are archived.
+    finished: BTreeMap<u64, Arc<JobBrief>>,
+}
+
+impl View {
+    /// What was loaded.
+    pub fn new(
+        cluster: Option<Cluster>,
+        jobs: impl IntoIterator<Item = Job>,
+        finished: &[Arc<JobBrief>],
+    ) -> Self {
+        let view = Self::default();
+        view.publish_cluster(cluster);
+        view.publish_jobs(jobs);
+        lock_write(&view.jobs).finished = finished.iter().map(|job| (job.id, job.clone())).collect();
+        view
+    }
+
+    pub fn cluster(&self) -> Option<Arc<Cluster>> {
+        lock_read(&self.cluster).clone()
+    }
+
+    /// A job and its changes; `None` for one that is finished, or that there is not.
+    pub fn follow(&self, id: u64) -> Option<watch::Receiver<JobView>> {
+        self.read_jobs().present.get(&id).map(watch::Sender::subscribe)
+    }
+
+    /// A job; `None` for one that is finished, or that there is not.
+    pub fn job(&self, id: u64) -> Option<JobView> {
+        self.read_jobs().present.get(&id).map(|job| job.borrow().clone())
+    }
+
+    /// All jobs that are not finished, by number.
+    pub fn jobs(&self) -> Vec<JobView> {
+        self.read_jobs().present.values().map(|job| job.borrow().clone()).collect()
+    }
+
+    /// A finished job that is not archived.
+    pub fn finished_job(&self, id: u64) -> Option<Arc<JobBrief>> {
+        self.read_jobs().finished.get(&id).cloned()
+    }
+
+    /// The finished jobs that are not archived, by number.
+    pub fn finished_jobs(&self) -> Vec<Arc<JobBrief>> {
+        self.read_jobs().finished.values().cloned().collect()
+    }
+
+    /// The uuid of a job that is not archived.
+    pub fn job_uuid(&self, id: u64) -> Option<Uuid> {
+        let jobs = self.read_jobs();
+        let present = jobs.present.get(&id).map(|job| job.borrow().job.submission.uuid);
+        present.or_else(|| jobs.finished.get(&id).map(|job| job.uuid))
+    }
+
+    /// The jobs that have something to do: nodes end the runs of all others.
+    pub fn alive(&self) -> AliveJobs {
+        let mut alive = AliveJobs::default();
+        for (id, job) in &self.read_jobs().present {
+            let job = &job.borrow().job;
+            if job.alive() {
+                alive.all.insert(*id);
+            }
+            if job.is_ending() {
+                alive.ending.insert(*id);
+            }
+        }
+        alive
+    }
+
+    /// What jobs lock, or wait to lock; one that was killed and is blocked too.
+    pub fn locks(&self) -> Vec<Locks> {
+        let jobs = self.jobs().into_iter().map(|view| view.job);
+        jobs.filter(|job| !job.is_unlocked()).map(|job| job.submission.locks()).collect()
+    }
+
+    /// The instances that have ever moved, with their generations. A guest of an earlier one is of the past: a node kills it when it is greeted, also where
+    /// the instance has nothing on that node any more.
+    pub fn generations(&self) -> Vec<(Uuid, u64)> {
+        let Some(cluster) = self.cluster() else { return Vec::new() };
+        let moved = cluster.instances.values().filter(|instance| instance.generation > 0);
+        moved.map(|instance| (instance.uuid, instance.generation)).collect()
+    }
+
+    /// Shows jobs that were just made durable.
+    pub fn publish_jobs(&self, changed: impl IntoIterator<Item = Job>) {
+        let mut jobs = lock_write(&self.jobs);
+        for job in changed {
+            let id = job.id();
+            let job = Arc::new(job);
+            match jobs.present.get(&id) {
+                Some(sender) => sender.send_modify(|view| (view.job, view.progress) = (job, None)),
+                None => {
+                    let view = JobView { job, progress: None, hooks: None };
+                    jobs.present.insert(id, watch::Sender::new(view));
+                }
+            }
+            self.changes.tell(Changed::Job(id));
+        }
+    }
+
+    /// Keeps of these no more than lists show; who follows one still sees how it ended.
+    pub fn finish_jobs(&self, finished: impl IntoIterator<Item = Arc<JobBrief>>) {
+        let mut jobs = lock_write(&self.jobs);
+        for job in finished {
+            jobs.present.remove(&job.id);
+            self.changes.tell(Changed::Job(job.id));
+            jobs.finished.insert(job.id, job);
+        }
+    }
+
+    /// Shows no more what was archived.
+    pub fn forget_jobs(&self, archived: &[u64]) {
+        let mut jobs = lock_write(&self.jobs);
+        for id in archived {
+            jobs.finished.remove(id);
+            self.changes.tell(Changed::Job(*id));
+        }
+    }
+
+    /// Shows the configuration as it was just made durable.
+    pub fn publish_cluster(&self, cluster: Option<Cluster>) {
+        *lock_write(&self.cluster) = cluster.map(Arc::new);
+        self.changes.tell(Changed::Cluster);
+    }
+
+    /// Shows how far a job's step is.
+    pub fn progress(&self, id: u64, progress: Progress) {
+        if let Some(sender) = self.read_jobs().present.get(&id) {
+            sender.send_modify(|view| view.progress = Some(progress));
+            self.changes.tell(Changed::Job(id));
+        }
+    }
+
+    /// Shows what is heard of a job's scripts. Who follows the job is told of them when their phase has ended.
+    pub fn hooks(&self, id: u64, phase: HookPhase, node: &NodeName, news: HookNews<'_>) {
+        let Some(sender) = self.read_jobs().present.get(&id).cloned() else { return };
+        sender.send_if_modified(|view| {
+            let new = || Arc::new(HooksGoing::new(phase));
+            let known = view.hooks.take().filter(|known| known.phase() == phase);
+            Arc::make_mut(view.hooks.insert(known.unwrap_or_else(new))).hear(node, news);
+            false
+        });
+        self.changes.tell(Changed::Job(id));
+    }
+
+    /// What changes from now on.
+    pub fn changes(&self) -> broadcast::Receiver<Changed> {
+        self.changes.0.subscribe()
+    }
+
+    fn read_jobs(&self) -> RwLockReadGuard<'_, Jobs> {
+        lock_read(&self.jobs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_core::{names::InstanceName, ops::examples};
+
+    use super::*;
+
+    #[test]
+    fn every_node_hears_of_the_instances_that_have_moved_and_of_no_others() {
+        let view = View::default();
+        assert_eq!(view.generations(), [], "before there is a cluster");
+        let mut cluster = examples::cluster();
+        let mail = cluster.instances.get_mut(&InstanceName::parse("mail1").unwrap()).unwrap();
+        mail.generation = 4;
+        let mail = (mail.uuid, 4);
+        let view = View::new(Some(cluster.clone()), Vec::new(), &[]);
+        assert_eq!(view.generations(), [mail]);
+    }
+}

@@ -1,0 +1,111 @@
+//! What a master daemon consists of.
+
+use std::sync::{Arc, Mutex};
+
+use muster_core::{
+    groups::Group,
+    hooks::HookPolicy,
+    hypervisor::HypervisorParams,
+    model::{Cluster, Node, RESUME_LIMIT_DEFAULT_MS},
+    ops::Op,
+};
+use muster_host::{Config, lock};
+use muster_replica::CommitError;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use uuid::Uuid;
+
+use super::{events::Events, state::Term};
+use crate::{
+    driver::job_log::JobLog,
+    nodes::{Office, epoch::EPOCH_FIRST},
+};
+
+/// The port of node daemons, where the local node's is not known otherwise.
+const NODE_PORT: u16 = 1811;
+
+/// For submissions, and what follows from commits. All else is given what it uses.
+pub struct Master {
+    pub(crate) config: Config,
+    /// The uuid of the cluster that an init would make; drawn once.
+    pub(crate) proposed: Uuid,
+    pub(crate) term: Arc<Term>,
+    /// What scripts are told that is no operation.
+    pub(crate) events: Arc<Events>,
+    /// Where jobs that begin and end are told.
+    pub(crate) job_log: JobLog,
+    /// What shuts the doors of a cluster that was destroyed.
+    pub(crate) farewell: Mutex<Option<JoinHandle<()>>>,
+    /// Its commits reach nobody any more.
+    pub(crate) lost: CancellationToken,
+    /// Why the process ends, when it is an error.
+    pub(crate) fatal: Mutex<Option<String>>,
+}
+
+impl Master {
+    /// This daemon is the master no longer.
+    pub(crate) fn lost(&self, reason: &CommitError) {
+        tracing::warn!(%reason, "a commit did not succeed");
+        self.lost.cancel();
+    }
+
+    /// Ends the process with an error: the memory is ahead of the disk.
+    pub(crate) fn fatal(&self, reason: &str) {
+        tracing::error!(reason, "this daemon can't continue");
+        lock(&self.fatal).get_or_insert_with(|| reason.to_owned());
+        self.term.handle.stop.cancel();
+    }
+
+    /// The cluster that an init would make, with this host as its first node.
+    pub(crate) fn new_cluster(&self, op: &Op) -> Result<Option<Box<Cluster>>, Status> {
+        let Op::ClusterInit(init) = op else { return Ok(None) };
+        let ip = self.config.advertise.unwrap_or(self.config.listen.ip());
+        if ip.is_unspecified() {
+            return Err(Status::failed_precondition(
+                "this host's address is not known: set `advertise` in masterd.toml to the address by which other hosts reach it",
+            ));
+        }
+        if !self.term.handle.has_cluster() {
+            // The local node is asked in the name of the cluster that is to be.
+            let office = Office { cluster: Some(self.proposed), epoch: EPOCH_FIRST, ..Office::default() };
+            self.term.handle.nodes.set_office(office);
+        }
+        let name = self.config.name.clone();
+        let group = Group::first(self.proposed);
+        let node = Node {
+            uuid: Uuid::new_v4(),
+            name: name.clone(),
+            primary_ip: ip,
+            secondary_ip: ip,
+            port: NODE_PORT,
+            offline: false,
+            drained: false,
+            hooks_only: false,
+            master_candidate: true,
+            group: group.uuid,
+            tags: Default::default(),
+            fingerprints: Vec::new(),
+        };
+        Ok(Some(Box::new(Cluster {
+            uuid: self.proposed,
+            name: init.name.clone(),
+            serial: 0,
+            master: name.clone(),
+            hooks: HookPolicy { version: init.hooks_version, ..HookPolicy::default() },
+            hypervisor: HypervisorParams { kind: init.hypervisor, ..HypervisorParams::default() },
+            fence_command: None,
+            master_address: None,
+            allowed: Default::default(),
+            resume_limit_ms: RESUME_LIMIT_DEFAULT_MS,
+            tags: Default::default(),
+            groups: [(group.uuid, group)].into(),
+            networks: Default::default(),
+            nodes: [(name, node)].into(),
+            instances: Default::default(),
+            exports: Default::default(),
+            clients: Default::default(),
+            cleanups: Default::default(),
+        })))
+    }
+}

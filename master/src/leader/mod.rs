@@ -1,0 +1,23 @@
+//! The parts that run only on the elected master. No module uses one in a later line:
+//!
+//! - [`cluster_handle`]: shared access to the configuration, the nodes and the driver.
+//! - `events`, `hookset`, `mirrors`, `master_address`, [`enrol`], [`host_facts`]: independent subsystems.
+//! - `state`, [`master`]: the structures that own them.
+//! - `candidate_calls`, `master_calls`, `effects`, `commits`: execution of the engine's effects.
+//! - [`driver_thread`]: the thread that owns the driver.
+
+pub(crate) mod candidate_calls;
+pub mod cluster_handle;
+pub(crate) mod commits;
+pub mod driver_thread;
+pub(crate) mod effects;
+pub(crate) mod election_job;
+pub mod enrol;
+pub(crate) mod events;
+pub(crate) mod hookset;
+pub mod host_facts;
+pub mod master;
+pub(crate) mod master_address;
+pub(crate) mod master_calls;
+pub(crate) mod mirrors;
+pub(crate) mod state;

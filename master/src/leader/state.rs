@@ -1,0 +1,111 @@
+//! What a daemon has as the master, and only then. It is complete when it is made, and ends with the process.
+
+use std::{
+    net::IpAddr,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use muster_core::{
+    facts::NodeFacts,
+    model::{Cluster, Node},
+    names::NodeName,
+    ops::{ObjectKind, Op, PendingNode},
+};
+use muster_host::{error_chain, lock, wall_clock_ms};
+use muster_proto::transport::Identity;
+
+use super::{
+    cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsKeeper,
+    master_address::AddressKeeper,
+};
+use crate::{
+    candidate::{Candidate, CertifyError, tcp_port::TcpPort},
+    nodes::Office,
+    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyKeeper},
+};
+
+pub(crate) struct Term {
+    pub(crate) handle: ClusterHandle,
+    pub(crate) candidate: Arc<Candidate>,
+    pub(crate) epoch: AtomicU64,
+    pub(crate) authority: Arc<KeyKeeper>,
+    pub(crate) accepted: Arc<AcceptedCertificates>,
+    pub(crate) enrolment: Arc<Enrolment>,
+    pub(crate) hook_sets: Arc<HookSets>,
+    pub(crate) host_facts: Arc<HostFactsKeeper>,
+    pub(crate) port: Arc<TcpPort>,
+    /// The address that the master has beside its host's own.
+    pub(crate) address: AddressKeeper,
+    /// The address by which other hosts reach this one, where it is known.
+    pub(crate) advertised_ip: Option<IpAddr>,
+    /// Held while own certificates are made: of two at once the later one has the newest keys.
+    pub(crate) renewing: Mutex<()>,
+}
+
+impl Term {
+    pub(crate) fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::SeqCst)
+    }
+
+    /// Certificate and epoch of this master.
+    pub(crate) fn enter(&self, cluster: &Cluster, epoch: u64) -> Result<(), CertifyError> {
+        self.epoch.store(epoch, Ordering::SeqCst);
+        self.renew_own(cluster)?;
+        let office = Office {
+            cluster: Some(cluster.uuid),
+            epoch,
+            serial: cluster.serial,
+            master: self.candidate.id(),
+        };
+        self.handle.nodes.set_office(office);
+        self.handle.nodes.meet(cluster);
+        Ok(())
+    }
+
+    /// Makes this master's own certificates anew; connections made from now on use them, and the nodes are greeted by them and told
+    /// whom to trust.
+    pub(crate) fn renew_own(&self, cluster: &Cluster) -> Result<(), CertifyError> {
+        let _turn = lock(&self.renewing);
+        let now_ms = wall_clock_ms();
+        let node = cluster.nodes.get(self.handle.nodes.local().name());
+        let uuid = node.map(|node| node.uuid).unwrap_or_default();
+        let identity = Identity::master(cluster.uuid, uuid);
+        let held = self.authority.held()?;
+        let own = &self.candidate.own;
+        own.certify(&self.port.tls, held.masters_ca(), &identity, self.advertised_ip, now_ms)?;
+        self.handle.nodes.set_trust(self.authority.callers(uuid, now_ms)?, self.authority.trust()?);
+        Ok(())
+    }
+
+    /// Old master keys are kept until all nodes have been told of the new one.
+    pub(crate) async fn forget_old_keys(&self) {
+        let (Some(cluster), Ok(trust)) = (self.handle.view.cluster(), self.authority.trust()) else { return };
+        let has_heard = |node: &&Node| {
+            self.handle.nodes.info(&node.name).is_some_and(|info| info.master_key == trust.master_key)
+        };
+        let heard = cluster.nodes.values().filter(has_heard).map(|node| node.uuid).collect();
+        if let Err(error) = self.authority.obeyed(&cluster, &heard).await {
+            tracing::debug!(error = error_chain(&error), "old master keys are kept for now");
+        }
+    }
+
+    /// The host that an operation is to add.
+    pub(crate) fn pending(&self, op: &Op) -> Option<PendingNode> {
+        let Op::NodeAdd(add) = op else { return None };
+        self.enrolment.pending(&add.name)
+    }
+
+    /// What a job's scripts are to know of the host of the node that its operation is about.
+    pub(crate) fn facts_for(&self, op: &Op) -> Option<NodeFacts> {
+        if op.row().object != ObjectKind::Node {
+            return None;
+        }
+        let name = NodeName::parse(&op.target()).ok()?;
+        // A host that is added again may have another system than the node had.
+        let pending = if let Op::NodeAdd(_) = op { self.enrolment.node_facts(&name) } else { None };
+        pending.or_else(|| Some(self.host_facts.get(&name)?.facts))
+    }
+}

@@ -1,0 +1,100 @@
+//! `gnt-cluster verify`: what is wrong in a node's hook directories.
+
+use muster_core::lint::Finding;
+use muster_proto::v1;
+
+use super::Findings;
+use crate::nodes::inactive_scripts::IdleScripts;
+
+/// Why an entry of a hook directory does not run, and what to do, unless it is plain that it is not meant to.
+fn skipped_unawares(entry: &v1::SkippedEntry) -> Option<&'static str> {
+    match entry.reason() {
+        v1::SkipReason::Disabled | v1::SkipReason::Directory | v1::SkipReason::Unspecified => None,
+        _ if !is_meant_as_script(&entry.name) => None,
+        v1::SkipReason::BadName => Some("its name may only have letters, digits, _ and -: rename it"),
+        v1::SkipReason::NotExecutable => Some("it is not executable: chmod +x"),
+        v1::SkipReason::NoExecMount => Some("its filesystem is mounted noexec"),
+        v1::SkipReason::DanglingLink => Some("it is a link to nothing"),
+        v1::SkipReason::NotAFile => Some("it is not a regular file"),
+        v1::SkipReason::Shadowed => {
+            Some("it is of the cluster's hook set, and the node has an entry of its own with this name")
+        }
+    }
+}
+
+/// Not the notes that people put beside their scripts, nor what editors and packages leave behind.
+fn is_meant_as_script(name: &str) -> bool {
+    const LEFT_BEHIND: [&str; 9] =
+        ["~", ".bak", ".orig", ".old", ".swp", ".rpmsave", ".rpmnew", ".md", ".txt"];
+    let is_note = name.starts_with('.') || name.to_ascii_uppercase().starts_with("README");
+    !is_note && !name.contains(".dpkg-") && !LEFT_BEHIND.iter().any(|end| name.ends_with(end))
+}
+
+pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
+    let node = &hooks.node;
+    let Some(list) = &hooks.hooks else { return };
+    if let Some(failure) = &list.failure {
+        findings.error("node", node, "ENODEHOOKS", format!("{}: {failure}", list.hooks_dir));
+    }
+    for directory in &list.directories {
+        if let Some(failure) = &directory.failure {
+            findings.error("node", node, "ENODEHOOKS", format!("{}: {failure}", directory.name));
+        }
+        if directory.r#unsafe {
+            let text = format!("{} can be written by others than root and the daemon's user", directory.name);
+            findings.warning("node", node, "ENODEHOOKS", text);
+        }
+        let is_used = !hooks.unused.iter().any(|unused| unused.name == directory.name);
+        for skipped in directory.skipped.iter().filter(|_| is_used) {
+            let Some(why) = skipped_unawares(skipped) else { continue };
+            let text = format!("{}/{} does not run: {why}", directory.name, skipped.name);
+            // A guard that everybody takes for granted.
+            match directory.name.ends_with("-pre.d") {
+                true => findings.error("node", node, "ENODEHOOKS", text),
+                false => findings.warning("node", node, "ENODEHOOKS", text),
+            }
+        }
+        for script in directory.scripts.iter().filter(|script| script.r#unsafe) {
+            let path = format!("{}/{}", directory.name, script.name);
+            let text = format!("{path} can be written by others than root and the daemon's user");
+            findings.warning("node", node, "ENODEHOOKS", text);
+        }
+    }
+    carriage_return_findings(hooks, list, findings);
+    if let Some(idle) = IdleScripts::find(list, &hooks.unused) {
+        // A guard that everybody takes for granted.
+        match idle.has_guards {
+            true => findings.error("node", node, "ENODEHOOKS", idle.text),
+            false => findings.warning("node", node, "ENODEHOOKS", idle.text),
+        }
+    }
+    for unused in hooks.unused.iter().filter(|unused| unused.hooks_version.is_none()) {
+        let near = unused.nearest.as_ref().map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+        findings.warning(
+            "node",
+            node,
+            "ENODEHOOKS",
+            format!("no operation uses the directory {}{near}", unused.name),
+        );
+    }
+}
+
+fn carriage_return_findings(hooks: &v1::NodeHooks, list: &v1::ListHooksResponse, findings: &mut Findings) {
+    for found in &list.carriage_returns {
+        let directory = found.path.split('/').next().unwrap_or_default();
+        let is_library = directory == "lib";
+        if !is_library && hooks.unused.iter().any(|unused| unused.name == directory) {
+            continue;
+        }
+        let Finding { rule, surprise, right, .. } = Finding::carriage_return(found.line);
+        let place = if found.from_cluster { "the cluster's hook set" } else { &list.hooks_dir };
+        let text =
+            format!("{}:{} in {place}: [{}] {surprise}; right: {right}", found.path, found.line, rule.code());
+        // A guard, and what it may source, can allow what it should deny.
+        if is_library || directory.ends_with("-pre.d") {
+            findings.error("node", &hooks.node, "ENODEHOOKS", text);
+        } else {
+            findings.warning("node", &hooks.node, "ENODEHOOKS", text);
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Findings of `gnt-cluster verify` about releases and about the master candidates' copies, which an old release does not get.
+
+use muster_core::model::Cluster;
+use muster_host::{VERSION, is_older_release};
+use muster_proto::{convert::releases::daemon_releases, v1};
+
+use super::Findings;
+use crate::leader::state::Term;
+
+/// A copy of the configuration that lacks more changes than this does not keep up.
+const COPY_BEHIND_MAX: u64 = 1_000;
+
+/// Names the daemons of a host whose release differs from the master's.
+pub(super) fn version_findings(
+    node: &str,
+    state: &v1::NodeState,
+    is_candidate: bool,
+    findings: &mut Findings,
+) {
+    for (daemon, release) in daemon_releases(state, is_candidate).filter(|(_, release)| *release != VERSION) {
+        let whom = if is_older_release(VERSION, release) { "the master" } else { node };
+        let text = format!("{daemon} runs version {release}, and the master runs {VERSION}: upgrade {whom}");
+        findings.warning("node", node, "ENODEVERSION", text);
+    }
+}
+
+/// Names the copies of the configuration that would be missing if the master's host were lost.
+pub(super) fn candidate_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
+    let copies = term.candidate.copies();
+    for node in cluster.nodes.values().filter(|node| node.master_candidate && !node.offline) {
+        if !copies.contains_key(node.name.as_str()) {
+            let text = format!(
+                "is marked as a master candidate, but has no copy of the configuration: gnt-node modify --master-candidate yes {}",
+                node.name
+            );
+            findings.warning("node", &node.name, "ENODECOPY", text);
+        }
+    }
+    for (node, copy) in copies {
+        if !copy.answers {
+            let text = match is_outdated(term, cluster, &node) {
+                true => {
+                    "its copy of the configuration is not being updated until muster-masterd is upgraded and running there"
+                }
+                false => {
+                    "muster-masterd does not answer there, so its copy of the configuration is not being updated; if the host is up, run there: systemctl start muster-masterd"
+                }
+            };
+            findings.error("node", &node, "ENODECOPY", text.to_owned());
+        } else if copy.behind > COPY_BEHIND_MAX {
+            let text = format!("its copy of the configuration lacks {} changes", copy.behind);
+            findings.warning("node", &node, "ENODECOPY", text);
+        }
+    }
+}
+
+fn is_outdated(term: &Term, cluster: &Cluster, node: &str) -> bool {
+    let name = cluster.nodes.keys().find(|name| name.as_str() == node);
+    let state = name.and_then(|name| term.handle.nodes.state(name));
+    state.is_some_and(|(state, _)| {
+        daemon_releases(&state, true).any(|(_, release)| is_older_release(release, VERSION))
+    })
+}
