@@ -25,6 +25,8 @@ fn devices(of: rustix::process::Pid) -> usize {
     run(command).exits(0).stdout.lines().count()
 }
 
+/// QEMU's bridge helper needs privileges that the sandbox forbids, so a guest on a bridge must work without
+/// it.
 #[test]
 fn guests_at_a_bridge_reach_each_other_and_leave_no_device() {
     if !may_make_networks() {

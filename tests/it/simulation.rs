@@ -61,7 +61,8 @@ fn a_seed_gives_the_same_run_every_time() {
     }
 }
 
-/// Found by seed 983, see `docs/found.md`: without this order the undo of a step ends before the step itself.
+/// A step may still run on its node when the master undoes it. Unless the node runs a job's calls in order, the
+/// undo ends first, and what the step creates stays.
 #[test]
 fn a_jobs_calls_out_of_order_leave_something_behind() {
     let options = Options { ordered_calls: false, ..Options::default() };

@@ -115,6 +115,7 @@ fn verify_finds_what_an_operator_must_know() {
         .does_not_say("README");
 }
 
+/// A cut is detected by comparing lengths, so output must be stored raw: its escaped form is longer.
 #[test]
 fn x4_a_cut_output_is_never_shown_as_whole() {
     let cluster = Cluster::up(1);

@@ -69,6 +69,8 @@ fn a_full_disk_of_a_node_is_a_finding() {
     wait_for("it has room again", || cluster.gnt("cluster verify").status.success());
 }
 
+/// `verify` reads jobs, nodes and the configuration one after another, so they can disagree about work in
+/// progress. A hook set, too, is recorded before the nodes have it.
 #[test]
 fn what_jobs_are_doing_is_no_finding() {
     let cluster = Cluster::up(3);
@@ -153,6 +155,8 @@ fn listed(list: &Output) -> (String, String) {
     (text("pnode"), text("status"))
 }
 
+/// The configuration must be read after the wait for the nodes, or an instance that just moved seems to run
+/// on the wrong one.
 #[test]
 fn a_live_list_tells_of_what_was_done_while_it_waited() {
     let cluster = Cluster::up(3);

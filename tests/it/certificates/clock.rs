@@ -15,6 +15,8 @@ fn start(cluster: &Cluster, daemon: &str, offset: &Path) {
     run(start).exits(0);
 }
 
+/// A certificate that such a master issues to itself is not yet valid by the nodes' clocks. `verify` must
+/// also compare clocks after the handshake, because one can go wrong later.
 #[test]
 fn a_master_that_started_with_a_wrong_clock_loses_nobody() {
     let cluster = Cluster::up(3);

@@ -107,6 +107,8 @@ fn hang(cluster: &Cluster) {
     cluster.ok("node modify --offline yes node2");
 }
 
+/// Limits are per address and per certificate. With a shared pool of TLS handshakes, idle connections would
+/// make a node unreachable, which skips its guards.
 #[test]
 fn who_takes_all_there_is_harms_only_itself() {
     let cluster = Cluster::up(2);

@@ -50,6 +50,7 @@ fn a_remote_client_does_what_its_role_allows_until_it_is_revoked() {
     run(remote(&cluster, 1, "operator", "node list")).exits(0);
 }
 
+/// The job ends after its commit, so the port and the accepted certificates must outlast that commit.
 #[test]
 fn a_remote_admin_who_destroys_the_cluster_is_told_how_that_ended() {
     let cluster = Cluster::up(1);

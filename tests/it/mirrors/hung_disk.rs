@@ -48,6 +48,8 @@ impl Drop for Disk {
     }
 }
 
+/// A storage daemon still answers NBD handshakes while its writes hang, so a handshake alone can't detect
+/// this.
 #[test]
 fn a_secondary_whose_disk_hangs_is_cut_off_and_comes_back() {
     let cluster = cluster(3);

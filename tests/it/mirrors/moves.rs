@@ -148,6 +148,8 @@ fn comes_to(death: Death, cluster: &Cluster, job: u64) {
     }
 }
 
+/// The connection to a dying QEMU closes just before its process is known to be gone. Stopping the old mirror
+/// in that moment must not leave a pending cleanup.
 #[test]
 fn a_new_secondary_leaves_no_gap() {
     for death in [Death::WithBoth, Death::WithoutOld, Death::Later] {

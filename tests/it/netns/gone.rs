@@ -152,6 +152,7 @@ fn clears_up(hosts: &Hosts, shell: &Shell<'_>, is_candidate: bool) {
     assert_eq!(place(), elsewhere);
 }
 
+/// The old master's daemon must keep running when the nodes refuse it, or it can't be made a candidate again.
 #[test]
 fn of_one_candidate_a_backup_is_left() {
     let Some(hosts) = Hosts::with(3, 2) else { return not_run(WHY) };

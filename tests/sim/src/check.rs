@@ -34,6 +34,7 @@ pub enum Checker {
     /// Of all masters, one commits in an epoch.
     EpochHasOneMaster,
     /// No script runs on a reachable node under a job that is over.
+    /// A request to run scripts must end with its job, or it could reach a node that was briefly unreachable.
     NoScriptUnderFinishedJob,
     /// A job that is over has no lock and waits for none.
     FinishedJobHoldsNoLock,
@@ -60,6 +61,7 @@ pub enum Checker {
     /// No job begins while the queue is paused.
     PausedQueueStartsNothing,
     /// An archived job is as it was when it ended.
+    /// One that is archived in the flush that ends it must still publish that end to its watchers.
     ArchiveKeepsResult,
     /// What a repair has done is not left undone any more.
     RepairLeavesNothing,

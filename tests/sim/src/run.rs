@@ -1,4 +1,6 @@
 //! Running seeds: one, with its event log if wanted, or many on all processors.
+//!
+//! A seed is valid for one version of the simulator only: after any change to it, the same seed gives another run.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +28,7 @@ pub struct Options {
     /// How often an act from outside is a fault, in a thousand.
     pub faults_permille: u64,
     /// Nodes carry out the calls of a job one after another, and none that comes by an older connection than the last
-    /// that was greeted. They should; see `docs/found.md`.
+    /// that was greeted. Real nodes do; otherwise the undo of a step could end before the step itself.
     pub ordered_calls: bool,
     /// One node, drawn from the seed, answers what it likes.
     pub one_lies: bool,
