@@ -13,8 +13,8 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use muster_host::{error_chain, lock, lock_read, lock_write};
 use muster_proto::{
     transport::{
-        CONNECT_LIMIT, ClientTls, DialCause, DialError, ELECTION_LIMIT, Expect, Forwarded, TlsState, WARNING,
-        connect_tls, connect_unix, is_not_the_master, names_another_master,
+        CONNECT_LIMIT, ClientTls, DialCause, DialError, ELECTION_LIMIT, ExpectedPeer, Forwarded, TlsState,
+        WARNING, connect_tls, connect_unix, is_not_the_master, names_another_master,
     },
     v1::{
         GetClusterRequest, backup_service_client::BackupServiceClient,
@@ -142,7 +142,7 @@ impl Endpoint {
                 let own = TlsState::load(ca, cert, key).map_err(|error| {
                     Error::Usage(format!("the certificate can't be used: {}", error_chain(&error)))
                 })?;
-                let tls = ClientTls::new(&own, Expect::Master { cluster: own.identity().cluster });
+                let tls = ClientTls::new(&own, ExpectedPeer::Master { cluster: own.identity().cluster });
                 connect_tls(resolve(address).await?, &tls).await.map_err(Trouble::Silent)
             }
         }

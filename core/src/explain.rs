@@ -23,7 +23,7 @@ pub const DRAWN_PLACEHOLDER: &str = "<drawn at submission>";
 
 /// An operation and what a submission would add to it.
 #[derive(Debug, Clone, Copy)]
-pub struct Question<'a> {
+pub struct ExplainRequest<'a> {
     pub op: &'a Op,
     /// The configuration, where there is one.
     pub cluster: Option<&'a Cluster>,
@@ -60,7 +60,7 @@ pub struct Explanation {
 ///
 /// # Errors
 /// When the operation would be refused.
-pub fn explain(question: Question<'_>) -> Result<Explanation, Refusal> {
+pub fn explain(question: ExplainRequest<'_>) -> Result<Explanation, Refusal> {
     let mut prepared = prepare(question, 0)?;
     let other = prepare(question, 1)?;
     let mut placeholders = BTreeSet::new();
@@ -77,7 +77,7 @@ pub fn explain(question: Question<'_>) -> Result<Explanation, Refusal> {
     Ok(Explanation { prepared, placeholders })
 }
 
-fn prepare(question: Question<'_>, drawing: u8) -> Result<Prepared, Refusal> {
+fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusal> {
     let cluster = cluster_for(question.cluster, question.new_cluster)?;
     let base = u128::MAX - u128::from(drawing) * 0xffff;
     let context = SubmitContext {
@@ -111,9 +111,9 @@ mod tests {
         cluster: &'a Cluster,
         context: &'a SubmitContext,
         local: &'a NodeName,
-    ) -> Question<'a> {
+    ) -> ExplainRequest<'a> {
         let new_cluster = context.new_cluster.as_deref();
-        Question {
+        ExplainRequest {
             op,
             cluster: Some(cluster).filter(|_| new_cluster.is_none()),
             new_cluster,
@@ -177,10 +177,12 @@ mod tests {
         });
         let refusal = explain(question(&op, &cluster, &context, &cluster.master)).unwrap_err();
         assert_eq!(refusal.0, "there is no instance web9; did you mean web1?");
-        let none = Question { cluster: None, ..question(&op, &cluster, &context, &cluster.master) };
+        let none = ExplainRequest { cluster: None, ..question(&op, &cluster, &context, &cluster.master) };
         assert!(explain(none).unwrap_err().0.contains("there is no cluster here"));
-        let both =
-            Question { new_cluster: Some(&cluster), ..question(&op, &cluster, &context, &cluster.master) };
+        let both = ExplainRequest {
+            new_cluster: Some(&cluster),
+            ..question(&op, &cluster, &context, &cluster.master)
+        };
         assert!(explain(both).unwrap_err().0.contains("master of cluster dev already"));
     }
 }

@@ -3,7 +3,7 @@
 
 mod first_line;
 mod line_ends;
-mod place;
+mod location;
 mod python;
 mod set;
 mod shell;
@@ -14,7 +14,7 @@ use crate::{
     ops::{UnusedDirectory, hook_directories},
     reference::Reference,
 };
-use place::Place;
+use location::Location;
 
 pub use first_line::Interpreter;
 pub use line_ends::{carriage_return_line, is_shell_script, library_finding};
@@ -202,7 +202,7 @@ pub struct Entry {
 }
 
 /// Whether an interpreter is there and can be executed.
-pub type IsThere<'a> = &'a dyn Fn(Interpreter<'_>) -> bool;
+pub type InterpreterCheck<'a> = &'a dyn Fn(Interpreter<'_>) -> bool;
 
 /// Checks hook directories as one version of the interface has them; version 1 where none is named.
 #[derive(Debug, Clone, Default)]
@@ -268,12 +268,12 @@ impl Linter {
 
     /// Whether scripts of a directory are run on the master's host alone, whatever the operation.
     pub fn is_for_master(&self, directory: &str) -> bool {
-        Place::find(&self.reference, directory).is_some_and(|place| place.is_for_master())
+        Location::find(&self.reference, directory).is_some_and(|place| place.is_for_master())
     }
 
     /// An entry of a directory that is used, by an operation or else; nothing for other directories.
-    pub fn entry(&self, directory: &str, entry: &Entry, is_there: IsThere<'_>) -> Vec<Finding> {
-        let Some(place) = Place::find(&self.reference, directory) else { return Vec::new() };
+    pub fn entry(&self, directory: &str, entry: &Entry, is_there: InterpreterCheck<'_>) -> Vec<Finding> {
+        let Some(place) = Location::find(&self.reference, directory) else { return Vec::new() };
         if skipped_by_name(&entry.name) == Some(SkipReason::Disabled) {
             return Vec::new();
         }

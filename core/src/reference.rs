@@ -1,7 +1,7 @@
 //! What is documented of each operation's hooks: directories, commands, nodes, variables and what they mean. Variables
 //! come from the operations' own examples; the words stand here, and tests compare them with the operations table.
 //!
-//! `docs/hooks.md`, `gnt-hooks init` and `gnt-hooks lint` are made from this.
+//! `docs/hooks/reference.md`, `gnt-hooks init` and `gnt-hooks lint` are made from this.
 
 mod points;
 mod titles;

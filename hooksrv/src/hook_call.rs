@@ -5,12 +5,14 @@ use std::sync::Arc;
 use muster_core::hooks::{HookResult, ScriptResult};
 use muster_node::{Call, CallError, CallId, CallStream, OnLost, RequestDigest};
 
-use crate::keeper::{HookCalls, HookKeepers};
-use crate::run::{HookRequest, NotThere, Plan};
+use crate::{
+    run::{HookRequest, Plan, ScriptUnavailable},
+    supervisor::{HookCalls, HookSupervisors},
+};
 
 /// A call for a hook run, looked up.
 pub(crate) enum HookCall {
-    /// It is known, or no script would run: then it leaves no trace in the journal, and needs no keeper.
+    /// It is known, or no script would run: then it leaves no trace in the journal, and needs no supervisor.
     Answered(Box<CallStream<ScriptResult, HookResult>>),
     /// Scripts are to be run.
     New(Box<NewRun>),
@@ -34,10 +36,10 @@ impl NewRun {
     /// As [`muster_node::CallRegistry::start_or_join`].
     pub(crate) async fn start(
         self,
-        keepers: &Arc<HookKeepers>,
+        supervisors: &Arc<HookSupervisors>,
         calls: &HookCalls,
     ) -> Result<CallStream<ScriptResult, HookResult>, CallError> {
-        calls.start_or_join_work(self.call, keepers.work(self.plan, self.request)).await
+        calls.start_or_join_work(self.call, supervisors.work(self.plan, self.request)).await
     }
 }
 
@@ -46,18 +48,18 @@ impl NewRun {
 /// # Errors
 /// As [`muster_node::CallRegistry::join`].
 pub(crate) async fn look_up(
-    keepers: &Arc<HookKeepers>,
+    supervisors: &Arc<HookSupervisors>,
     calls: &HookCalls,
     id: CallId,
     digest: RequestDigest,
     job: u64,
     request: HookRequest,
 ) -> Result<HookCall, CallError> {
-    let call = call_of(keepers, id, digest, job);
+    let call = call_of(supervisors, id, digest, job);
     if let Some(stream) = calls.join(&call).await? {
         return Ok(HookCall::Answered(Box::new(stream)));
     }
-    Ok(match keepers.runner().plan(&request).await.result_or_scripts() {
+    Ok(match supervisors.runner().plan(&request).await.result_or_scripts() {
         Ok(result) => HookCall::Answered(Box::new(CallStream::answered(result))),
         Err(plan) => HookCall::New(Box::new(NewRun { call, plan, request })),
     })
@@ -68,16 +70,16 @@ pub(crate) async fn look_up(
 /// # Errors
 /// As [`muster_node::CallRegistry::start_or_join`].
 pub async fn run_hooks(
-    keepers: &Arc<HookKeepers>,
+    supervisors: &Arc<HookSupervisors>,
     calls: &HookCalls,
     id: CallId,
     digest: RequestDigest,
     job: u64,
     request: HookRequest,
 ) -> Result<CallStream<ScriptResult, HookResult>, CallError> {
-    match look_up(keepers, calls, id, digest, job, request).await? {
+    match look_up(supervisors, calls, id, digest, job, request).await? {
         HookCall::Answered(stream) => Ok(*stream),
-        HookCall::New(run) => run.start(keepers, calls).await,
+        HookCall::New(run) => run.start(supervisors, calls).await,
     }
 }
 
@@ -86,25 +88,25 @@ pub async fn run_hooks(
 /// # Errors
 /// The outer one when the script would not be run, the inner one as for a directory.
 pub(crate) async fn run_script(
-    keepers: &Arc<HookKeepers>,
+    supervisors: &Arc<HookSupervisors>,
     calls: &HookCalls,
     id: CallId,
     digest: RequestDigest,
     job: u64,
     request: HookRequest,
     script: &str,
-) -> Result<Result<CallStream<ScriptResult, HookResult>, CallError>, NotThere> {
-    let call = call_of(keepers, id, digest, job);
+) -> Result<Result<CallStream<ScriptResult, HookResult>, CallError>, ScriptUnavailable> {
+    let call = call_of(supervisors, id, digest, job);
     match calls.join(&call).await {
         Ok(None) => {}
         Ok(Some(stream)) => return Ok(Ok(stream)),
         Err(error) => return Ok(Err(error)),
     }
-    let plan = keepers.runner().plan(&request).await.only(request.directory.as_str(), script)?;
-    Ok(calls.start_or_join_work(call, keepers.work(plan, request)).await)
+    let plan = supervisors.runner().plan(&request).await.only(request.directory.as_str(), script)?;
+    Ok(calls.start_or_join_work(call, supervisors.work(plan, request)).await)
 }
 
-fn call_of(keepers: &HookKeepers, id: CallId, digest: RequestDigest, job: u64) -> Call {
-    let output_dir = Some(keepers.runner().output_dir(&id));
+fn call_of(supervisors: &HookSupervisors, id: CallId, digest: RequestDigest, job: u64) -> Call {
+    let output_dir = Some(supervisors.runner().output_dir(&id));
     Call { id, digest, job, output_dir, on_lost: OnLost::Tell }
 }

@@ -1,24 +1,23 @@
 //! Runs hook directories on a node: scanning, running, output, and the cluster's own hook set (HOOKS.md D1 to D7, X1 to X9).
 //!
-//! A node daemon has this as its part [`HOOKS`]. Each run is a process of its own, a keeper, which goes on when the daemon is
-//! restarted, and so is each rehearsal, which ends with it. So a daemon's program calls [`keeper_main`] and [`rehearsal_main`]
+//! A node daemon has this as its part [`HOOKS`]. Each run is a process of its own, a supervisor, which goes on when the daemon is
+//! restarted, and so is each rehearsal, which ends with it. So a daemon's program calls [`supervisor_main`] and [`rehearsal_main`]
 //! before anything else.
 
 mod directory_name;
 mod extras;
 mod hook_call;
 mod hookset;
-mod keeper;
 mod output;
 mod part;
 mod run;
 mod script;
 mod service;
+mod supervisor;
 
 pub use directory_name::{DirectoryName, PrefixError};
 pub use extras::{Extras, GlobalRequest};
 pub use hook_call::run_hooks;
-pub use keeper::{HookCalls, HookKeepers, KeeperError, KeeperProgram, keeper_main};
 use muster_host::hook_scan as scan;
 pub use muster_host::hook_scan::{
     Decision, Entry, EntryKind, ListedDirectory, ListedScript, ScanError, Script, decide,
@@ -30,3 +29,4 @@ pub use run::{
     HookRequest, HookRunner, OUTPUT_BYTES_MAX_DEFAULT, Plan, PlanError, RunPart, RunnerConfig, RunnerError,
 };
 pub use script::RunWatch;
+pub use supervisor::{HookCalls, HookSupervisors, SupervisorError, SupervisorProgram, supervisor_main};

@@ -2,12 +2,12 @@
 
 use std::{env::args_os, process::ExitCode};
 
-use muster_hooksrv::{HOOKS, keeper_main, rehearsal_main};
+use muster_hooksrv::{HOOKS, rehearsal_main, supervisor_main};
 use muster_host::prepare_process;
 
 fn main() -> ExitCode {
     let process = prepare_process();
-    let ended = keeper_main(process, args_os().skip(1)).or_else(|| rehearsal_main(args_os().skip(1)));
+    let ended = supervisor_main(process, args_os().skip(1)).or_else(|| rehearsal_main(args_os().skip(1)));
     if let Some(ended) = ended {
         return ended;
     }

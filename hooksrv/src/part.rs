@@ -10,7 +10,7 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
-    HookCalls, HookKeepers, HookRunner, KeeperProgram, Retention, RunnerConfig,
+    HookCalls, HookRunner, HookSupervisors, Retention, RunnerConfig, SupervisorProgram,
     hookset::{HookSets, prune_at_start},
     service::{HookGrpc, rehearsal_dir, run_own},
 };
@@ -20,7 +20,7 @@ pub const HOOKS: PartOpener =
     PartOpener { runs_guests: false, open: |process, config, _| Box::pin(open(process, config)) };
 
 struct HookPart {
-    keepers: Arc<HookKeepers>,
+    supervisors: Arc<HookSupervisors>,
     calls: HookCalls,
     sets: Arc<HookSets>,
 }
@@ -32,11 +32,11 @@ async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodeP
     runner.retention = Retention::new(config.hook_output_days, config.hook_output_mib);
     runner.sets_dir = Some(config.hook_sets_dir());
     let runner = Arc::new(HookRunner::new(process, runner)?);
-    let keepers = HookKeepers::new(runner, KeeperProgram::own());
-    let calls = keepers.open_calls(&folder.join("calls/hooks")).await?;
+    let supervisors = HookSupervisors::new(runner, SupervisorProgram::own());
+    let calls = supervisors.open_calls(&folder.join("calls/hooks")).await?;
     let sets = Arc::new(HookSets::new(config.hook_sets_dir()));
     prune_at_start(Arc::clone(&sets)).await;
-    Ok(Arc::new(HookPart { keepers, calls, sets }))
+    Ok(Arc::new(HookPart { supervisors, calls, sets }))
 }
 
 impl HookPart {
@@ -56,7 +56,7 @@ impl NodePart for HookPart {
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes {
         routes.add_service(HookServiceServer::new(HookGrpc {
             agent: Arc::clone(agent),
-            keepers: Arc::clone(&self.keepers),
+            supervisors: Arc::clone(&self.supervisors),
             calls: self.calls.clone(),
             sets: Arc::clone(&self.sets),
             sessions: Arc::default(),
@@ -69,7 +69,7 @@ impl NodePart for HookPart {
     }
 
     fn run_hooks<'a>(&'a self, agent: &'a Agent, run: v1::RunHooksRequest) -> BoxFuture<'a, ()> {
-        Box::pin(run_own(agent, &self.keepers, &self.calls, run))
+        Box::pin(run_own(agent, &self.supervisors, &self.calls, run))
     }
 
     fn report(&self, state: &mut v1::NodeState) {

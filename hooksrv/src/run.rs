@@ -22,9 +22,9 @@ use crate::extras::{Budget, Extras, GlobalRequest, RunFiles};
 use crate::hookset::{HookSets, SetInUse};
 use crate::output::{CallOutput, OutputStore, Retention};
 use crate::scan::{self, Decision, ListedDirectory, ScanError};
-use crate::script::{self, Ran, RunWatch, ScriptError, ScriptRun};
+use crate::script::{self, FinishedScript, RunWatch, ScriptError, ScriptRun};
 
-pub(crate) use only::NotThere;
+pub(crate) use only::ScriptUnavailable;
 
 /// A script whose output passes this is ended and failed (X4).
 pub const OUTPUT_BYTES_MAX_DEFAULT: u64 = 256 << 20;
@@ -262,7 +262,7 @@ impl HookRunner {
     }
 
     /// What a runner of another process needs to run a plan of this one; it deletes no output, which is this one's part.
-    pub(crate) fn config_for_keeper(&self) -> RunnerConfig {
+    pub(crate) fn config_for_supervisor(&self) -> RunnerConfig {
         RunnerConfig {
             hooks_dir: self.hooks_dir.clone(),
             sets_dir: None,
@@ -367,7 +367,7 @@ impl HookRunner {
             match self.run_directory(&mut plan.directories[index], &mut run, &mut result).await {
                 Next::Directory => {}
                 Next::End => break,
-                Next::Keeper => {
+                Next::Supervisor => {
                     let begun = run.number;
                     // What ran is not in the plan any more.
                     if plan.has_scripts() {
@@ -412,7 +412,7 @@ impl HookRunner {
             let path = root.join(directory.name.as_str()).join(&script.name);
             let place = ScriptPlace { name: &name, path, env: &env, policy, budget };
             match self.run_one(place, run).await {
-                Ok(Ran { result: script, has_left_orphans }) => {
+                Ok(FinishedScript { result: script, has_left_orphans }) => {
                     run.watch.ended(&script);
                     let is_ended = script.outcome == ScriptOutcome::Ended;
                     let is_last = ends_directory(&script.outcome, policy);
@@ -424,7 +424,7 @@ impl HookRunner {
                         directory.decision.scripts = scripts.as_slice().to_vec();
                     }
                     if has_left_orphans {
-                        return Next::Keeper;
+                        return Next::Supervisor;
                     }
                     if is_last {
                         return Next::Directory;
@@ -443,7 +443,7 @@ impl HookRunner {
         &self,
         place: ScriptPlace<'_>,
         run: &RunInProgress<'_, W>,
-    ) -> Result<Ran, ScriptError> {
+    ) -> Result<FinishedScript, ScriptError> {
         let HookPolicy { warn_ms, kill_ms, timeout_max_ms: max_ms, .. } = *place.policy;
         let bounds = LimitBounds { warn_ms, kill_ms, max_ms };
         let files = run.output.files(run.number)?;
@@ -489,7 +489,7 @@ struct ScriptPlace<'a> {
 enum Next {
     Directory,
     /// Another process for all that is left.
-    Keeper,
+    Supervisor,
     /// Nothing.
     End,
 }

@@ -67,7 +67,7 @@ pub trait RunWatch: Sync {
 }
 
 /// A script that has run.
-pub(crate) struct Ran {
+pub(crate) struct FinishedScript {
     pub(crate) result: ScriptResult,
     /// It left processes behind that this process has adopted.
     pub(crate) has_left_orphans: bool,
@@ -80,7 +80,7 @@ pub(crate) struct Ran {
 pub(crate) async fn run_script<W: RunWatch>(
     run: ScriptRun<'_, W>,
     files: (OutputFile, OutputFile),
-) -> Result<Ran, ScriptError> {
+) -> Result<FinishedScript, ScriptError> {
     let outputs = Outputs { stdout: files.0, stderr: files.1 };
     let mut notes = run.limits.notes.clone();
     let begin = Instant::now();
@@ -98,7 +98,7 @@ pub(crate) async fn run_script<W: RunWatch>(
     let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let (stdout, stderr) = (outputs.stdout.captured()?, outputs.stderr.captured()?);
     let result = ScriptResult { name: run.name.to_owned(), outcome, duration_ms, stdout, stderr, notes };
-    Ok(Ran { result, has_left_orphans: !left.is_empty() && adopts_orphans() })
+    Ok(FinishedScript { result, has_left_orphans: !left.is_empty() && adopts_orphans() })
 }
 
 /// Starts the script; the inner error is the script's own (X9).

@@ -27,7 +27,7 @@ use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
-    DirectoryName, Extras, GlobalRequest, HookCalls, HookKeepers, HookRequest,
+    DirectoryName, Extras, GlobalRequest, HookCalls, HookRequest, HookSupervisors,
     hook_call::{HookCall, look_up},
     hookset::HookSets,
 };
@@ -70,7 +70,7 @@ fn shorten(result: &mut v1::HookResult) {
 #[derive(Clone)]
 pub(crate) struct HookGrpc {
     pub(crate) agent: Arc<Agent>,
-    pub(crate) keepers: Arc<HookKeepers>,
+    pub(crate) supervisors: Arc<HookSupervisors>,
     pub(crate) calls: HookCalls,
     /// The cluster's own sets.
     pub(crate) sets: Arc<HookSets>,
@@ -230,13 +230,16 @@ impl HookService for HookGrpc {
         let _turn = self.agent.admit(&peer, parsed.context, Access::Write).await?;
         let Parsed { id, digest, job, mut request, facts_serial, .. } = parsed;
         request.env = self.complete(request.env);
-        let found = look_up(&self.keepers, &self.calls, id, digest, job, request).await;
+        let found = look_up(&self.supervisors, &self.calls, id, digest, job, request).await;
         let (stream, scripts) = match found.map_err(|error| call_status(&error))? {
             HookCall::Answered(stream) => (*stream, Vec::new()),
             HookCall::New(_) if self.is_behind(facts_serial) => return Ok(Response::new(facts_wanted())),
             HookCall::New(run) => {
                 let scripts = run.scripts();
-                (run.start(&self.keepers, &self.calls).await.map_err(|error| call_status(&error))?, scripts)
+                (
+                    run.start(&self.supervisors, &self.calls).await.map_err(|error| call_status(&error))?,
+                    scripts,
+                )
             }
         };
         Ok(Response::new(forward(
@@ -263,7 +266,7 @@ impl HookService for HookGrpc {
         let peer = Peer::of(&request)?.clone();
         let context = MasterContext::parse(request.into_inner().context)?;
         drop(self.agent.admit(&peer, context, Access::Read).await?);
-        let (runner, sets) = (Arc::clone(self.keepers.runner()), Arc::clone(&self.sets));
+        let (runner, sets) = (Arc::clone(self.supervisors.runner()), Arc::clone(&self.sets));
         let found = tokio::task::spawn_blocking(move || list::list(&runner, &sets)).await;
         let listed = found.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(v1::ListHooksResponse { data_dir: Some(self.data_dir()), ..listed }))

@@ -39,7 +39,7 @@ pub use self::{
     old_state::{keep_old_state, remove_old_state},
     pace::Pace,
     processes::{
-        GRACE, ProcessId, Status, StillThere, adopt_orphans, adopts_orphans, await_without_argument,
+        GRACE, ProcessId, Status, SurvivedKill, adopt_orphans, adopts_orphans, await_without_argument,
         end_remains, end_session, has_living_children, left_behind,
     },
     program::{

@@ -50,7 +50,7 @@ fn boot_id() -> Option<String> {
 /// Some processes did not end although they got KILL.
 #[derive(Debug, thiserror::Error)]
 #[error("{count} processes of session {session} are still there 5 s after KILL")]
-pub struct StillThere {
+pub struct SurvivedKill {
     session: i32,
     count: usize,
 }
@@ -196,7 +196,7 @@ pub fn has_living_children() -> bool {
 ///
 /// # Errors
 /// When some process outlives KILL.
-pub fn end_session(leader: Pid) -> Result<(), StillThere> {
+pub fn end_session(leader: Pid) -> Result<(), SurvivedKill> {
     let mut family = Family::of(leader);
     if ended_by(&mut family, Signal::TERM, GRACE) {
         return Ok(());
@@ -207,7 +207,7 @@ pub fn end_session(leader: Pid) -> Result<(), StillThere> {
             return Ok(());
         }
     }
-    Err(StillThere { session: leader.as_raw_pid(), count: family.living().len() })
+    Err(SurvivedKill { session: leader.as_raw_pid(), count: family.living().len() })
 }
 
 /// Sends a signal to every group of a program's processes and waits for all to be gone; false if some are not.
@@ -254,7 +254,7 @@ fn has_argument(pid: i32, argument: &OsStr) -> bool {
 ///
 /// # Errors
 /// When some process outlives KILL.
-pub fn end_remains(recorded: Option<&ProcessId>, output_dir: Option<&Path>) -> Result<(), StillThere> {
+pub fn end_remains(recorded: Option<&ProcessId>, output_dir: Option<&Path>) -> Result<(), SurvivedKill> {
     let mut sessions: BTreeSet<i32> =
         recorded.filter(|process| is_current(process)).map(|p| p.pid).into_iter().collect();
     if let Some(dir) = output_dir {

@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use crate::{
-    processes::{self, StillThere, end_session},
+    processes::{self, SurvivedKill, end_session},
     spawn::{Exit, Process, Program, file_number, spawn},
     unexecutable,
 };
@@ -180,7 +180,7 @@ impl Process {
         &mut self,
         limits: &Limits<'_>,
         cancelled: impl Future<Output = ()>,
-    ) -> io::Result<(End, Option<StillThere>)> {
+    ) -> io::Result<(End, Option<SurvivedKill>)> {
         let leader = self.pid();
         let reached = self.until_limit(limits, cancelled).await;
         let mut still_there = None;
@@ -231,7 +231,7 @@ impl Process {
     }
 }
 
-async fn end(leader: Pid) -> io::Result<Option<StillThere>> {
+async fn end(leader: Pid) -> io::Result<Option<SurvivedKill>> {
     Ok(spawn_blocking(move || end_session(leader).err()).await?)
 }
 
@@ -271,7 +271,7 @@ pub async fn output_of(program: &Path, arguments: &[String], limit: Duration) ->
 ///
 /// # Errors
 /// When some process outlives KILL.
-pub fn end_writers(directory: &Path) -> Result<(), StillThere> {
+pub fn end_writers(directory: &Path) -> Result<(), SurvivedKill> {
     processes::end_remains(None, Some(directory))
 }
 

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use crate::{
     Access, Agent, CallId, Events, Facts, MasterContext, Requests, Signed, Trust,
     fence::{Fencing, fence},
-    held_address::{HeldAddress, wanted},
+    master_address::{HeldAddress, wanted},
     node_state, parse_key,
 };
 

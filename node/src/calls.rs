@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::call_id::CallId;
 use crate::call_store::{FileStore, StoreError};
 use crate::call_stream::{CallItem, CallStream, End, EventLog, Running};
-use crate::journal::{Begin, Call, CallState, Journal, JournalError, LostCall};
+use crate::journal::{BeginOutcome, Call, CallState, Journal, JournalError, LostCall};
 
 /// The number of runs that are no job's: they end by themselves.
 const NO_JOB: u64 = 0;
@@ -228,8 +228,8 @@ where
         let registry = self.clone();
         let runtime = tokio::runtime::Handle::current();
         self.with_state(move |state| match state.journal.begin(&call, wall_clock_ms())? {
-            Begin::Repeated(known) => stream_of(state, &call.id, known),
-            Begin::New => {
+            BeginOutcome::Repeated(known) => stream_of(state, &call.id, known),
+            BeginOutcome::New => {
                 let _entered = runtime.enter();
                 Ok(CallStream::running(registry.begin_work(state, call.id, call.job, work)))
             }

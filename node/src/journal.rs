@@ -71,7 +71,7 @@ pub enum CallState {
 
 /// What follows from a begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Begin {
+pub enum BeginOutcome {
     /// The call is journaled and to be carried out.
     New,
     /// It is not to be carried out.
@@ -219,11 +219,11 @@ impl<S: CallStore> Journal<S> {
     ///
     /// # Errors
     /// When the content differs or the storage fails; nothing is to be carried out then.
-    pub fn begin(&mut self, call: &Call, now_ms: u64) -> Result<Begin, JournalError> {
+    pub fn begin(&mut self, call: &Call, now_ms: u64) -> Result<BeginOutcome, JournalError> {
         match self.find(&call.id, Some(&call.digest))? {
             None => {}
             Some(CallState::Lost) if call.on_lost == OnLost::Repeat => {}
-            Some(known) => return Ok(Begin::Repeated(known)),
+            Some(known) => return Ok(BeginOutcome::Repeated(known)),
         }
         self.write(
             &call.id,
@@ -239,7 +239,7 @@ impl<S: CallStore> Journal<S> {
                 OnLost::Repeat => Survives::Daemon,
             },
         )?;
-        Ok(Begin::New)
+        Ok(BeginOutcome::New)
     }
 
     /// Journals the answer of a begun call, which is to be given only then. It survives the daemon; a loss of power makes the

@@ -30,7 +30,6 @@ mod facts;
 mod fence;
 mod forward;
 mod freeze;
-mod held_address;
 mod host;
 mod host_qemu;
 mod host_read;
@@ -39,6 +38,7 @@ mod job_calls;
 mod join;
 mod journal;
 mod leases;
+mod master_address;
 mod master_daemon;
 mod membership;
 mod node_command;
@@ -67,7 +67,7 @@ pub use forward::{Events, GOING_INTERVAL, call_status, forward, only};
 pub use host_qemu::kvm_is_usable;
 pub use job_calls::{Ended, JobCalls};
 pub use join::{JoinError, MemberError, join, leave, trust_master};
-pub use journal::{Begin, Call, CallState, Journal, JournalError, LostCall, OnLost};
+pub use journal::{BeginOutcome, Call, CallState, Journal, JournalError, LostCall, OnLost};
 pub use membership::{
     Access, AdmitError, MasterContext, Membership, MembershipError, Memberships, Refusal, check,
 };

@@ -103,7 +103,7 @@ fn daemon(process: PreparedProcess, arguments: &Arguments, parts: &[PartOpener])
     init_logging(arguments.log_format, config.log.as_deref())?;
     let runtime = Runtime::new()?;
     let ended = runtime.block_on(run(process, config, parts));
-    // Scripts go on under their keepers, which the next daemon finds.
+    // Scripts go on under their supervisors, which the next daemon finds.
     runtime.shutdown_background();
     if let Err(error) = &ended {
         tracing::error!(error = error_chain(&**error), "the daemon ends");

@@ -16,7 +16,7 @@ use tonic::service::Routes;
 
 use crate::{
     Agent, admission::NodeAdmission, agent_service::AgentGrpc, command_service::CommandGrpc, enrolment,
-    held_address::HeldAddress, node_command,
+    master_address::HeldAddress, node_command,
 };
 
 /// Root and the daemon's user only.

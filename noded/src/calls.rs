@@ -16,10 +16,11 @@ use uuid::Uuid;
 use crate::{
     cancel::Cancel,
     hypervisor::{
-        Destination, GuestReport, GuestSpec, HypervisorError, Hypervisors, MirrorTarget, Mirrors, Moves,
+        Destination, GuestReport, GuestSpec, HypervisorError, Hypervisors, LiveMigration, MirrorTarget,
+        Mirrors,
     },
     os::{OsError, Oses},
-    progress::Tell,
+    progress::ProgressFn,
     serving::Serving,
     storage::{DiskStores, ExportStore},
 };
@@ -95,7 +96,7 @@ pub(crate) fn parse(wire: Option<v1::NodeCall>) -> Result<NodeCall, Status> {
 pub(crate) fn perform(
     call: &NodeCall,
     on: &Targets<'_>,
-    tell: Tell<'_>,
+    tell: ProgressFn<'_>,
     cancel: &Cancel,
 ) -> Result<Output, String> {
     match call {
@@ -149,7 +150,12 @@ pub(crate) fn perform(
     }
 }
 
-fn mirror(on: &Targets<'_>, call: &MirrorCall, tell: Tell<'_>, cancel: &Cancel) -> Result<Output, String> {
+fn mirror(
+    on: &Targets<'_>,
+    call: &MirrorCall,
+    tell: ProgressFn<'_>,
+    cancel: &Cancel,
+) -> Result<Output, String> {
     match call {
         MirrorCall::Serve { copies, peer, listen } => {
             let disks: Vec<Uuid> = copies.iter().map(|(copy, _)| *copy).collect();
@@ -192,7 +198,7 @@ fn mirror(on: &Targets<'_>, call: &MirrorCall, tell: Tell<'_>, cancel: &Cancel) 
 fn migrate(
     on: &Targets<'_>,
     call: &MigrationCall,
-    tell: Tell<'_>,
+    tell: ProgressFn<'_>,
     cancel: &Cancel,
 ) -> Result<Output, String> {
     match call {
@@ -271,7 +277,7 @@ fn mirroring<'a>(on: &Targets<'a>) -> Result<&'a dyn Mirrors, String> {
 }
 
 /// What moves a guest that is here.
-fn moves<'a>(on: &Targets<'a>, instance: Uuid) -> Result<&'a dyn Moves, String> {
+fn moves<'a>(on: &Targets<'a>, instance: Uuid) -> Result<&'a dyn LiveMigration, String> {
     on.hypervisors.of_guest(instance).moves().map_err(|error| error_chain(&error))
 }
 

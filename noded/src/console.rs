@@ -23,7 +23,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-use crate::{calls::uuid, console_seats::Seat, node::Node};
+use crate::{calls::uuid, console_sessions::ConsoleSession, node::Node};
 
 /// Who opens a console says within this which one.
 const START_LIMIT: Duration = Duration::from_secs(10);
@@ -68,7 +68,7 @@ pub(crate) async fn open(
 async fn carry(
     agent: Arc<Agent>,
     context: MasterContext,
-    seat: Seat,
+    seat: ConsoleSession,
     socket: UnixStream,
     typed: Streaming<v1::ConsoleInput>,
     sender: mpsc::Sender<Result<v1::ConsoleOutput, Status>>,

@@ -4,12 +4,13 @@
 mod calls;
 mod cancel;
 mod console;
-mod console_seats;
+mod console_sessions;
 mod faults;
 mod guest_users;
 pub mod hypervisor;
 mod image;
-mod nbd_greeting;
+mod job_locks;
+mod nbd_handshake;
 mod node;
 mod os;
 mod part;
@@ -21,11 +22,10 @@ mod service;
 mod serving;
 pub mod storage;
 mod transfers;
-mod turns;
 
 pub use cancel::{Cancel, Cancelled};
 pub use guest_users::GuestUserError;
 pub use node::NodeError;
 pub use part::GUESTS;
-pub use progress::{Progress, Tell};
+pub use progress::{Progress, ProgressFn};
 pub use serving::ServingError;

@@ -8,15 +8,15 @@ use tokio::sync::watch;
 
 use crate::{
     calls::{NodeAnswer, NodeCalls, NodeProgress},
-    console_seats::ConsoleSeats,
+    console_sessions::ConsoleSessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
-    hypervisor::{HypervisorError, Hypervisors, Places},
+    hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
+    job_locks::JobLocks,
     os::{OsError, Oses},
     serving::{Serving, ServingError, UnservedDisks},
     storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
     transfers::Transfers,
-    turns::Turns,
 };
 
 /// Why a node has no backends.
@@ -54,11 +54,11 @@ pub(crate) struct Node {
     pub(crate) faults: Faults,
     pub(crate) calls: NodeCalls,
     /// One call of a job at a time.
-    pub(crate) turns: Turns,
+    pub(crate) turns: JobLocks,
     /// Images that are read or written.
     pub(crate) transfers: Arc<Transfers>,
     /// Who sits at guests' consoles.
-    pub(crate) consoles: Arc<ConsoleSeats>,
+    pub(crate) consoles: Arc<ConsoleSessions>,
 }
 
 impl Node {
@@ -85,7 +85,8 @@ impl Node {
         let serving = Arc::new(serving);
         let disks = DiskStores::new(Arc::new(UnservedDisks::new(own_disks, Arc::clone(&serving))))
             .with_shared(config.shared_storage_dir.as_deref().map(shared_file_disks));
-        let places = Places { state: folder.clone(), run: config.run_dir.clone(), certificates, users };
+        let places =
+            HypervisorPaths { state: folder.clone(), run: config.run_dir.clone(), certificates, users };
         let oses = open_oses(config.os_dir.clone(), folder.join("os")).await?;
         Ok(Node {
             hypervisors: Hypervisors::open(&places, &disks, Arc::new(changed)).await?,
@@ -94,7 +95,7 @@ impl Node {
             serving,
             exports: file_exports(&config.export_dir)?,
             faults: Faults::new(folder.join("faults.toml")),
-            turns: Turns::default(),
+            turns: JobLocks::default(),
             transfers: Arc::default(),
             consoles: Arc::default(),
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,

@@ -12,7 +12,7 @@ pub struct Progress {
 }
 
 /// Hears how far a call is, as often as it changes.
-pub type Tell<'a> = &'a (dyn Fn(Progress) + Sync);
+pub type ProgressFn<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// Bytes in a MiB.
 const MIB: u64 = 1024 * 1024;
@@ -34,8 +34,8 @@ pub(crate) fn copied(done: u64, total: u64, bytes_per_second: u64) -> Progress {
 const TELL_PERIOD: Duration = Duration::from_millis(500);
 
 /// Tells how far a copy is, now and then.
-pub(crate) struct Copying<'a> {
-    tell: Tell<'a>,
+pub(crate) struct CopyProgress<'a> {
+    tell: ProgressFn<'a>,
     total: u64,
     /// What was carried, holes left out.
     bytes: u64,
@@ -43,10 +43,10 @@ pub(crate) struct Copying<'a> {
     told: Option<Instant>,
 }
 
-impl<'a> Copying<'a> {
+impl<'a> CopyProgress<'a> {
     /// A copy of so many bytes, holes included, begins.
-    pub(crate) fn begin(tell: Tell<'a>, total: u64) -> Self {
-        Copying { tell, total, bytes: 0, begun: Instant::now(), told: None }
+    pub(crate) fn begin(tell: ProgressFn<'a>, total: u64) -> Self {
+        CopyProgress { tell, total, bytes: 0, begun: Instant::now(), told: None }
     }
 
     /// So many bytes more were carried, and all up to `position` is done.

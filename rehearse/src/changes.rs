@@ -16,9 +16,9 @@ use muster_core::rehearse::{Change, Entry, State};
 use rustix::fs::lgetxattr;
 
 use crate::{
+    baseline::{Baseline, link_target, reopen},
     contents::Contents,
     failure::{ErrorContext, Failure, PATHS_MAX},
-    ground::{Ground, link_target, reopen},
     layer::Layer,
     machine::{Attributes, is_of_kernel},
     watch::AccessLog,
@@ -31,7 +31,7 @@ const COMPARED_BYTES: usize = 64 * 1024;
 
 /// What a run found: the ground with a state over it.
 pub(crate) struct Before<'a> {
-    pub(crate) ground: &'a Ground,
+    pub(crate) ground: &'a Baseline,
     pub(crate) state: &'a State,
     /// The state as files.
     pub(crate) layer: Layer<'a>,

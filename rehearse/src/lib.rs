@@ -17,10 +17,10 @@
 //!
 //! A copy guards against accidents, not against malice: as root, a script could find ways out of it.
 
+mod baseline;
 mod changes;
 mod contents;
 mod failure;
-mod ground;
 mod init;
 mod layer;
 mod machine;

@@ -22,8 +22,8 @@ use rustix::{
 };
 
 use crate::{
+    baseline::{Baseline, Privileges, mount_overlay},
     failure::{ErrorContext, Failure},
-    ground::{Ground, Rights, mount_overlay},
     layer::{Layer, set_attributes},
     machine::{Attributes, Part, all_mounts, is_of_kernel, mounts},
     paths::{BASE, CONTENTS, DEV, GROUND, RESULTS, RUN, SYS, TOP},
@@ -48,7 +48,7 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
 /// A rehearsal that can run scripts.
 #[derive(Debug)]
 pub(crate) struct CommonSetup {
-    pub(crate) ground: Ground,
+    pub(crate) ground: Baseline,
     /// What scripts write to the system's log: it is read, so that they can go on, and thrown away.
     pub(crate) log: UnixDatagram,
     /// What the copy lacks, in words.
@@ -79,7 +79,7 @@ pub(crate) fn prepare(setup: &Setup) -> Result<CommonSetup, Failure> {
     for file in &setup.files {
         add_file(&parts, file).doing(format!("add {} to the copy", file.at.display()))?;
     }
-    let ground = Ground::new(rights, parts)?;
+    let ground = Baseline::new(rights, parts)?;
     let log = make_devices().doing("make the devices of a copy")?;
     show_sys(rights).doing("show the kernel's view of the machine")?;
     let flags =
@@ -89,7 +89,7 @@ pub(crate) fn prepare(setup: &Setup) -> Result<CommonSetup, Failure> {
 }
 
 /// A mount namespace; for a user also one in which he is root.
-fn enter_namespaces() -> Result<Rights, Failure> {
+fn enter_namespaces() -> Result<Privileges, Failure> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
     // Root of a user namespace, as in some containers, has no more rights than a user.
     let has_all_users = fs::read_to_string("/proc/self/uid_map")
@@ -97,7 +97,7 @@ fn enter_namespaces() -> Result<Rights, Failure> {
     if has_all_users {
         match unshare(UnshareFlags::NEWNS) {
             Err(error) if error.raw_os_error() == Some(Errno::PERM.raw_os_error()) => {}
-            done => return done.doing("make a mount namespace").map(|()| Rights::Root),
+            done => return done.doing("make a mount namespace").map(|()| Privileges::Root),
         }
     }
     unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS).doing(
@@ -112,19 +112,19 @@ fn enter_namespaces() -> Result<Rights, Failure> {
     for (map, text) in maps {
         fs::write(format!("/proc/self/{map}"), text).doing("become root in a user namespace")?;
     }
-    Ok(Rights::User)
+    Ok(Privileges::User)
 }
 
 /// The machine's file systems: the root, and all that are mounted on directories. What can't be copied is told.
-fn parts(rights: Rights, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -> Result<Vec<Part>, Failure> {
+fn parts(rights: Privileges, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -> Result<Vec<Part>, Failure> {
     let mut unreadable = Missing::default();
     let (dirs, files): (Vec<PathBuf>, Vec<PathBuf>) = mounted.into_iter().partition(|at| at.is_dir());
     let mut parts = match rights {
-        Rights::Root => {
+        Privileges::Root => {
             let all = [PathBuf::from("/")].into_iter().chain(dirs).map(Part::of_machine);
             all.filter_map(Result::transpose).collect()
         }
-        Rights::User => {
+        Privileges::User => {
             check_attributes()?;
             user_parts::build(&all_mounts().doing("list the mounted file systems")?, &mut unreadable)
         }
@@ -137,7 +137,7 @@ fn parts(rights: Rights, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -> Re
         }
         is_possible
     });
-    if rights == Rights::User {
+    if rights == Privileges::User {
         user_parts::copy_for_user(&parts, &mut unreadable).doing("copy the machine's files")?;
     }
     // An overlay shows what is below a file that is mounted by itself.
@@ -151,7 +151,7 @@ fn parts(rights: Rights, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -> Re
 }
 
 /// Tries it: some file systems refuse, and no list says which.
-fn can_be_copied(rights: Rights, part: &Part) -> bool {
+fn can_be_copied(rights: Privileges, part: &Part) -> bool {
     let is_mounted =
         mount_overlay(rights, &[Path::new(RESULTS), &part.lower], None, Path::new(GROUND)).is_ok();
     is_mounted && unmount(GROUND, UnmountFlags::DETACH).is_ok()
@@ -212,10 +212,10 @@ pub(crate) fn without_links(path: &Path) -> io::Result<PathBuf> {
 }
 
 /// The `/sys` of all copies, without control groups: a user may change his own there, and end all that he runs.
-fn show_sys(rights: Rights) -> io::Result<()> {
+fn show_sys(rights: Privileges) -> io::Result<()> {
     match rights {
-        Rights::Root => mount_bind("/sys", SYS)?,
-        Rights::User => {
+        Privileges::Root => mount_bind("/sys", SYS)?,
+        Privileges::User => {
             // He may not see what is below the mounts there.
             mount_bind_recursive("/sys", SYS)?;
             let groups = Path::new(SYS).join("fs/cgroup");

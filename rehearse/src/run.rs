@@ -15,10 +15,10 @@ use rustix::{
 };
 
 use crate::{
+    baseline::{Baseline, Privileges, below, mount_overlay},
     changes::{Before, Comparison},
     contents::{ContentNumbers, Contents},
     failure::{ErrorContext, Failure},
-    ground::{Ground, Rights, below, mount_overlay},
     init::{WRITTEN_MIB_MAX, run_init},
     layer::{Layer, set_attributes},
     machine::Attributes,
@@ -38,7 +38,7 @@ const OUTPUT_BYTES_MAX: u64 = 32 * 1024;
 /// # Errors
 /// When the machine refuses something, or the script goes beyond a limit.
 pub(crate) fn run(
-    ground: &Ground,
+    ground: &Baseline,
     known: &Contents,
     script: &Script,
     state: &State,
@@ -79,7 +79,7 @@ pub(crate) fn run(
 }
 
 /// Mounts the copy: an overlay for each part of the machine, and what the kernel makes up.
-fn mount_copy(ground: &Ground, state: &Layer<'_>) -> Result<(), Failure> {
+fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
     fs::create_dir_all(ROOT).doing("make a directory in memory")?;
     for (index, part) in ground.parts.iter().enumerate() {
         let (upper, work) =
@@ -110,13 +110,13 @@ fn mount_copy(ground: &Ground, state: &Layer<'_>) -> Result<(), Failure> {
 }
 
 /// Runs the script in namespaces of its own. When this comes back, none of its processes is left.
-fn run_in_copy(rights: Rights, script: &Script, write_max: Option<u32>) -> Result<WatchReport, Failure> {
+fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> Result<WatchReport, Failure> {
     let mut namespaces = UnshareFlags::NEWNS
         | UnshareFlags::NEWPID
         | UnshareFlags::NEWNET
         | UnshareFlags::NEWIPC
         | UnshareFlags::NEWUTS;
-    if rights == Rights::Root {
+    if rights == Privileges::Root {
         // All users are in it, but root can't set the clock or load modules.
         namespaces |= UnshareFlags::NEWUSER;
     }
@@ -146,12 +146,12 @@ fn send_result(script: &Script, write_max: Option<u32>, go: PipeReader, mut tell
 }
 
 fn receive_result(
-    rights: Rights,
+    rights: Privileges,
     pid: Pid,
     mut begin: PipeWriter,
     mut answer: PipeReader,
 ) -> Result<WatchReport, Failure> {
-    if rights == Rights::Root {
+    if rights == Privileges::Root {
         for map in ["uid_map", "gid_map"] {
             fs::write(format!("/proc/{}/{map}", pid.as_raw_pid()), "0 0 4294967295\n")
                 .doing("let root be root in a user namespace")?;

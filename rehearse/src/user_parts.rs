@@ -12,7 +12,7 @@ use std::{
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use crate::{
-    ground::below,
+    baseline::below,
     layer::{Layer, set_attributes},
     machine::{Attributes, Part, is_of_kernel},
     paths::{BASE, FRAME},

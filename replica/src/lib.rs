@@ -31,7 +31,7 @@ mod store;
 mod survey;
 mod types;
 mod wire;
-mod witness;
+mod write_counter;
 
 #[cfg(test)]
 mod tests;

@@ -25,7 +25,7 @@ use crate::{
     encoding::encode,
     log_file::{self, Done, Found, LogError, PORTION_BYTES, Request, Write},
     types::{Entry, LogId, Types, Vote},
-    witness::Witness,
+    write_counter::WriteCounter,
 };
 
 #[derive(Clone)]
@@ -100,7 +100,7 @@ impl Log {
         check(&writer, path, &found)?;
         let reader = log_file::connect(path).map_err(failed)?;
         let (sender, requests) = mpsc::channel();
-        let (writes, witness) = (found.writes, Witness::of(path));
+        let (writes, witness) = (found.writes, WriteCounter::of(path));
         thread::Builder::new()
             .name("log".to_owned())
             .spawn(move || log_file::write_all(writer, requests, writes, witness))

@@ -1,5 +1,5 @@
 //! The file of the log: entries, the vote and the member's id. Each row carries a checksum, and the number of the write that
-//! made it, by which [`Witness`] knows whether the end is missing.
+//! made it, by which [`WriteCounter`] knows whether the end is missing.
 //!
 //! SQLite's `user_version` is the version of the rows' encoding. Release 8560023 left it at 0, which means 1.
 
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::{
     encoding::{Encoded, VERSION, decode, encode},
     types::{Entry, LogId, Vote, digest},
-    witness::Witness,
+    write_counter::WriteCounter,
 };
 
 /// Entries are read and sent in portions of about so many bytes.
@@ -215,7 +215,7 @@ pub(crate) fn look(connection: &Connection, path: &Path) -> io::Result<Found> {
 
 /// Reads all entries: damage is found before others rely on this member.
 pub(crate) fn check(connection: &Connection, path: &Path, found: &Found) -> Result<(), LogError> {
-    let noted = Witness::of(path).noted()?.unwrap_or_default();
+    let noted = WriteCounter::of(path).noted()?.unwrap_or_default();
     if noted > found.writes {
         return Err(LogError::Lost { path: path.to_owned(), noted, found: found.writes });
     }
@@ -241,7 +241,7 @@ pub(crate) fn write_all(
     mut connection: Connection,
     requests: mpsc::Receiver<Request>,
     mut writes: u64,
-    mut witness: Witness,
+    mut witness: WriteCounter,
 ) {
     while let Ok(first) = requests.recv() {
         let mut close = None;

@@ -129,11 +129,11 @@ pub(crate) struct Network {
 }
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Way;
+    type Network = MemberLink;
 
-    async fn new_client(&mut self, MemberId(to): MemberId, contact: &Contact) -> Way {
+    async fn new_client(&mut self, MemberId(to): MemberId, contact: &Contact) -> MemberLink {
         let (format, contact) = (self.format, contact.clone());
-        Way {
+        MemberLink {
             to,
             format,
             contact,
@@ -145,7 +145,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 /// The way to one member.
-pub(crate) struct Way {
+pub(crate) struct MemberLink {
     to: Uuid,
     format: u32,
     contact: Contact,
@@ -161,7 +161,7 @@ fn error_of(error: &io::Error) -> RPCError<Types> {
     NetworkError::new(error).into()
 }
 
-impl Way {
+impl MemberLink {
     /// The library keeps a way when only the member's contact changes, so the membership is asked first.
     fn contact(&self) -> Contact {
         let now = self.state.borrow().members.get(&self.to).map(|member| member.contact.clone());
@@ -196,7 +196,7 @@ impl Way {
     }
 }
 
-impl RaftNetworkV2<Types> for Way {
+impl RaftNetworkV2<Types> for MemberLink {
     type SnapshotData = CopyData;
 
     async fn append_entries(

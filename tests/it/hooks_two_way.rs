@@ -1,4 +1,4 @@
-//! What real scripts see against `docs/hooks.md`, both ways and in both versions of the interface: nothing is exported
+//! What real scripts see against `docs/hooks/reference.md`, both ways and in both versions of the interface: nothing is exported
 //! that is not documented, and what is documented as always set is. Not every operation has to be here, but every variable
 //! that one of them always sets. Of version 2, also what scripts were seen to get from Ganeti 3.0.2 on a real cluster.
 

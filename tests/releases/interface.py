@@ -103,7 +103,9 @@ def messages(outer, types, enums):
 def hook_variables(source):
     """Reads the hook reference, which is generated from the tables that make the scripts' environment."""
     part = section = ""
-    for line in (source / "docs/hooks.md").read_text().splitlines():
+    # The releases have it at the second path.
+    page = next(path for path in (source / "docs/hooks/reference.md", source / "docs/hooks.md") if path.exists())
+    for line in page.read_text().splitlines():
         if line.startswith("## "):
             part = section = f"v{line[-1]}" if line.startswith("## Interface version") else "all"
         elif line.startswith("### "):

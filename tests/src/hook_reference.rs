@@ -1,4 +1,4 @@
-//! Writes `docs/hooks.md` from the operations table: directories, nodes and variables of each operation in both versions
+//! Writes `docs/hooks/reference.md` from the operations table: directories, nodes and variables of each operation in both versions
 //! of the interface, as the operations' own examples give them; and reads its tables, for tests that compare them with
 //! what scripts really see.
 
@@ -181,7 +181,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Reads the text of `docs/hooks.md`; it must have the form that [`hook_reference`] gives it.
+    /// Reads the text of `docs/hooks/reference.md`; it must have the form that [`hook_reference`] gives it.
     pub fn read(text: &str) -> Self {
         let mut document = Document::default();
         let (mut part, mut heading) = (String::new(), String::new());

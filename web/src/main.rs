@@ -4,7 +4,7 @@ mod answer;
 mod certificate;
 mod config;
 mod console;
-mod door;
+mod listener;
 mod login;
 mod metrics;
 mod rapi;
@@ -70,7 +70,7 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     tracing::info!(address = %listener.local_addr()?, "serving");
     tokio::select! {
-        () = door::serve(listener, tls, site) => {}
+        () = listener::serve(listener, tls, site) => {}
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }

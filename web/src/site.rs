@@ -24,7 +24,7 @@ use crate::{
     console::{self, Console},
     login::Logins,
     metrics,
-    rapi::{self, Ask},
+    rapi::{self, ApiRequest},
 };
 
 /// The largest body; one that makes instances has some kilobytes.
@@ -101,7 +101,7 @@ impl Site {
     }
 
     /// Asks the master when it is this request's turn, which ends when there is room for the answer.
-    async fn carry_out(&self, mut ask: Ask) -> Result<Response<Body>, Refusal> {
+    async fn carry_out(&self, mut ask: ApiRequest) -> Result<Response<Body>, Refusal> {
         let _turn = if ask.waits() {
             ask.until = Instant::now() + WAIT_LIMIT;
             // Who gets no place has waited all the same, and is told how things are.
@@ -121,7 +121,7 @@ impl Site {
     }
 
     /// Reads a request and finds out who sends it.
-    async fn ask(&self, request: Request<Incoming>, from: IpAddr) -> Result<Ask, Refusal> {
+    async fn ask(&self, request: Request<Incoming>, from: IpAddr) -> Result<ApiRequest, Refusal> {
         let (head, mut body) = request.into_parts();
         let known = self.person(&head, from).await;
         let has_login = head.headers.contains_key(header::AUTHORIZATION);
@@ -150,7 +150,7 @@ impl Site {
         };
         let query = rapi::query(head.uri.query().unwrap_or_default())?;
         let (master, until) = (self.master.asking_for(person), Instant::now());
-        Ok(Ask { master, method: head.method, path, query, body, until })
+        Ok(ApiRequest { master, method: head.method, path, query, body, until })
     }
 
     /// What is asked for, and on whose behalf.

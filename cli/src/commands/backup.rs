@@ -10,7 +10,7 @@ use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
     instance,
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
     texts,
 };
 use crate::{
@@ -30,7 +30,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Resul
             let removed =
                 |instance: InstanceName| Ok(BackupRemove { node: node_of(&known, &instance)?, instance });
             let operations = names.into_iter().map(removed).collect::<Result<Vec<_>, Failure>>()?;
-            operation::carry_out(connection, Asked::all(operations, operation)).await
+            operation::carry_out(connection, OperationBatch::all(operations, operation)).await
         }
         BackupVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
     }
@@ -61,23 +61,23 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 }
 
 /// The operations that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: BackupVerb) -> Result<Option<Asked>, Failure> {
+pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
         BackupVerb::List { .. } => Ok(None),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
     }
 }
 
-fn operation(verb: BackupOperation) -> Result<Asked, Failure> {
+fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
         BackupOperation::Remove { node: None, .. } => {
             return Err(Failure::Usage("name the node that stores the export, with -n".to_owned()));
         }
         BackupOperation::Remove { names, node: Some(node), operation } => {
             let remove = |instance| BackupRemove { instance, node: node.clone() };
-            Asked::all(names.into_iter().map(remove), operation)
+            OperationBatch::all(names.into_iter().map(remove), operation)
         }
-        BackupOperation::Export { name, node, noshutdown, operation } => Asked::one(
+        BackupOperation::Export { name, node, noshutdown, operation } => OperationBatch::one(
             BackupExport { instance: name, node, no_shutdown: noshutdown, shutdown_timeout_s: None },
             operation,
         ),
@@ -87,7 +87,7 @@ fn operation(verb: BackupOperation) -> Result<Asked, Failure> {
             let omitted = Omitted { network, ip, tags: no_tags };
             let source = ImportSource { omitted, ..ImportSource::new(src_node, export) };
             let add = instance::import(*new, hardware, source);
-            Asked::one(add, operation)
+            OperationBatch::one(add, operation)
         }
     })
 }

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::{
     backup_store, client_cert, master_failover, node_command,
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
     tags, verify,
 };
 use crate::{
@@ -67,7 +67,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
 }
 
 /// The operation that a verb asks for; `None` for one that is none, or makes keys on this host for it.
-pub(super) fn asked(verb: ClusterVerb) -> Option<Asked> {
+pub(super) fn asked(verb: ClusterVerb) -> Option<OperationBatch> {
     match verb {
         ClusterVerb::Info(_)
         | ClusterVerb::Getmaster(_)
@@ -78,32 +78,32 @@ pub(super) fn asked(verb: ClusterVerb) -> Option<Asked> {
         | ClusterVerb::Copyfile(_)
         | ClusterVerb::ClientCert(_) => None,
         ClusterVerb::Tags(verb) => tags::asked_cluster(verb),
-        ClusterVerb::Verify(_) => Some(Asked::one(ClusterVerify {}, OperationFlags::default())),
+        ClusterVerb::Verify(_) => Some(OperationBatch::one(ClusterVerify {}, OperationFlags::default())),
         ClusterVerb::Operation(verb) => Some(operation(verb)),
     }
 }
 
-fn operation(verb: ClusterOperation) -> Asked {
+fn operation(verb: ClusterOperation) -> OperationBatch {
     match verb {
         ClusterOperation::Init { name, hypervisor, hooks_version, master_netdev, master_ip, operation } => {
             let master_address =
                 master_netdev.zip(master_ip).map(|(netdev, ip)| MasterAddress { netdev, ip });
-            Asked::one(ClusterInit { name, hypervisor, hooks_version, master_address }, operation)
+            OperationBatch::one(ClusterInit { name, hypervisor, hooks_version, master_address }, operation)
         }
         ClusterOperation::Rename { new_name, force, operation } => {
             let question = format!("This renames the cluster to {new_name}.");
-            Asked::one(ClusterRename { new_name }, operation).after(question, force)
+            OperationBatch::one(ClusterRename { new_name }, operation).after(question, force)
         }
         ClusterOperation::MasterFailover { operation, .. } => master_failover::asked(operation),
         ClusterOperation::RenewCerts { nodes, new_ca, operation } => {
-            Asked::one(CertificatesRenew { nodes, new_ca }, operation)
+            OperationBatch::one(CertificatesRenew { nodes, new_ca }, operation)
         }
         ClusterOperation::Modify { hooks, guests, master, allowed, operation } => {
-            Asked::one(change(*hooks, *guests, master, allowed), operation)
+            OperationBatch::one(change(*hooks, *guests, master, allowed), operation)
         }
         ClusterOperation::Destroy { name, force, operation } => {
             let question = format!("This destroys cluster {name}.");
-            Asked::one(ClusterDestroy { name }, operation).after(question, force)
+            OperationBatch::one(ClusterDestroy { name }, operation).after(question, force)
         }
     }
 }

@@ -8,7 +8,7 @@ use muster_core::{
 use muster_proto::v1::{GroupInfo, ListGroupsRequest};
 
 use super::{
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
     tags, texts,
 };
 use crate::{
@@ -41,7 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: GroupVerb) -> Result
 }
 
 /// The operation that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: GroupVerb) -> Option<Asked> {
+pub(super) fn asked(verb: GroupVerb) -> Option<OperationBatch> {
     match verb {
         GroupVerb::List { .. } | GroupVerb::Info { .. } => None,
         GroupVerb::Tags(verb) => tags::asked(KIND, verb),
@@ -49,20 +49,20 @@ pub(super) fn asked(verb: GroupVerb) -> Option<Asked> {
     }
 }
 
-fn operation(verb: GroupOperation) -> Asked {
+fn operation(verb: GroupOperation) -> OperationBatch {
     match verb {
         GroupOperation::Add { name, alloc_policy, operation } => {
-            Asked::one(GroupAdd { name, alloc_policy }, operation)
+            OperationBatch::one(GroupAdd { name, alloc_policy }, operation)
         }
         GroupOperation::Modify { name, alloc_policy, operation } => {
-            Asked::one(GroupModify { name, alloc_policy: Some(alloc_policy) }, operation)
+            OperationBatch::one(GroupModify { name, alloc_policy: Some(alloc_policy) }, operation)
         }
-        GroupOperation::Remove { name, operation } => Asked::one(GroupRemove { name }, operation),
+        GroupOperation::Remove { name, operation } => OperationBatch::one(GroupRemove { name }, operation),
         GroupOperation::Rename { name, new_name, operation } => {
-            Asked::one(GroupRename { name, new_name }, operation)
+            OperationBatch::one(GroupRename { name, new_name }, operation)
         }
         GroupOperation::AssignNodes { name, nodes, operation } => {
-            Asked::one(GroupAssignNodes { group: name, nodes }, operation)
+            OperationBatch::one(GroupAssignNodes { group: name, nodes }, operation)
         }
     }
 }

@@ -7,7 +7,7 @@ use muster_core::{
 };
 use muster_proto::v1::GetClusterRequest;
 
-use super::operation::{self, Asked};
+use super::operation::{self, OperationBatch};
 use crate::{
     args::{ConnectionFlags, PolicyOperation, PolicyVerb},
     exit::Failure,
@@ -27,14 +27,14 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: PolicyVerb) -> Resul
 }
 
 /// The operation that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: PolicyVerb) -> Option<Asked> {
+pub(super) fn asked(verb: PolicyVerb) -> Option<OperationBatch> {
     match verb {
         PolicyVerb::List { .. } => None,
         PolicyVerb::Operation(verb) => Some(operation(verb)),
     }
 }
 
-fn operation(verb: PolicyOperation) -> Asked {
+fn operation(verb: PolicyOperation) -> OperationBatch {
     let nothing = DirectoryPolicy::default();
     let (change, flags) = match verb {
         PolicyOperation::Set { directory, settings, operation } => {
@@ -46,5 +46,5 @@ fn operation(verb: PolicyOperation) -> Asked {
         }
     };
     let hook_limits = HookLimitsChange { directories: vec![change], ..HookLimitsChange::default() };
-    Asked::one(ClusterModify { hook_limits, ..ClusterModify::default() }, flags)
+    OperationBatch::one(ClusterModify { hook_limits, ..ClusterModify::default() }, flags)
 }

@@ -11,7 +11,7 @@ use muster_proto::{
 
 use super::{
     backup, cluster, group, hook_cases, hook_policy, hook_runs, hooks_host::Host, hooks_init, hooks_lint,
-    hooks_sync, instance, network, node, operation::Asked, rehearse, tag_files, texts,
+    hooks_sync, instance, network, node, operation::OperationBatch, rehearse, tag_files, texts,
 };
 use crate::{
     args::{
@@ -91,7 +91,7 @@ async fn version_of(connection: &ConnectionFlags, flag: VersionFlag, host: &Host
 }
 
 /// What the words ask for, parsed by the very definitions of the verb that they name.
-fn asked(words: &[String]) -> Result<(ConnectionFlags, Asked), Failure> {
+fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch), Failure> {
     let CommandLine { connection, mut group } = match parse_explained(words) {
         Ok(line) => line,
         // The help of the verb that is to be explained.

@@ -13,7 +13,7 @@ use muster_proto::v1::ListInstancesRequest;
 
 use super::{
     console,
-    operation::{self, Asked, Subject},
+    operation::{self, OperationBatch, Subject},
     tags, texts,
 };
 use crate::{
@@ -41,7 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
 }
 
 /// The operations that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: InstanceVerb) -> Option<Asked> {
+pub(super) fn asked(verb: InstanceVerb) -> Option<OperationBatch> {
     match verb {
         InstanceVerb::List { .. } | InstanceVerb::Info { .. } | InstanceVerb::Console { .. } => None,
         InstanceVerb::Tags(verb) => tags::asked("instance", verb),
@@ -55,22 +55,24 @@ fn next(target: &Option<NodeName>) -> String {
     target.as_ref().map_or_else(|| "its secondary node".to_owned(), |node| format!("node {node}"))
 }
 
-fn operation(verb: InstanceOperation) -> Asked {
+fn operation(verb: InstanceOperation) -> OperationBatch {
     match verb {
-        InstanceOperation::Add { new, hardware, operation } => Asked::one(add(new, hardware), operation),
+        InstanceOperation::Add { new, hardware, operation } => {
+            OperationBatch::one(add(new, hardware), operation)
+        }
         InstanceOperation::Start { names, force, operation } => {
             let start = |instance| InstanceStart { instance, force };
-            Asked::all(names.into_iter().map(start), operation)
+            OperationBatch::all(names.into_iter().map(start), operation)
         }
         InstanceOperation::Shutdown { names, timeout, fenced, operation } => {
             let stop = |instance| InstanceShutdown { instance, timeout_s: timeout, fenced };
-            Asked::all(names.into_iter().map(stop), operation)
+            OperationBatch::all(names.into_iter().map(stop), operation)
         }
         InstanceOperation::Migrate { name, target_node, force, operation } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This moves instance {name} to {} while it runs.", next(&target_node));
             let migrate = InstanceMigrate { instance: name, node: target_node };
-            Asked::one(migrate, operation).after(question, force).about(subject)
+            OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
         InstanceOperation::Failover { name, target_node, force, ignore_consistency, fenced, operation } => {
             let subject = Subject::Instance(name.clone());
@@ -83,26 +85,26 @@ fn operation(verb: InstanceOperation) -> Asked {
                 fenced,
                 shutdown_timeout_s: None,
             };
-            Asked::one(failover, operation).after(question, force).about(subject)
+            OperationBatch::one(failover, operation).after(question, force).about(subject)
         }
         InstanceOperation::Move { name, node, force, operation } => {
             let (subject, target) = (Subject::Instance(name.clone()), Subject::Node(node.clone()));
             let question =
                 format!("This moves instance {name} to node {node}; it is down while its disks are copied.");
             let relocate = InstanceMove { instance: name, node };
-            Asked::one(relocate, operation).after(question, force).about(subject).about(target)
+            OperationBatch::one(relocate, operation).after(question, force).about(subject).about(target)
         }
         InstanceOperation::Remove { name, force, operation } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This removes instance {name} and its disks.");
             let remove = InstanceRemove { instance: name, shutdown_timeout_s: None };
-            Asked::one(remove, operation).after(question, force).about(subject)
+            OperationBatch::one(remove, operation).after(question, force).about(subject)
         }
         InstanceOperation::Reinstall { name, os, force, operation } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This installs instance {name} again; what its disks hold is lost.");
             let reinstall = InstanceReinstall { instance: name, os, after_shutdown: false };
-            Asked::one(reinstall, operation).after(question, force).about(subject)
+            OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }
         InstanceOperation::Reboot { names, kind, operation } => {
             if kind.is_some_and(|kind| kind.is_ambiguous) {
@@ -112,44 +114,46 @@ fn operation(verb: InstanceOperation) -> Asked {
             }
             let kind = kind.map(|kind| kind.kind).unwrap_or_default();
             let reboot = |instance| InstanceReboot { instance, kind, shutdown_timeout_s: None };
-            Asked::all(names.into_iter().map(reboot), operation)
+            OperationBatch::all(names.into_iter().map(reboot), operation)
         }
         InstanceOperation::Modify { name, memory, vcpus, ip, network, operation } => {
             let change = InstanceModify { instance: name, memory_mib: memory, vcpus, ip, network };
-            Asked::one(change, operation)
+            OperationBatch::one(change, operation)
         }
         InstanceOperation::Rename { name, new_name, operation } => {
-            Asked::one(InstanceRename { instance: name, new_name }, operation)
+            OperationBatch::one(InstanceRename { instance: name, new_name }, operation)
         }
     }
 }
 
 /// The operation of a verb on a disk.
-fn on_disk(verb: DiskVerb) -> Asked {
+fn on_disk(verb: DiskVerb) -> OperationBatch {
     match verb {
         DiskVerb::GrowDisk { name, disk, by, operation } => {
             let grow = DiskGrow { instance: name, disk, by_mib: by };
-            Asked::one(grow, operation)
+            OperationBatch::one(grow, operation)
         }
         DiskVerb::AddMirror { name, disk, node, operation } => {
             let add = MirrorAdd { instance: name, disk, node };
-            Asked::one(add, operation)
+            OperationBatch::one(add, operation)
         }
         DiskVerb::RemoveMirror { name, disk, disk_id, operation } => {
             let remove = MirrorRemove { instance: name, disk, disk_id };
-            Asked::one(remove, operation)
+            OperationBatch::one(remove, operation)
         }
-        DiskVerb::SyncMirrors { name, operation } => Asked::one(MirrorsSync { instance: name }, operation),
+        DiskVerb::SyncMirrors { name, operation } => {
+            OperationBatch::one(MirrorsSync { instance: name }, operation)
+        }
         DiskVerb::RecreateDisks { name, disks, node, operation } => {
             let disks = disks.into_iter().collect();
             let nodes = node.map(|place| std::iter::once(place.primary).chain(place.secondary).collect());
             let recreate = DisksRecreate { instance: name, disks, nodes: nodes.unwrap_or_default() };
-            Asked::one(recreate, operation)
+            OperationBatch::one(recreate, operation)
         }
         // The secondary is the default.
         DiskVerb::ReplaceDisks { name, new_secondary, on_secondary: _, on_primary, operation } => {
             let replace = DisksReplace { instance: name, new_secondary, on_primary };
-            Asked::one(replace, operation)
+            OperationBatch::one(replace, operation)
         }
     }
 }

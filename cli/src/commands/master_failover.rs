@@ -12,7 +12,7 @@ use muster_proto::v1::{
 use super::{
     cluster,
     confirm::{confirm, is_asked},
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
 };
 use crate::{
     args::{ConnectionFlags, OperationFlags},
@@ -27,8 +27,8 @@ const RISK: &str =
 const TAKE_OVER_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) fn asked(flags: OperationFlags) -> Asked {
-    Asked::message(Operation::MasterFailover(MasterFailover {}), flags)
+pub(super) fn asked(flags: OperationFlags) -> OperationBatch {
+    OperationBatch::message(Operation::MasterFailover(MasterFailover {}), flags)
 }
 
 /// Has the master hand over.

@@ -8,7 +8,7 @@ use muster_core::{
 use muster_proto::v1::{ListNetworksRequest, NetworkInfo};
 
 use super::{
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
     tags, texts,
 };
 use crate::{
@@ -41,7 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NetworkVerb) -> Resu
 }
 
 /// The operations that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: NetworkVerb) -> Option<Asked> {
+pub(super) fn asked(verb: NetworkVerb) -> Option<OperationBatch> {
     match verb {
         NetworkVerb::List { .. } | NetworkVerb::Info { .. } => None,
         NetworkVerb::Tags(verb) => tags::asked(KIND, verb),
@@ -49,24 +49,26 @@ pub(super) fn asked(verb: NetworkVerb) -> Option<Asked> {
     }
 }
 
-fn operation(verb: NetworkOperation) -> Asked {
+fn operation(verb: NetworkOperation) -> OperationBatch {
     match verb {
-        NetworkOperation::Add { new, operation } => Asked::one(add(new), operation),
-        NetworkOperation::Modify { change, operation } => Asked::one(modify(change), operation),
-        NetworkOperation::Remove { name, operation } => Asked::one(NetworkRemove { name }, operation),
+        NetworkOperation::Add { new, operation } => OperationBatch::one(add(new), operation),
+        NetworkOperation::Modify { change, operation } => OperationBatch::one(modify(change), operation),
+        NetworkOperation::Remove { name, operation } => {
+            OperationBatch::one(NetworkRemove { name }, operation)
+        }
         NetworkOperation::Rename { name, new_name, operation } => {
-            Asked::one(NetworkRename { name, new_name }, operation)
+            OperationBatch::one(NetworkRename { name, new_name }, operation)
         }
         NetworkOperation::Connect { network, groups, nic_parameters, operation } => {
             let connect = |group| {
                 let (mode, link) = (nic_parameters.mode, nic_parameters.link.clone());
                 NetworkConnect { network: network.clone(), group, mode, link }
             };
-            Asked::all(groups.into_iter().map(connect), operation)
+            OperationBatch::all(groups.into_iter().map(connect), operation)
         }
         NetworkOperation::Disconnect { network, groups, operation } => {
             let disconnect = |group| NetworkDisconnect { network: network.clone(), group };
-            Asked::all(groups.into_iter().map(disconnect), operation)
+            OperationBatch::all(groups.into_iter().map(disconnect), operation)
         }
     }
 }

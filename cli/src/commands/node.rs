@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::{
     cluster,
-    operation::{self, Asked, Subject},
+    operation::{self, OperationBatch, Subject},
     tags, texts,
 };
 use crate::{
@@ -69,7 +69,7 @@ pub(super) async fn warn_of_old_hosts(master: &Master, nodes: &[NodeInfo]) {
 }
 
 /// The operation that a verb asks for; `None` for one that is none.
-pub(super) fn asked(verb: NodeVerb) -> Option<Asked> {
+pub(super) fn asked(verb: NodeVerb) -> Option<OperationBatch> {
     match verb {
         NodeVerb::Token(_)
         | NodeVerb::Pending(_)
@@ -81,18 +81,18 @@ pub(super) fn asked(verb: NodeVerb) -> Option<Asked> {
     }
 }
 
-fn operation(verb: NodeOperation) -> Asked {
+fn operation(verb: NodeOperation) -> OperationBatch {
     match verb {
         NodeOperation::Add { name, secondary_ip, address, readd, node_group, operation } => {
             let add = NodeAdd { name, primary_ip: address, secondary_ip, readd, group: node_group };
-            Asked::one(add, operation)
+            OperationBatch::one(add, operation)
         }
-        NodeOperation::Remove { name, operation } => Asked::one(NodeRemove { name }, operation),
+        NodeOperation::Remove { name, operation } => OperationBatch::one(NodeRemove { name }, operation),
         NodeOperation::Migrate { name, force, ignore_unmovable, operation } => {
             let subject = Subject::Node(name.clone());
             let question = format!("This moves all instances away from node {name}.");
             let migrate = NodeMigrate { name, ignore_unmovable };
-            Asked::one(migrate, operation).after(question, force).about(subject)
+            OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
         NodeOperation::Evacuate {
             name,
@@ -119,7 +119,7 @@ fn operation(verb: NodeOperation) -> Asked {
             };
             let evacuate =
                 NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable };
-            Asked::one(evacuate, operation).after(question, force).about(subject)
+            OperationBatch::one(evacuate, operation).after(question, force).about(subject)
         }
         NodeOperation::Modify {
             name,
@@ -132,7 +132,7 @@ fn operation(verb: NodeOperation) -> Asked {
         } => {
             let change =
                 NodeModify { name, offline, drained, master_candidate, primary_ip: address, secondary_ip };
-            Asked::one(change, operation)
+            OperationBatch::one(change, operation)
         }
     }
 }

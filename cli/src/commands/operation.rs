@@ -20,7 +20,7 @@ use crate::{
 
 /// What a verb asks for: operations that are submitted together.
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct OperationBatch {
     /// One for each object that was named.
     pub(super) operations: Vec<Operation>,
     pub(super) flags: OperationFlags,
@@ -37,25 +37,25 @@ pub(super) enum Subject {
     Node(NodeName),
 }
 
-impl Asked {
+impl OperationBatch {
     pub(super) fn all(operations: impl IntoIterator<Item = impl Into<Op>>, flags: OperationFlags) -> Self {
         let operations = operations.into_iter().map(|operation| operation.into().into()).collect();
-        Asked { operations, flags, question: None, subjects: Vec::new() }
+        OperationBatch { operations, flags, question: None, subjects: Vec::new() }
     }
 
     pub(super) fn one(operation: impl Into<Op>, flags: OperationFlags) -> Self {
-        Asked::all([operation], flags)
+        OperationBatch::all([operation], flags)
     }
 
     /// One of which the master knows the rest.
     pub(super) fn message(message: v1::operation::Operation, flags: OperationFlags) -> Self {
         let operations = vec![Operation { operation: Some(message) }];
-        Asked { operations, flags, question: None, subjects: Vec::new() }
+        OperationBatch { operations, flags, question: None, subjects: Vec::new() }
     }
 
     /// The same after a question, unless `force` answers it.
     pub(super) fn after(self, question: impl Into<String>, force: bool) -> Self {
-        Asked { question: Some((question.into(), force)), ..self }
+        OperationBatch { question: Some((question.into(), force)), ..self }
     }
 
     /// The question names this: whoever answers reads its full name.
@@ -66,7 +66,7 @@ impl Asked {
 }
 
 /// Asks what is to be confirmed, submits, and tells the end.
-pub(super) async fn carry_out(connection: &ConnectionFlags, asked: Asked) -> Result<(), Failure> {
+pub(super) async fn carry_out(connection: &ConnectionFlags, asked: OperationBatch) -> Result<(), Failure> {
     if let Some((question, force)) = &asked.question {
         let mut question = question.clone();
         if !asked.subjects.is_empty() && is_asked(*force, &asked.flags) {

@@ -4,7 +4,7 @@ use muster_client::{Master, answer};
 use muster_proto::v1::{FoundTag, ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};
 
 use super::{
-    operation::{self, Asked},
+    operation::{self, OperationBatch},
     texts,
 };
 use crate::{
@@ -25,7 +25,7 @@ pub(super) async fn run(connection: &ConnectionFlags, kind: &str, verb: TagsVerb
 }
 
 /// The operation that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(kind: &str, verb: TagsVerb) -> Option<Asked> {
+pub(super) fn asked(kind: &str, verb: TagsVerb) -> Option<OperationBatch> {
     match verb {
         TagsVerb::List { .. } => None,
         TagsVerb::Add { name, tags } => Some(add(object(kind, name), tags)),
@@ -47,7 +47,7 @@ pub(super) async fn run_cluster(connection: &ConnectionFlags, verb: ClusterTagsV
 }
 
 /// The operation that a verb asks for; `None` for one that shows something.
-pub(super) fn asked_cluster(verb: ClusterTagsVerb) -> Option<Asked> {
+pub(super) fn asked_cluster(verb: ClusterTagsVerb) -> Option<OperationBatch> {
     match verb {
         ClusterTagsVerb::List(_) | ClusterTagsVerb::Search { .. } => None,
         ClusterTagsVerb::Add(tags) => Some(add(cluster(), tags)),
@@ -63,14 +63,14 @@ fn object(kind: &str, name: String) -> TagObject {
     TagObject { kind: kind.to_owned(), name }
 }
 
-fn add(object: TagObject, words: TagWords) -> Asked {
+fn add(object: TagObject, words: TagWords) -> OperationBatch {
     let set = TagsSet { object: Some(object), tags: texts(words.tags) };
-    Asked::message(Operation::TagsSet(set), words.operation)
+    OperationBatch::message(Operation::TagsSet(set), words.operation)
 }
 
-fn remove(object: TagObject, words: TagWords) -> Asked {
+fn remove(object: TagObject, words: TagWords) -> OperationBatch {
     let del = TagsDel { object: Some(object), tags: texts(words.tags) };
-    Asked::message(Operation::TagsDel(del), words.operation)
+    OperationBatch::message(Operation::TagsDel(del), words.operation)
 }
 
 async fn list(connection: &ConnectionFlags, object: TagObject, as_json: bool) -> Result<(), Failure> {

@@ -36,18 +36,18 @@ pub(crate) const FIELDS: &[Field<Definition>] = &[
 pub(crate) const PLACE_DEFAULT: &[&str] = &["name", "node", "state", "kind", "path", "detail"];
 
 /// All fields of a definition on a node.
-pub(crate) const PLACE_FIELDS: &[Field<Place>] = &[
-    field("name", "Name", |place: &Place| Value::text(&place.name)),
-    field("node", "Node", |place: &Place| Value::text(&place.node)).host_names(),
-    field("state", "State", |place: &Place| Value::text(place.state.word())),
-    field("valid", "Valid", |place: &Place| match place.state {
+pub(crate) const PLACE_FIELDS: &[Field<NodeDefinition>] = &[
+    field("name", "Name", |place: &NodeDefinition| Value::text(&place.name)),
+    field("node", "Node", |place: &NodeDefinition| Value::text(&place.node)).host_names(),
+    field("state", "State", |place: &NodeDefinition| Value::text(place.state.word())),
+    field("valid", "Valid", |place: &NodeDefinition| match place.state {
         State::Valid => Value::Bool(true),
         State::Broken | State::Missing => Value::Bool(false),
         State::NotReached => Value::Unknown,
     }),
-    field("kind", "Kind", |place: &Place| Value::text(&place.kind)),
-    field("path", "Path", |place: &Place| Value::text(&place.path)),
-    field("detail", "Detail", |place: &Place| Value::text(&place.detail)),
+    field("kind", "Kind", |place: &NodeDefinition| Value::text(&place.kind)),
+    field("path", "Path", |place: &NodeDefinition| Value::text(&place.path)),
+    field("detail", "Detail", |place: &NodeDefinition| Value::text(&place.detail)),
 ];
 
 /// What a node has under a name.
@@ -72,7 +72,7 @@ impl State {
 
 /// A definition on a node.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub(crate) struct NodeDefinition {
     name: String,
     node: String,
     state: State,
@@ -87,7 +87,7 @@ pub(crate) struct Definition {
     pub(crate) name: String,
     kind: String,
     /// A row for each node.
-    pub(crate) places: Vec<Place>,
+    pub(crate) places: Vec<NodeDefinition>,
 }
 
 impl Definition {
@@ -113,7 +113,7 @@ pub(crate) fn definitions(nodes: &[NodeOses]) -> Vec<Definition> {
 }
 
 fn definition(name: &str, nodes: &[NodeOses]) -> Definition {
-    let places: Vec<Place> = nodes.iter().map(|node| place(name, node)).collect();
+    let places: Vec<NodeDefinition> = nodes.iter().map(|node| place(name, node)).collect();
     let mut kinds: Vec<String> = Vec::new();
     for place in places.iter().filter(|place| !place.kind.is_empty()) {
         if !kinds.contains(&place.kind) {
@@ -123,8 +123,8 @@ fn definition(name: &str, nodes: &[NodeOses]) -> Definition {
     Definition { name: name.to_owned(), kind: kinds.join(","), places }
 }
 
-fn place(name: &str, node: &NodeOses) -> Place {
-    let nothing = |state, detail: &str| Place {
+fn place(name: &str, node: &NodeOses) -> NodeDefinition {
+    let nothing = |state, detail: &str| NodeDefinition {
         name: name.to_owned(),
         node: node.node.clone(),
         state,
@@ -135,7 +135,7 @@ fn place(name: &str, node: &NodeOses) -> Place {
     match (&node.not_reached, node.oses.iter().find(|os| os.name == name)) {
         (Some(why), _) => nothing(State::NotReached, why),
         (None, None) => nothing(State::Missing, ""),
-        (None, Some(OsInfo { path, kind, problem, .. })) => Place {
+        (None, Some(OsInfo { path, kind, problem, .. })) => NodeDefinition {
             kind: kind.clone(),
             path: path.clone(),
             ..match problem {
@@ -212,7 +212,8 @@ half partial scripts node1
 
     #[test]
     fn each_place_is_told() {
-        let places: Vec<Place> = definitions(&nodes()).into_iter().flat_map(|os| os.places).take(4).collect();
+        let places: Vec<NodeDefinition> =
+            definitions(&nodes()).into_iter().flat_map(|os| os.places).take(4).collect();
         let text =
             select(PLACE_FIELDS, PLACE_DEFAULT, &ListFlags::default()).unwrap().render(&places).unwrap();
         let expected = "\

@@ -1,6 +1,6 @@
 //! The `#!` line, read as the kernel and `env` read it.
 
-use super::{Finding, IsThere, Rule};
+use super::{Finding, InterpreterCheck, Rule};
 use crate::hooks::SCRIPT_PATH;
 
 /// A program that is wanted to run a script.
@@ -40,7 +40,7 @@ fn missing(surprise: String, right: impl Into<String>) -> Finding {
 pub(super) fn check(
     content: &[u8],
     consequence: &str,
-    is_there: IsThere<'_>,
+    is_there: InterpreterCheck<'_>,
 ) -> (Vec<Finding>, Option<Program>) {
     if !content.starts_with(b"#!") {
         let why = if content.starts_with(b"\xef\xbb\xbf#!") {
@@ -85,7 +85,7 @@ pub(super) fn check(
 fn through_env(
     argument: &[u8],
     consequence: &str,
-    is_there: IsThere<'_>,
+    is_there: InterpreterCheck<'_>,
     found: &mut Vec<Finding>,
 ) -> Option<Program> {
     let (words, is_split) = match argument.strip_prefix(b"-S") {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Access, CONTENT_BYTES_MAX, Entry, File, Finding, IsThere, Kind, Linter, is_script, library_finding,
+    Access, CONTENT_BYTES_MAX, Entry, File, Finding, InterpreterCheck, Kind, Linter, is_script,
+    library_finding,
 };
 use crate::hooks::{Digest, HookSet, SetEntry, SetTarget};
 
@@ -18,7 +19,7 @@ pub struct SetFiles<'a> {
     /// Their filesystem is mounted noexec.
     pub no_exec_mount: bool,
     /// Whether an interpreter is there and can be executed.
-    pub is_there: IsThere<'a>,
+    pub is_there: InterpreterCheck<'a>,
     /// Whether the files are on the master's host: what is run nowhere else needs its interpreters there alone.
     pub on_master: bool,
 }
@@ -66,7 +67,7 @@ pub fn set_findings(linter: &Linter, set: &HookSet, files: &SetFiles<'_>) -> Set
         let entry =
             Entry { name: name.as_bytes().to_vec(), kind: kind(set, path, files), leads_outside: None };
         let runs_here = files.on_master || !linter.is_for_master(directory);
-        let is_there: IsThere<'_> = if runs_here { files.is_there } else { &|_| true };
+        let is_there: InterpreterCheck<'_> = if runs_here { files.is_there } else { &|_| true };
         for finding in linter.entry(directory, &entry, is_there) {
             findings.add(path, &finding);
         }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Finding, Rule, first_line::Program, line_ends::is_posix_shell, place::Place, python, shell};
+use super::{
+    Finding, Rule, first_line::Program, line_ends::is_posix_shell, location::Location, python, shell,
+};
 use crate::{
     hooks::VARIABLE_PREFIX,
     reference::{Presence, common_variables},
@@ -44,7 +46,7 @@ fn reads(content: &[u8], program: &Program) -> Option<Reads> {
     }
 }
 
-pub(super) fn check(place: &Place<'_>, content: &[u8], program: &Program) -> Vec<Finding> {
+pub(super) fn check(place: &Location<'_>, content: &[u8], program: &Program) -> Vec<Finding> {
     let Some(reads) = reads(content, program) else { return Vec::new() };
     let all_names =
         || reads.plain.iter().map(|read| read.name.as_str()).chain(reads.guarded.iter().map(String::as_str));
@@ -70,7 +72,7 @@ pub(super) fn check(place: &Place<'_>, content: &[u8], program: &Program) -> Vec
     found
 }
 
-fn maybe_unset(place: &Place<'_>, read: &Read) -> Finding {
+fn maybe_unset(place: &Location<'_>, read: &Read) -> Finding {
     let name = format!("{VARIABLE_PREFIX}{}", read.name);
     let surprise = format!(
         "{name} is absent unless it was given or applies, and the script ends here then, {}",
@@ -80,7 +82,7 @@ fn maybe_unset(place: &Place<'_>, read: &Read) -> Finding {
     Finding::new(Rule::MaybeUnset, surprise, right).at(read.line)
 }
 
-fn unknown(place: &Place<'_>, read: &Read, is_strict: bool) -> Finding {
+fn unknown(place: &Location<'_>, read: &Read, is_strict: bool) -> Finding {
     let name = format!("{VARIABLE_PREFIX}{}", read.name);
     let who = place.name();
     let surprise = if is_strict {

@@ -13,7 +13,7 @@
 //! 9. `core/src/ops/tests/hook_table_v2.rs`: what its scripts must see, written by hand from what Ganeti does (test
 //!    `every_operation_with_hooks_does_what_its_rows_here_say`). One without hooks is listed in `hook_table_v2_rows.rs` instead.
 //!
-//! `docs/hooks.md` is written from the table; the test that compares them says how. Only an operation whose scripts see a
+//! `docs/hooks/reference.md` is written from the table; the test that compares them says how. Only an operation whose scripts see a
 //! variable that no other has needs more: `core/src/reference/v2.rs` says what the variable is, and `tests/it/hooks_two_way.rs`
 //! shows it to a real script (a test asks for each).
 
@@ -60,7 +60,7 @@ pub use hooks::points::{
     point_directories, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
-pub use mirror::replica_check::{CopyCheck, Witness};
+pub use mirror::replica_check::{CopyCheck, ReplicaSource};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 
 /// The kind of thing that an operation is about (`GANETI_OBJECT_TYPE`).

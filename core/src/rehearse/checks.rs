@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use super::{
-    Difference, Entry, Excuse, Finding, Grade, Problem, Rehearsal, Run, Scratch, ScriptId, State, Subject,
+    Difference, Entry, Finding, Grade, IgnoreReason, Problem, Rehearsal, Run, Scratch, ScriptId, State,
+    Subject,
     runs::{Sample, Step},
 };
 
@@ -86,7 +87,7 @@ impl<S: Scratch> Rehearsal<S> {
         for difference in &mut differences {
             // A file with another name each time: there is one more of them after each job.
             let is_new = matches!(difference.subject, Subject::Path { one: Entry::Nothing, .. });
-            if is_new && difference.excuse == Some(Excuse::OtherEachRun) {
+            if is_new && difference.excuse == Some(IgnoreReason::OtherEachRun) {
                 difference.excuse = None;
             }
         }

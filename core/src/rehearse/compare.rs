@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Content, Difference, Entry, Excuse, Rehearsal, Scratch, Subject,
+    Content, Difference, Entry, IgnoreReason, Rehearsal, Scratch, Subject,
     runs::{Sample, Sequence, Step},
 };
 
@@ -45,9 +45,9 @@ impl<S: Scratch> Rehearsal<S> {
             let ends = (self.entry(&one.end, path), self.entry(&other.end, path));
             // With as many runs in both, lines that are missing in one are a difference like any other.
             let excuse = if other.runs.len() > one.runs.len() && has_more_lines(&ends.0, &ends.1) {
-                Some(Excuse::LinesAgain)
+                Some(IgnoreReason::LinesAgain)
             } else if self.distance(&ends.0, &ends.1) == Distance::LineOrder {
-                Some(Excuse::LineOrder)
+                Some(IgnoreReason::LineOrder)
             } else {
                 None
             };
@@ -82,7 +82,7 @@ impl<S: Scratch> Rehearsal<S> {
                     is_chance([one, &again[0]], [other, &again[1]], |a, b| self.distance(a, b))
                 }
             };
-            difference.excuse = is_chance.then_some(Excuse::OtherEachRun);
+            difference.excuse = is_chance.then_some(IgnoreReason::OtherEachRun);
         }
         Some(differences)
     }

@@ -58,7 +58,7 @@ pub struct Difference {
     pub script: ScriptId,
     pub subject: Subject,
     /// Why it is not held against the scripts.
-    pub excuse: Option<Excuse>,
+    pub excuse: Option<IgnoreReason>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub enum Subject {
 
 /// Why a difference counts for nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Excuse {
+pub enum IgnoreReason {
     /// The same lines, in another order.
     LineOrder,
     /// A run more has appended its lines once more.

@@ -32,7 +32,7 @@ mod runs;
 mod state;
 
 pub use case::{HookCase, RecordedCases, cases_of};
-pub use finding::{Difference, Excuse, Finding, Grade, Problem, Subject};
+pub use finding::{Difference, Finding, Grade, IgnoreReason, Problem, Subject};
 pub use report::{Decision, DecisionChange, Remark, Report, Summary};
 pub use runs::Rehearsal;
 pub use state::{Answer, Change, Content, Entry, Outside, Run, Scratch, ScriptId, State};

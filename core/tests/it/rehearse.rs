@@ -11,7 +11,7 @@ mod random;
 
 use std::collections::BTreeMap;
 
-use muster_core::rehearse::{Answer, Excuse, Finding, Grade, Problem, Rehearsal, ScriptId, Subject};
+use muster_core::rehearse::{Answer, Finding, Grade, IgnoreReason, Problem, Rehearsal, ScriptId, Subject};
 use programs::{Files, Machine, Name, Node, Op, Test};
 
 const A: ScriptId = ScriptId(0);
@@ -153,7 +153,7 @@ fn rules_added_by_two_jobs_at_once_can_get_lost() {
     let mut both = rehearsal(&ground, &[&[Op::Edit("/rules", "one")], &[Op::Edit("/rules", "two")]]);
     let findings = at_once(&mut both);
     check(&findings, &[(Grade::Note, order(&[], [A, B]), &["/rules"]), (Grade::Fault, race, &["/rules"])]);
-    assert_eq!(findings[0].differences[0].excuse, Some(Excuse::LineOrder));
+    assert_eq!(findings[0].differences[0].excuse, Some(IgnoreReason::LineOrder));
 
     let locked = |line| [Op::Lock("/lock"), Op::Edit("/rules", line)];
     let mut both = rehearsal(&ground, &[&locked("one"), &locked("two")]);
@@ -183,7 +183,7 @@ fn log_lines_are_only_noted() {
     check(&at_once(&mut both), &[]);
     let findings = directory(&mut both, &["10-one", "10-two"]);
     check(&findings, &[(Grade::Note, Problem::SecondRun, &["/log"])]);
-    assert_eq!(findings[0].differences[0].excuse, Some(Excuse::LinesAgain));
+    assert_eq!(findings[0].differences[0].excuse, Some(IgnoreReason::LinesAgain));
 }
 
 #[test]
@@ -191,7 +191,8 @@ fn chance_is_nobodys_fault_but_what_it_leaves_behind_is() {
     let random: &[Op] = &[Op::WriteRandom("/seed"), Op::Copy("/seed", "/seed.old")];
     let mut both = rehearsal(&[], &[random, random]);
     let findings = at_once(&mut both);
-    let is_chance = |it: &Finding| it.differences.iter().all(|it| it.excuse == Some(Excuse::OtherEachRun));
+    let is_chance =
+        |it: &Finding| it.differences.iter().all(|it| it.excuse == Some(IgnoreReason::OtherEachRun));
     check(&findings, &[(Grade::Note, order(&[], [A, B]), &["/seed", "/seed.old"])]);
     assert!(findings.iter().all(is_chance), "{findings:#?}");
     let findings = directory(&mut both, &["10-one", "20-two"]);

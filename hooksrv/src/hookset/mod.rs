@@ -8,11 +8,11 @@
 //! ```
 //!
 //! A run looks once where `current` leads, and holds a shared lock on that directory for as long as it goes on, its
-//! keeper too. A set that neither link leads to is removed when nobody holds it.
+//! supervisor too. A set that neither link leads to is removed when nobody holds it.
 
 mod check;
+mod lock;
 mod sets;
-mod turn;
 
+pub(crate) use lock::{SetLock, prune_at_start};
 pub(crate) use sets::{HookSets, SetInUse};
-pub(crate) use turn::{Turn, prune_at_start};

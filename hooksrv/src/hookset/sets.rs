@@ -32,7 +32,7 @@ const USE_TRIES: u32 = 20;
 
 /// A set, put together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MadeSet {
+pub(crate) struct AssembledSet {
     pub(crate) digest: Digest,
     pub(crate) path: PathBuf,
 }
@@ -88,7 +88,7 @@ impl HookSets {
         self.dir().join("sets")
     }
 
-    fn linked(&self, link: &str) -> io::Result<Option<MadeSet>> {
+    fn linked(&self, link: &str) -> io::Result<Option<AssembledSet>> {
         let target = match fs::read_link(self.dir().join(link)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             target => target?,
@@ -96,14 +96,14 @@ impl HookSets {
         let name = target.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let digest = name.split('.').next().unwrap_or_default().parse();
         let digest = digest.map_err(|_| io::Error::other(format!("{link} leads to {}", target.display())))?;
-        Ok(Some(MadeSet { digest, path: self.dir().join(target) }))
+        Ok(Some(AssembledSet { digest, path: self.dir().join(target) }))
     }
 
     /// The set that runs use.
     ///
     /// # Errors
     /// When the link can't be read, or is none of ours.
-    pub(crate) fn current(&self) -> Result<Option<MadeSet>, HookStoreError> {
+    pub(crate) fn current(&self) -> Result<Option<AssembledSet>, HookStoreError> {
         Ok(self.linked(CURRENT).map_err(failed("read", &self.dir().join(CURRENT)))?)
     }
 
@@ -345,7 +345,10 @@ pub(super) mod tests {
         );
         assert_eq!(fs::read(first.join("a-pre.d/99-link")).unwrap(), b"same");
         assert!(second.is_dir(), "the one before stays");
-        assert_eq!(sets.current().unwrap().unwrap(), MadeSet { digest: set_digest(&made[2]), path: third });
+        assert_eq!(
+            sets.current().unwrap().unwrap(),
+            AssembledSet { digest: set_digest(&made[2]), path: third }
+        );
         drop(held);
         sets.prune(None).unwrap();
         assert!(!first.exists(), "nobody uses it any more");

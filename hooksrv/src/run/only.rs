@@ -6,7 +6,7 @@ use super::Plan;
 
 /// Why one script of a directory can't be run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotThere {
+pub(crate) enum ScriptUnavailable {
     /// There is none of that name.
     #[error("there is no script {script} in {directory}{near}")]
     Unknown {
@@ -28,9 +28,9 @@ impl Plan {
     ///
     /// # Errors
     /// When it would not have been run.
-    pub(crate) fn only(mut self, directory: &str, script: &str) -> Result<Plan, NotThere> {
+    pub(crate) fn only(mut self, directory: &str, script: &str) -> Result<Plan, ScriptUnavailable> {
         if let Some(failure) = self.failure {
-            return Err(NotThere::Unreadable(failure));
+            return Err(ScriptUnavailable::Unreadable(failure));
         }
         let decisions = || self.directories.iter().map(|planned| &planned.decision);
         if !decisions().any(|decision| decision.scripts.iter().any(|known| known.name == script)) {
@@ -38,13 +38,13 @@ impl Plan {
                 decisions().flat_map(|decision| &decision.skipped).find(|known| known.name == script);
             let (script, directory) = (script.to_owned(), directory.to_owned());
             if let Some(skipped) = skipped {
-                return Err(NotThere::Skipped { script, directory, reason: skipped.reason });
+                return Err(ScriptUnavailable::Skipped { script, directory, reason: skipped.reason });
             }
             let known = decisions().flat_map(|decision| &decision.scripts).map(|known| known.name.as_str());
             let near = nearest(&script, known.clone()).map(|near| format!("; did you mean {near}?"));
             let near =
                 near.unwrap_or_else(|| if known.count() == 0 { "; it has none" } else { "" }.to_owned());
-            return Err(NotThere::Unknown { script, directory, near });
+            return Err(ScriptUnavailable::Unknown { script, directory, near });
         }
         for planned in &mut self.directories {
             planned.decision.scripts.retain(|known| known.name == script);

@@ -9,7 +9,7 @@ use tonic::Status;
 use uuid::Uuid;
 
 use super::complete;
-use crate::{HookCalls, HookKeepers, HookRequest, run_hooks};
+use crate::{HookCalls, HookRequest, HookSupervisors, run_hooks};
 
 /// Such a run belongs to no job, so that no greeting ends it.
 const NO_JOB: u64 = 0;
@@ -17,12 +17,12 @@ const NO_JOB: u64 = 0;
 /// Runs a directory to its end.
 pub(crate) async fn run_own(
     agent: &Agent,
-    keepers: &Arc<HookKeepers>,
+    supervisors: &Arc<HookSupervisors>,
     calls: &HookCalls,
     run: v1::RunHooksRequest,
 ) {
     let prefix = run.prefix.clone();
-    match try_run(agent, keepers, calls, run).await {
+    match try_run(agent, supervisors, calls, run).await {
         Ok(Some(failure)) => tracing::warn!(prefix, failure, "hooks were not run"),
         Ok(None) => {}
         Err(status) => tracing::warn!(prefix, failure = status.message(), "hooks were not run"),
@@ -31,7 +31,7 @@ pub(crate) async fn run_own(
 
 async fn try_run(
     agent: &Agent,
-    keepers: &Arc<HookKeepers>,
+    supervisors: &Arc<HookSupervisors>,
     calls: &HookCalls,
     run: v1::RunHooksRequest,
 ) -> Result<Option<String>, Status> {
@@ -40,7 +40,7 @@ async fn try_run(
     let (directory, policy) = (request.directory.as_str().to_owned(), request.policy.clone());
     let id = CallId::parse(&format!("own/{}", Uuid::new_v4())).expect("a word and a uuid are a call id");
     let digest = RequestDigest::of(id.as_str().as_bytes());
-    let stream = run_hooks(keepers, calls, id, digest, NO_JOB, request).await;
+    let stream = run_hooks(supervisors, calls, id, digest, NO_JOB, request).await;
     let CallItem::Answer(HookResult { scripts, failure, .. }) =
         stream.map_err(|error| call_status(&error))?.end().await
     else {

@@ -8,7 +8,7 @@ use prost::Message;
 use tonic::{Request, Response, Status};
 
 use super::{HookGrpc, Parsed, facts_wanted, going, invalid, run_event};
-use crate::{hook_call::run_script, run::NotThere};
+use crate::{hook_call::run_script, run::ScriptUnavailable};
 
 pub(super) async fn serve(
     hooks: &HookGrpc,
@@ -30,12 +30,12 @@ pub(super) async fn serve(
         return Ok(Response::new(facts_wanted()));
     }
     request.env = hooks.complete(request.env);
-    let keepers = Arc::clone(&hooks.keepers);
-    let stream = run_script(&keepers, &hooks.calls, id, digest, job, request, &script).await;
+    let supervisors = Arc::clone(&hooks.supervisors);
+    let stream = run_script(&supervisors, &hooks.calls, id, digest, job, request, &script).await;
     let stream: CallStream<_, _> = match stream {
         Ok(stream) => stream.map_err(|error| call_status(&error))?,
-        Err(why @ NotThere::Unknown { .. }) => return Err(Status::not_found(why.to_string())),
-        Err(why @ (NotThere::Skipped { .. } | NotThere::Unreadable(_))) => {
+        Err(why @ ScriptUnavailable::Unknown { .. }) => return Err(Status::not_found(why.to_string())),
+        Err(why @ (ScriptUnavailable::Skipped { .. } | ScriptUnavailable::Unreadable(_))) => {
             return Err(Status::failed_precondition(why.to_string()));
         }
     };

@@ -37,7 +37,7 @@ use uuid::Uuid;
 use super::{HookGrpc, invalid, parse_env};
 use crate::{
     DirectoryName, HookRequest,
-    hookset::{HookSets, Turn},
+    hookset::{HookSets, SetLock},
     run_hooks,
 };
 
@@ -142,7 +142,7 @@ pub(super) async fn open(
     }
     let turn = Arc::clone(&hooks.sessions.turn).try_lock_owned();
     let turn = turn.map_err(|_| Status::aborted("another sync of this node's hooks is running"))?;
-    let turn = Arc::new(Turn::new(Arc::clone(&hooks.sets), begin.digest, turn));
+    let turn = Arc::new(SetLock::new(Arc::clone(&hooks.sets), begin.digest, turn));
     let (events, receiver) = mpsc::channel(EVENTS_WAITING_MAX);
     let session = Session { hooks, peer, begin, turn, events: events.clone() };
     tokio::spawn(async move {
@@ -162,7 +162,7 @@ struct Session {
     hooks: HookGrpc,
     peer: Peer,
     begin: Begin,
-    turn: Arc<Turn>,
+    turn: Arc<SetLock>,
     events: EventSender,
 }
 
@@ -242,7 +242,7 @@ impl Session {
         self.receive(&mut inputs, wanted.into_iter().collect()).await?;
         let (made, findings) = {
             let (set, version, on_master) = (Arc::clone(&set), self.begin.version, self.is_on_master());
-            let hooks_dir = self.hooks.keepers.runner().hooks_dir().to_owned();
+            let hooks_dir = self.hooks.supervisors.runner().hooks_dir().to_owned();
             self.blocking(move |sets| {
                 sync_all_below(sets.store().dir())?;
                 let made = sets.assemble(&set, &digest)?;
@@ -344,7 +344,7 @@ impl Session {
         let request = HookRequest::new(directory, env, policy.clone());
         // The caller may go away while scripts run: nobody waits for them then.
         let ended = EndRuns { hooks: self.hooks.clone(), job };
-        let stream = run_hooks(&self.hooks.keepers, &self.hooks.calls, id, digest, job, request).await;
+        let stream = run_hooks(&self.hooks.supervisors, &self.hooks.calls, id, digest, job, request).await;
         let result = match stream.map_err(|error| call_status(&error))?.end().await {
             CallItem::Answer(answer) => answer,
             CallItem::Lost | CallItem::Event(_) => {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use muster_core::calls::AliveJobs;
 use muster_core::hooks::{Env, HookPhase, HookPolicy, HookResult, ScriptOutcome, ScriptResult};
 use muster_hooksrv::{
-    DirectoryName, HookKeepers, HookRequest, HookRunner, KeeperProgram, RunnerConfig, run_hooks,
+    DirectoryName, HookRequest, HookRunner, HookSupervisors, RunnerConfig, SupervisorProgram, run_hooks,
 };
 use muster_host::prepare_process;
 use muster_node::{CallError, CallId, CallItem, CallRegistry, CallStream, RequestDigest};
@@ -19,24 +19,24 @@ pub(crate) type Stream = CallStream<ScriptResult, HookResult>;
 /// A node daemon's hook part.
 pub(crate) struct Node {
     root: PathBuf,
-    keepers: Arc<HookKeepers>,
+    supervisors: Arc<HookSupervisors>,
     pub(crate) calls: CallRegistry<ScriptResult, HookResult>,
 }
 
 impl Node {
     /// Starts it on a directory that may have been another's before.
     pub(crate) async fn start(root: &std::path::Path) -> Self {
-        Self::start_with(root, KeeperProgram::new(env!("CARGO_BIN_EXE_muster-hooksrv").into())).await
+        Self::start_with(root, SupervisorProgram::new(env!("CARGO_BIN_EXE_muster-hooksrv").into())).await
     }
 
-    /// The same with another program of keepers.
-    pub(crate) async fn start_with(root: &std::path::Path, program: KeeperProgram) -> Self {
+    /// The same with another program of supervisors.
+    pub(crate) async fn start_with(root: &std::path::Path, program: SupervisorProgram) -> Self {
         let config = RunnerConfig::new(root.join("hooks"), root.join("state/hook-output"));
         fs::create_dir_all(root.join("hooks/node-add-pre.d")).unwrap();
         let runner = Arc::new(HookRunner::new(prepare_process(), config).unwrap());
-        let keepers = HookKeepers::new(runner, program);
-        let calls = keepers.open_calls(&root.join("state/calls")).await.unwrap();
-        Node { root: root.to_owned(), keepers, calls }
+        let supervisors = HookSupervisors::new(runner, program);
+        let calls = supervisors.open_calls(&root.join("state/calls")).await.unwrap();
+        Node { root: root.to_owned(), supervisors, calls }
     }
 
     pub(crate) fn script(&self, name: &str, body: &str) {
@@ -47,7 +47,7 @@ impl Node {
         let directory = DirectoryName::new("node-add", HookPhase::Pre).unwrap();
         let request = HookRequest::new(directory, Env::new(), HookPolicy::default());
         let digest = RequestDigest::of(content.as_bytes());
-        run_hooks(&self.keepers, &self.calls, CallId::parse(id).unwrap(), digest, job, request).await
+        run_hooks(&self.supervisors, &self.calls, CallId::parse(id).unwrap(), digest, job, request).await
     }
 
     pub(crate) fn file(&self, name: &str) -> PathBuf {

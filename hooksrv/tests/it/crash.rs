@@ -1,4 +1,4 @@
-//! A daemon that is killed while a script runs, and its keeper too: nothing of the script is left, then its call is said
+//! A daemon that is killed while a script runs, and its supervisor too: nothing of the script is left, then its call is said
 //! to be lost.
 
 use std::fs;
@@ -8,14 +8,16 @@ use std::process::{Child, Stdio};
 use muster_node::{CallItem, CallStream};
 
 use crate::calls::Node;
-use crate::support::{block_on, given_directory, is_alive, keepers, kill, own_process, pids_in, wait_for};
+use crate::support::{
+    block_on, given_directory, is_alive, kill, own_process, pids_in, supervisors, wait_for,
+};
 
-/// Where the keeper of the only run reports.
+/// Where the supervisor of the only run reports.
 fn report(root: &Path) -> PathBuf {
     root.join("state/hook-output/17.pre.1/report")
 }
 
-/// Runs a script in a daemon of its own, kills the daemon, then the keeper, and returns the script's processes, which go
+/// Runs a script in a daemon of its own, kills the daemon, then the supervisor, and returns the script's processes, which go
 /// on.
 fn killed_daemon(test: &str, root: &Path) -> Vec<i32> {
     let mut daemon: Child = own_process(test, &[], root).stdout(Stdio::null()).spawn().unwrap();
@@ -25,11 +27,11 @@ fn killed_daemon(test: &str, root: &Path) -> Vec<i32> {
     });
     daemon.kill().unwrap();
     daemon.wait().unwrap();
-    let keeper = keepers(root);
-    assert_eq!(keeper.len(), 1, "a keeper survives its daemon");
-    kill(keeper[0]);
-    wait_for("the keeper's end", || keepers(root).is_empty());
-    assert!(pids.iter().all(|pid| is_alive(*pid)), "a script survives its keeper");
+    let supervisor = supervisors(root);
+    assert_eq!(supervisor.len(), 1, "a supervisor survives its daemon");
+    kill(supervisor[0]);
+    wait_for("the supervisor's end", || supervisors(root).is_empty());
+    assert!(pids.iter().all(|pid| is_alive(*pid)), "a script survives its supervisor");
     pids
 }
 
@@ -78,7 +80,7 @@ fn a_lost_scripts_group_is_ended_by_where_it_writes() {
     }
     let root = tempfile::tempdir().unwrap();
     let pids = killed_daemon(TEST, root.path());
-    // As if the keeper had died between the start of the script and the record of it.
+    // As if the supervisor had died between the start of the script and the record of it.
     let text = fs::read_to_string(report(root.path())).unwrap();
     let begun = text.split_inclusive('\n').next().unwrap();
     assert!(begun.contains("begun"), "{begun}");

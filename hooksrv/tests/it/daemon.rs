@@ -85,7 +85,7 @@ impl Daemon {
     }
 
     /// Whether only the output of runs is left, which is a moment after their answers.
-    pub(crate) fn has_no_keepers(&self) -> bool {
+    pub(crate) fn has_no_supervisors(&self) -> bool {
         let runs = fs::read_dir(self.config.node_dir().join("runs")).unwrap();
         runs.into_iter().all(|run| !run.unwrap().path().join("report").exists())
     }

@@ -75,7 +75,7 @@ impl Hooks {
         fs::remove_dir_all(self.root().join("state/hook-output/17.pre.1")).ok();
         match self.runner.run(plan, &CallId::parse("17/pre/1").unwrap(), request, seen, cancel).await {
             RunPart::Whole(result) => result,
-            RunPart::LeftBehind(rest) => panic!("only keepers adopt: {rest:?}"),
+            RunPart::LeftBehind(rest) => panic!("only supervisors adopt: {rest:?}"),
         }
     }
 }
@@ -169,17 +169,17 @@ pub(crate) fn signal(pid: i32, signal: rustix::process::Signal) {
     rustix::process::kill_process(rustix::process::Pid::from_raw(pid).unwrap(), signal).unwrap();
 }
 
-/// The living keepers of a node in this directory.
-pub(crate) fn keepers(root: &Path) -> Vec<i32> {
+/// The living supervisors of a node in this directory.
+pub(crate) fn supervisors(root: &Path) -> Vec<i32> {
     let dir = root.join("state/hook-output");
-    let is_keeper = |pid: i32| {
+    let is_supervisor = |pid: i32| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let mut arguments = line.split(|byte| *byte == 0).map(String::from_utf8_lossy);
         arguments.any(|argument| Path::new(&*argument).starts_with(&dir))
     };
     let entries = fs::read_dir("/proc").unwrap();
     let pids = entries.filter_map(|entry| entry.unwrap().file_name().to_str()?.parse().ok());
-    pids.filter(|pid| is_keeper(*pid) && is_alive(*pid)).collect()
+    pids.filter(|pid| is_supervisor(*pid) && is_alive(*pid)).collect()
 }
 
 /// The compiled probe program.

@@ -13,20 +13,20 @@ use tower::{Service, ServiceExt};
 
 /// What is served besides what every daemon has, and what candidates say to each other. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Present(Arc<ArcSwap<Serving>>);
+pub(crate) struct ActiveRoutes(Arc<ArcSwap<Serving>>);
 
 #[derive(Default)]
 struct Serving {
     routes: Routes,
     /// Says why the master can change nothing at present; `None` for a daemon that is not the master.
-    trouble: Option<Trouble>,
+    trouble: Option<WarningFn>,
 }
 
-pub(crate) type Trouble = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+pub(crate) type WarningFn = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
-impl Present {
+impl ActiveRoutes {
     /// Serves this from the next request on.
-    pub(crate) fn set(&self, routes: Routes, trouble: Option<Trouble>) {
+    pub(crate) fn set(&self, routes: Routes, trouble: Option<WarningFn>) {
         self.0.store(Arc::new(Serving { routes, trouble }));
     }
 
@@ -36,7 +36,7 @@ impl Present {
     }
 }
 
-impl Service<http::Request<AxumBody>> for Present {
+impl Service<http::Request<AxumBody>> for ActiveRoutes {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;

@@ -17,7 +17,7 @@ use tower::{Service, ServiceExt};
 
 use super::{
     Candidate,
-    forwarded_response::{MOVED, PassedOn},
+    forwarded_response::{ForwardedResponse, MOVED},
     wire,
 };
 use crate::candidate::local_users::{login_name, name_at_gateway};
@@ -109,7 +109,7 @@ impl Candidate {
             } => None,
         };
         let answer = answer.unwrap_or_else(|| Status::unavailable(MOVED).into_http());
-        answer.map(|body| PassedOn::body(body, replaced(replica, leader)))
+        answer.map(|body| ForwardedResponse::body(body, replaced(replica, leader)))
     }
 
     fn to_master(&self, leader: &Contact) -> Option<Channel> {

@@ -12,19 +12,19 @@ use tonic::{Status, body::Body};
 
 pub(super) const MOVED: &str = "another host is the master now";
 
-pub(super) struct PassedOn<F> {
+pub(super) struct ForwardedResponse<F> {
     answer: Body,
     /// None when that has been told.
     replaced: Option<Pin<Box<F>>>,
 }
 
-impl<F: Future<Output = ()> + Send + 'static> PassedOn<F> {
+impl<F: Future<Output = ()> + Send + 'static> ForwardedResponse<F> {
     pub(super) fn body(answer: Body, replaced: F) -> Body {
         Body::new(Self { answer, replaced: Some(Box::pin(replaced)) })
     }
 }
 
-impl<F: Future<Output = ()>> http_body::Body for PassedOn<F> {
+impl<F: Future<Output = ()>> http_body::Body for ForwardedResponse<F> {
     type Data = <Body as http_body::Body>::Data;
     type Error = Status;
 

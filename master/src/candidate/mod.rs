@@ -49,7 +49,7 @@ pub(crate) use self::{
 use crate::{
     pki::cluster_keys::KeyError,
     store::{
-        DirectoryLock, Founder, ReplicatedStore, Store, StoreError, StoreMachine, remove_database,
+        DirectoryLock, ReplicatedStore, Store, StoreError, StoreFactory, StoreMachine, remove_database,
         remove_leftovers, remove_store,
     },
 };
@@ -291,7 +291,7 @@ impl Candidate {
     }
 
     /// For the store of a master.
-    pub(crate) fn founder(self: &Arc<Self>) -> Box<dyn Founder> {
+    pub(crate) fn founder(self: &Arc<Self>) -> Box<dyn StoreFactory> {
         Box::new(GroupFounder { candidate: self.clone(), runtime: Handle::current() })
     }
 
@@ -404,7 +404,7 @@ struct GroupFounder {
     runtime: Handle,
 }
 
-impl Founder for GroupFounder {
+impl StoreFactory for GroupFounder {
     fn found(&mut self) -> Result<Box<dyn Store + Send>, StoreError> {
         Ok(Box::new(self.runtime.block_on(self.candidate.found())?))
     }

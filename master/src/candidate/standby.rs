@@ -11,9 +11,9 @@ use tonic::{
 };
 use tower::Service;
 
-use super::{Candidate, CertifyError, active_routes::Present, tcp_port::TcpPort};
+use super::{Candidate, CertifyError, active_routes::ActiveRoutes, tcp_port::TcpPort};
 use crate::{
-    pki::cluster_keys::{ClusterKeys, Held, KeyError},
+    pki::cluster_keys::{ClusterKeys, KeyError, LoadedKeys},
     store::{Reader, keys},
 };
 
@@ -32,7 +32,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) struct Standby {
     pub(crate) candidate: Arc<Candidate>,
     /// What is served when it is.
-    pub(crate) present: Present,
+    pub(crate) present: ActiveRoutes,
 }
 
 impl Standby {
@@ -110,7 +110,7 @@ fn certify(candidate: &Candidate, port: &TcpPort, shown: &mut Option<String>) ->
         return Ok(());
     }
     let keys = ClusterKeys::read(&text).map_err(KeyError::from)?;
-    let held = Held::read(keys).map_err(KeyError::from)?;
+    let held = LoadedKeys::read(keys).map_err(KeyError::from)?;
     let identity = Identity::master(held.keys.cluster, candidate.node());
     let ip = candidate.address().map(|address| address.ip());
     candidate.own.certify(&port.tls, held.masters_ca(), &identity, ip, wall_clock_ms())?;

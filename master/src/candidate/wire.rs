@@ -13,7 +13,7 @@ use futures::{StreamExt, stream};
 use muster_host::lock;
 use muster_proto::{
     transport::{
-        ClientTls, DialCause, DialError, Expect, Keepalive, TlsState, channel_tls_watched, describe,
+        ClientTls, DialCause, DialError, ExpectedPeer, Keepalive, TlsState, channel_tls_watched, describe,
         dial_error,
     },
     v1::{self, copy_part::Part, master_service_client::MasterServiceClient},
@@ -70,7 +70,7 @@ impl Drop for Call<'_> {
 pub(crate) fn client(own: &TlsState, contact: &Contact) -> io::Result<Channel> {
     let address: SocketAddr = contact.address.parse().map_err(io::Error::other)?;
     let key = contact.key.parse().map_err(io::Error::other)?;
-    Ok(channel_tls_watched(address, &ClientTls::new(own, Expect::Key { key }), KEEPALIVE))
+    Ok(channel_tls_watched(address, &ClientTls::new(own, ExpectedPeer::Key { key }), KEEPALIVE))
 }
 
 impl Connections {

@@ -14,7 +14,8 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, state::Term,
+        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors,
+        state::LeaderState,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -36,7 +37,7 @@ const RENEW_DAYS_LEFT: i64 = 122;
 /// Starts the periodic work; it ends with the daemon.
 pub(crate) fn start(master: &Master) {
     let (term, events) = (&master.term, &master.events);
-    let Term { handle, hook_sets, host_facts, .. } = &**term;
+    let LeaderState { handle, hook_sets, host_facts, .. } = &**term;
     until_stopped(handle, clean_up(term.clone()));
     until_stopped(handle, mirrors::keep(handle.clone()));
     until_stopped(handle, hookset::keep(hook_sets.clone()));
@@ -57,7 +58,7 @@ fn until_stopped(handle: &ClusterHandle, work: impl Future<Output = ()> + Send +
 }
 
 /// Tries left-over cleanups again: a guest that must not run any more is stopped as soon as its node is back.
-async fn clean_up(term: Arc<Term>) {
+async fn clean_up(term: Arc<LeaderState>) {
     let mut ticks = tokio::time::interval(CLEANUP_PERIOD);
     loop {
         tokio::select! {
@@ -72,7 +73,11 @@ async fn clean_up(term: Arc<Term>) {
     }
 }
 
-async fn every<F: Future<Output = ()>>(period: Duration, term: Arc<Term>, work: fn(Arc<Term>) -> F) {
+async fn every<F: Future<Output = ()>>(
+    period: Duration,
+    term: Arc<LeaderState>,
+    work: fn(Arc<LeaderState>) -> F,
+) {
     let mut ticks = tokio::time::interval(period);
     loop {
         ticks.tick().await;
@@ -83,7 +88,7 @@ async fn every<F: Future<Output = ()>>(period: Duration, term: Arc<Term>, work: 
 }
 
 /// Whoever starts after a long time without a master finds out from this that it was long.
-pub(crate) async fn note_alive(term: Arc<Term>) {
+pub(crate) async fn note_alive(term: Arc<LeaderState>) {
     if !term.handle.has_cluster() {
         return;
     }
@@ -94,12 +99,12 @@ pub(crate) async fn note_alive(term: Arc<Term>) {
     }
 }
 
-async fn keep_address(term: Arc<Term>) {
+async fn keep_address(term: Arc<LeaderState>) {
     term.address.renew().await;
 }
 
 /// Renews the master's own certificate when that is due.
-async fn renew_own(term: Arc<Term>) {
+async fn renew_own(term: Arc<LeaderState>) {
     let Some(cluster) = term.handle.view.cluster() else { return };
     if term.port.is_renewal_due()
         && let Err(error) = term.renew_own(&cluster)
@@ -109,7 +114,7 @@ async fn renew_own(term: Arc<Term>) {
 }
 
 /// Renews the nodes' certificates that are due, by a job like an operator's.
-async fn renew_due(term: Arc<Term>) {
+async fn renew_due(term: Arc<LeaderState>) {
     let Some(cluster) = term.handle.view.cluster() else { return };
     let due = |name: &&NodeName| {
         let is_due = term.handle.nodes.state(name).is_some_and(|(state, _)| is_due(name, &state));

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     candidate::{
         self, Candidate,
-        active_routes::{Present, Trouble},
+        active_routes::{ActiveRoutes, WarningFn},
         standby::Standby,
         tcp_port::{OpenPort, TcpPort},
     },
@@ -53,8 +53,8 @@ impl Admission for Admissions {
     }
 }
 
-pub(crate) struct Doors {
-    present: Present,
+pub(crate) struct Listeners {
+    present: ActiveRoutes,
     accepted: Arc<ArcSwapOption<AcceptedCertificates>>,
     pub(crate) connections: Connections,
     pub(crate) port: Arc<TcpPort>,
@@ -62,7 +62,7 @@ pub(crate) struct Doors {
     health: HealthReporter,
 }
 
-impl Doors {
+impl Listeners {
     /// Serves on the local socket, and on the port whenever that is open.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl Doors {
         candidate: &Arc<Candidate>,
         stop: &CancellationToken,
     ) -> Result<Self, StartError> {
-        let present = Present::default();
+        let present = ActiveRoutes::default();
         let standby = Standby { candidate: candidate.clone(), present: present.clone() };
         present.set(standby.routes(), None);
         let (common, health) = common_services();
@@ -100,7 +100,7 @@ impl Doors {
         &self,
         accepted: &Arc<AcceptedCertificates>,
         routes: Routes,
-        trouble: Trouble,
+        trouble: WarningFn,
     ) {
         self.accepted.store(Some(accepted.clone()));
         self.present.set(routes, Some(trouble));

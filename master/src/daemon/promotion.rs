@@ -14,7 +14,7 @@ use tokio::task::{block_in_place, spawn_blocking};
 use uuid::Uuid;
 
 use super::{
-    listeners::Doors,
+    listeners::Listeners,
     start_error::{StartError, system},
 };
 use crate::{
@@ -27,17 +27,17 @@ use crate::{
         election_job,
         enrol::Enrolment,
         hookset::{self, HookSets},
-        host_facts::HostFactsKeeper,
+        host_facts::HostFactsStore,
         master::Master,
-        master_address::AddressKeeper,
-        state::Term,
+        master_address::AddressManager,
+        state::LeaderState,
     },
     nodes::{
         Limits, NodeRegistry, Settings,
         epoch::{epoch, generation_above},
         stale_master::check_at_start,
     },
-    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyKeeper},
+    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyManager},
     store::{
         Batch, MasterStore, Records, Store, StoreError, ValueError, cluster_from, decode, encode, jobs_from,
         keys,
@@ -48,17 +48,17 @@ use crate::{
 pub(crate) const ALIVE_PERIOD_MS: u64 = 60_000;
 
 /// What a master is made of.
-pub(crate) struct Begin<'a> {
+pub(crate) struct Promotion<'a> {
     pub(crate) config: &'a Config,
     pub(crate) candidate: &'a Arc<Candidate>,
-    pub(crate) doors: &'a Doors,
+    pub(crate) doors: &'a Listeners,
     pub(crate) stop: &'a tokio_util::sync::CancellationToken,
     pub(crate) failpoints: Failpoints,
     /// The group's count of masters; 0 before there is a cluster.
     pub(crate) term: u64,
 }
 
-impl Begin<'_> {
+impl Promotion<'_> {
     /// Begins; what was going goes on.
     ///
     /// # Errors
@@ -123,17 +123,17 @@ impl Begin<'_> {
         commands: Commands,
         records: &Records,
         cluster: Option<&Cluster>,
-    ) -> Result<Term, StartError> {
-        let host_facts = Arc::new(HostFactsKeeper::default());
+    ) -> Result<LeaderState, StartError> {
+        let host_facts = Arc::new(HostFactsStore::default());
         let nodes = NodeRegistry::new(node_settings(self.config, &view, &host_facts));
         let candidate = self.candidate.clone();
         let no_majority = Arc::new(move || candidate.no_majority());
         let (sender, stop) = (commands.clone(), self.stop.clone());
         let handle = ClusterHandle { commands: sender, view, nodes, no_majority, stop };
         let address = cluster.and_then(|cluster| cluster.master_address.clone());
-        let address = AddressKeeper::new(handle.clone(), self.candidate.clone(), address);
+        let address = AddressManager::new(handle.clone(), self.candidate.clone(), address);
         let accepted = Arc::new(AcceptedCertificates::new(self.doors.connections.clone()));
-        let authority = Arc::new(KeyKeeper::new(Arc::new(commands.clone())));
+        let authority = Arc::new(KeyManager::new(Arc::new(commands.clone())));
         authority.load(records)?;
         let own =
             cluster.and_then(|cluster| cluster.nodes.get(&self.config.name)).map(|node| node.primary_ip);
@@ -150,7 +150,7 @@ impl Begin<'_> {
         let hook_sets = Arc::new(HookSets::new(handle.clone(), source, state_dir));
         hook_sets.load(records)?;
         handle.nodes.set_before_hooks(hookset::before_hooks(Arc::downgrade(&hook_sets)));
-        Ok(Term {
+        Ok(LeaderState {
             handle,
             candidate: self.candidate.clone(),
             epoch: AtomicU64::new(0),
@@ -170,7 +170,7 @@ impl Begin<'_> {
     /// since that may wait for other candidates.
     async fn meet_nodes(
         &self,
-        term: &Term,
+        term: &LeaderState,
         store: &mut MasterStore,
         cluster: &Cluster,
         records: &Records,
@@ -227,7 +227,7 @@ fn optional_record<T: Serialize + DeserializeOwned + Default>(
 }
 
 /// What the connections to nodes ask of the master, and tell it.
-fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsKeeper>) -> Settings {
+fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsStore>) -> Settings {
     Settings {
         local: config.name.clone(),
         local_socket: config.run_dir.join("node.sock"),

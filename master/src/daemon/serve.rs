@@ -14,16 +14,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     background,
-    listeners::Doors,
+    listeners::Listeners,
     local_socket::LocalSocket,
-    promotion::Begin,
+    promotion::Promotion,
     start_error::{StartError, system},
     upgrade::{self, UpgradeError},
 };
 use crate::{
     candidate::{Candidate, PARTING_LIMIT, node_membership, standby},
     driver::failpoint::Failpoints,
-    leader::{master::Master, state::Term},
+    leader::{master::Master, state::LeaderState},
     nodes::stale_master::{StaleStore, is_refused},
     services,
     store::{MasterStore, Store, keys},
@@ -57,7 +57,7 @@ pub async fn run(
     let stop = CancellationToken::new();
     let candidate = Candidate::open(&config).await?;
     let socket = LocalSocket::open(&config, left)?;
-    let doors = Doors::open(&config, &socket, &candidate, &stop).await?;
+    let doors = Listeners::open(&config, &socket, &candidate, &stop).await?;
     tokio::spawn(stop_at(end_signal()?, stop.clone()));
     let daemon = Daemon { config: &config, candidate: &candidate, doors: &doors, stop: &stop, failpoints };
     let end = tokio::select! {
@@ -89,7 +89,7 @@ async fn stop_at(signal: impl Future<Output = ()>, stop: CancellationToken) {
 struct Daemon<'a> {
     config: &'a Config,
     candidate: &'a Arc<Candidate>,
-    doors: &'a Doors,
+    doors: &'a Listeners,
     stop: &'a CancellationToken,
     failpoints: Failpoints,
 }
@@ -114,7 +114,7 @@ impl Daemon<'_> {
                 (term, Some(store))
             }
         };
-        let begin = Begin {
+        let begin = Promotion {
             config: self.config,
             candidate: self.candidate,
             doors: self.doors,
@@ -202,7 +202,7 @@ async fn joined_elsewhere(master: &Master) {
 
 /// Returns when the cluster was continued without this host, and most nodes obey that master.
 async fn replaced(master: &Master) {
-    let Term { candidate, handle, .. } = &*master.term;
+    let LeaderState { candidate, handle, .. } = &*master.term;
     candidate.replaced().await;
     let is_refused = || handle.view.cluster().is_some_and(|cluster| is_refused(&handle.nodes, &cluster));
     while !is_refused() {

@@ -10,7 +10,7 @@ use muster_proto::v1;
 
 /// A phase that runs, or that has just ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HooksGoing {
+pub struct HookProgress {
     phase: HookPhase,
     nodes: BTreeMap<NodeName, NodeGoing>,
 }
@@ -27,7 +27,7 @@ struct NodeGoing {
 
 /// What is heard of a node on its way.
 #[derive(Debug)]
-pub enum HookNews<'a> {
+pub enum HookUpdate<'a> {
     /// The scripts that it runs.
     Scripts(Vec<String>),
     /// One of them has ended; said once of each.
@@ -36,7 +36,7 @@ pub enum HookNews<'a> {
     Over(&'a NodeReport),
 }
 
-impl HooksGoing {
+impl HookProgress {
     pub fn new(phase: HookPhase) -> Self {
         Self { phase, nodes: BTreeMap::new() }
     }
@@ -45,23 +45,23 @@ impl HooksGoing {
         self.phase
     }
 
-    pub fn hear(&mut self, node: &NodeName, news: HookNews<'_>) {
+    pub fn hear(&mut self, node: &NodeName, news: HookUpdate<'_>) {
         let known = self.nodes.entry(node.clone()).or_default();
         match news {
             // A run that is joined after a restart of the node's daemon names none.
-            HookNews::Scripts(scripts) if scripts.is_empty() => {}
-            HookNews::Scripts(mut scripts) => {
+            HookUpdate::Scripts(scripts) if scripts.is_empty() => {}
+            HookUpdate::Scripts(mut scripts) => {
                 // The operation's directory, and the global one.
                 scripts.truncate(2 * SCRIPTS_MAX);
                 known.scripts = scripts;
                 // They are named again every few seconds.
                 known.began.get_or_insert_with(Instant::now);
             }
-            HookNews::Ended(script) => {
+            HookUpdate::Ended(script) => {
                 known.ended.push(without_output(script));
                 known.began = Some(Instant::now());
             }
-            HookNews::Over(report) => {
+            HookUpdate::Over(report) => {
                 known.is_over = true;
                 known.ended = scripts_of(&report.answer).iter().map(without_output).collect();
             }
@@ -88,8 +88,8 @@ fn without_output(script: &ScriptResult) -> ScriptResult {
     }
 }
 
-impl From<&HooksGoing> for v1::HooksGoing {
-    fn from(going: &HooksGoing) -> Self {
+impl From<&HookProgress> for v1::HooksGoing {
+    fn from(going: &HookProgress) -> Self {
         let nodes = going.nodes.iter().map(|(name, node)| v1::NodeGoing {
             node: name.to_string(),
             scripts: node.scripts.clone(),

@@ -17,7 +17,7 @@ use muster_host::{lock_read, lock_write};
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
 
-use super::hook_progress::{HookNews, HooksGoing};
+use super::hook_progress::{HookProgress, HookUpdate};
 
 /// Changes that a slow watcher may lag behind; then it is told that all may have changed.
 const CHANGES_MAX: usize = 1024;
@@ -39,7 +39,7 @@ pub struct JobView {
     /// The present step.
     pub progress: Option<Progress>,
     /// The present phase of hooks, or the last one.
-    pub hooks: Option<Arc<HooksGoing>>,
+    pub hooks: Option<Arc<HookProgress>>,
 }
 
 /// Something that clients can see is different now.
@@ -212,10 +212,10 @@ impl View {
     }
 
     /// Shows what is heard of a job's scripts. Who follows the job is told of them when their phase has ended.
-    pub fn hooks(&self, id: u64, phase: HookPhase, node: &NodeName, news: HookNews<'_>) {
+    pub fn hooks(&self, id: u64, phase: HookPhase, node: &NodeName, news: HookUpdate<'_>) {
         let Some(sender) = self.read_jobs().present.get(&id).cloned() else { return };
         sender.send_if_modified(|view| {
-            let new = || Arc::new(HooksGoing::new(phase));
+            let new = || Arc::new(HookProgress::new(phase));
             let known = view.hooks.take().filter(|known| known.phase() == phase);
             Arc::make_mut(view.hooks.insert(known.unwrap_or_else(new))).hear(node, news);
             false

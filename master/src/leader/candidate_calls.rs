@@ -7,7 +7,7 @@ use muster_host::{VERSION, error_chain, is_older_release};
 use muster_proto::convert::releases::daemon_releases;
 use tokio::time::{Instant, sleep};
 
-use super::state::Term;
+use super::state::LeaderState;
 use crate::candidate::{MasterDaemon, MemberError};
 
 /// A daemon that starts says so to its host's node within this time.
@@ -17,7 +17,7 @@ const START_PAUSE: Duration = Duration::from_millis(200);
 const TAKE_OVER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Gives a host a copy of the configuration, and a vote.
-pub(crate) async fn add(term: &Term, node: &NodeName, address: IpAddr) -> Result<Output, String> {
+pub(crate) async fn add(term: &LeaderState, node: &NodeName, address: IpAddr) -> Result<Output, String> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     let mut daemon = daemon_on(term, node).await?;
     let own = term.authority.callers(term.candidate.node(), muster_host::wall_clock_ms());
@@ -41,7 +41,7 @@ pub(crate) async fn add(term: &Term, node: &NodeName, address: IpAddr) -> Result
 }
 
 /// The master daemon on a host, as that host's node says. One that has just started, or whose host has just joined, is waited for.
-async fn daemon_on(term: &Term, node: &NodeName) -> Result<MasterDaemon, String> {
+async fn daemon_on(term: &LeaderState, node: &NodeName) -> Result<MasterDaemon, String> {
     let since = Instant::now();
     loop {
         let state = term.handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node);
@@ -68,14 +68,14 @@ async fn daemon_on(term: &Term, node: &NodeName) -> Result<MasterDaemon, String>
 }
 
 /// Takes a host's vote, and its copy if it answers.
-pub(crate) async fn remove(term: &Term, node: &NodeName) -> Result<Output, String> {
+pub(crate) async fn remove(term: &LeaderState, node: &NodeName) -> Result<Output, String> {
     term.candidate.remove(node).await.map_err(|error| error_chain(&error))?;
     had_keys(term, node).await?;
     Ok(Output::default())
 }
 
 /// Replaces the keys of a host that was to be a master candidate and is none; after one that was, the commit does.
-async fn had_keys(term: &Term, node: &NodeName) -> Result<(), String> {
+async fn had_keys(term: &LeaderState, node: &NodeName) -> Result<(), String> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     if cluster.nodes.get(node).is_some_and(|node| node.master_candidate) {
         return Ok(());
@@ -85,7 +85,7 @@ async fn had_keys(term: &Term, node: &NodeName) -> Result<(), String> {
 }
 
 /// Has another host's daemon become the master. That one is asked the same, and answers that it is done.
-pub(crate) async fn hand_over(term: &Term, to: &NodeName) -> Result<Output, String> {
+pub(crate) async fn hand_over(term: &LeaderState, to: &NodeName) -> Result<Output, String> {
     if to == term.handle.nodes.local().name() {
         return Ok(Output::default());
     }

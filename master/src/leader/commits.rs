@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use muster_core::{edit::ConfigPart, engine::Job, hooks::Env, model::Cluster, names::NodeName, ops::Op};
 use muster_host::{error_chain, lock};
 
-use super::{events::Event, master::Master, state::Term};
+use super::{events::Event, master::Master, state::LeaderState};
 use crate::{
     candidate::CertifyError,
     nodes::epoch::epoch,
@@ -20,7 +20,7 @@ const FAREWELL_LIMIT: Duration = Duration::from_secs(600);
 const FAREWELL_PAUSE: Duration = Duration::from_secs(5);
 
 /// Replaces keys that a host had which is no master candidate any more, and tells the nodes. Nobody waits for it.
-pub(crate) fn follow_candidates(term: &Arc<Term>, cluster: &Cluster) {
+pub(crate) fn follow_candidates(term: &Arc<LeaderState>, cluster: &Cluster) {
     term.authority.see(cluster);
     let term = term.clone();
     tokio::spawn(async move {
@@ -31,7 +31,7 @@ pub(crate) fn follow_candidates(term: &Arc<Term>, cluster: &Cluster) {
     });
 }
 
-async fn replace_keys(term: &Term, cluster: &Cluster) -> Result<(), CertifyError> {
+async fn replace_keys(term: &LeaderState, cluster: &Cluster) -> Result<(), CertifyError> {
     if term.authority.follow(cluster).await? {
         tracing::warn!("a host is no longer a master candidate: the cluster has a new master key");
         term.renew_own(cluster)?;
@@ -40,7 +40,7 @@ async fn replace_keys(term: &Term, cluster: &Cluster) -> Result<(), CertifyError
 }
 
 /// Dials nodes by all certificates that are accepted of them: one of a renewal that was not committed counts too.
-pub(crate) fn accept_renewals<'a>(term: &Term, names: impl Iterator<Item = &'a NodeName>) {
+pub(crate) fn accept_renewals<'a>(term: &LeaderState, names: impl Iterator<Item = &'a NodeName>) {
     for name in names {
         term.handle.nodes.accept(name, term.accepted.of_node(name));
     }
@@ -83,7 +83,7 @@ pub(crate) async fn follow(master: &Master, touched: &BTreeSet<ConfigPart>, is_n
 }
 
 /// Has records deleted. Nobody waits for it: the driver, which does it, waits for what is done here.
-pub(crate) fn delete(term: &Term, deletes: Vec<String>) {
+pub(crate) fn delete(term: &LeaderState, deletes: Vec<String>) {
     let commands = term.handle.commands.clone();
     tokio::spawn(async move {
         if commands.write(Batch { deletes, ..Batch::default() }).await.is_err() {
@@ -105,7 +105,7 @@ fn leave(master: &Master) {
 
 /// Nobody is accepted from outside once those who follow the job that destroyed the cluster can know how it ended: it goes on
 /// behind its commit, and where they come back to there is nobody.
-async fn farewell(term: Arc<Term>) {
+async fn farewell(term: Arc<LeaderState>) {
     let destroys = |job: &Job| matches!(job.submission.op, Op::ClusterDestroy(_)) && job.started_ms.is_some();
     let going = term.handle.view.jobs().into_iter().filter(|view| destroys(&view.job) && !view.job.over());
     let ends = going.filter_map(|view| term.handle.view.follow(view.job.id()));

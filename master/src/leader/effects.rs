@@ -17,10 +17,10 @@ use muster_host::lock;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use super::{cluster_handle::ClusterHandle, master_calls, state::Term};
+use super::{cluster_handle::ClusterHandle, master_calls, state::LeaderState};
 use crate::{
-    driver::{hook_progress::HookNews, view::Progress},
-    nodes::{OnNews, OnProgress, RunHooks},
+    driver::{hook_progress::HookUpdate, view::Progress},
+    nodes::{OnHookUpdate, OnProgress, RunHooks},
 };
 
 /// How long the end of a killed call is waited for; a job whose call did not end by then is blocked.
@@ -38,7 +38,7 @@ const END_PATIENCE: Duration = Duration::from_secs(60);
 const END_PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) struct Effects {
-    term: Arc<Term>,
+    term: Arc<LeaderState>,
     runtime: Handle,
     /// Calls that the master carries out itself at the moment.
     own_calls: Arc<OwnCalls>,
@@ -78,7 +78,7 @@ impl OwnCalls {
 }
 
 impl Effects {
-    pub(crate) fn new(term: Arc<Term>, runtime: Handle) -> Self {
+    pub(crate) fn new(term: Arc<LeaderState>, runtime: Handle) -> Self {
         Effects { term, runtime, own_calls: Arc::default(), ends: Arc::new(Semaphore::new(ENDING_MAX)) }
     }
 
@@ -141,13 +141,13 @@ async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall)
             () = job_is(&handle, id.job, Job::done) => {}
         };
     }
-    let on_news: OnNews = {
+    let on_news: OnHookUpdate = {
         let (view, job, phase, node) = (handle.view.clone(), id.job, call.phase, call.node.clone());
         Arc::new(move |news| view.hooks(job, phase, &node, news))
     };
     tokio::select! {
         report = handle.nodes.run_hooks(&call.node, &run, Some(&on_news)) => {
-            on_news(HookNews::Over(&report));
+            on_news(HookUpdate::Over(&report));
             handle.answer(Input::HooksAnswered(id, report)).await;
         }
         // Its nodes are told so: no script may begin afterwards, by a connection that was waited for until now.
@@ -177,7 +177,7 @@ async fn job_is(handle: &ClusterHandle, job: u64, so: impl Fn(&Job) -> bool) {
     }
 }
 
-async fn execute(term: Arc<Term>, own_calls: Arc<OwnCalls>, id: CallId, call: Call) {
+async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, call: Call) {
     let handle = &term.handle;
     let text = {
         let view = handle.view.job(id.job);
@@ -274,7 +274,7 @@ async fn execute_on(
 
 /// Carries a call out once its node has ended what another job left going there.
 async fn execute_after(
-    term: Arc<Term>,
+    term: Arc<LeaderState>,
     own_calls: Arc<OwnCalls>,
     id: CallId,
     call: Call,

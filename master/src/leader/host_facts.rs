@@ -26,7 +26,7 @@ use super::events::{Event, Events};
 use crate::store::{Batch, RecordWriter, Records, ValueError, decode, encode, keys, with_prefix};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptFacts {
+pub struct StoredFacts {
     /// Whose: a node of the same name that comes later is another one.
     pub node: Uuid,
     pub facts: NodeFacts,
@@ -45,7 +45,7 @@ pub struct FactsChange {
 
 #[derive(Default)]
 struct State {
-    kept: BTreeMap<NodeName, KeptFacts>,
+    kept: BTreeMap<NodeName, StoredFacts>,
     /// Nodes whose record is to be written.
     unwritten: BTreeSet<NodeName>,
     /// Of each node the newest change that nobody was told of.
@@ -53,12 +53,12 @@ struct State {
 }
 
 #[derive(Default)]
-pub struct HostFactsKeeper {
+pub struct HostFactsStore {
     state: Mutex<State>,
     news: Notify,
 }
 
-impl HostFactsKeeper {
+impl HostFactsStore {
     /// Takes over what the records say, replacing everything. Gives the keys of records that serve no more.
     ///
     /// # Errors
@@ -67,7 +67,7 @@ impl HostFactsKeeper {
         let mut state = State::default();
         let mut stale = Vec::new();
         for (key, text) in with_prefix(records, keys::HOST_FACTS) {
-            let kept: KeptFacts = decode(key, text)?;
+            let kept: StoredFacts = decode(key, text)?;
             let name = NodeName::parse(&key[keys::HOST_FACTS.len()..]).ok();
             match name.filter(|name| cluster.nodes.get(name).is_some_and(|node| node.uuid == kept.node)) {
                 Some(name) => drop(state.kept.insert(name, kept)),
@@ -83,7 +83,7 @@ impl HostFactsKeeper {
         *self.state() = State::default();
     }
 
-    pub fn get(&self, name: &NodeName) -> Option<KeptFacts> {
+    pub fn get(&self, name: &NodeName) -> Option<StoredFacts> {
         self.state().kept.get(name).cloned()
     }
 
@@ -103,7 +103,7 @@ impl HostFactsKeeper {
         // Both moments are of the node's clock, which may be another than this one's.
         let age_ms = said.now_ms.saturating_sub(host.collected_ms);
         let (collected_ms, at_ms) = (host.collected_ms, now_ms.saturating_sub(age_ms));
-        state.kept.insert(name.clone(), KeptFacts { node, facts, collected_ms, at_ms });
+        state.kept.insert(name.clone(), StoredFacts { node, facts, collected_ms, at_ms });
         state.unwritten.insert(name.clone());
         drop(state);
         self.news.notify_one();
@@ -147,7 +147,7 @@ impl HostFactsKeeper {
 }
 
 /// Writes what is new and tells of changes.
-pub(crate) async fn keep(keeper: Arc<HostFactsKeeper>, records: impl RecordWriter, events: Arc<Events>) {
+pub(crate) async fn keep(keeper: Arc<HostFactsStore>, records: impl RecordWriter, events: Arc<Events>) {
     loop {
         keeper.news.notified().await;
         let (batch, changes) = keeper.take_news();
@@ -204,7 +204,7 @@ mod tests {
     fn a_look_is_kept_once_and_a_change_is_told_once() {
         let cluster = examples::cluster();
         let node = cluster.nodes[&name()].uuid;
-        let keeper = HostFactsKeeper::default();
+        let keeper = HostFactsStore::default();
         keeper.told(&name(), node, &v1::NodeState::default(), 1_000);
         assert_eq!(keeper.get(&name()), None, "a daemon that has not looked");
         // The node's clock is far ahead of this one's, and it looked 50 ms ago.
@@ -225,7 +225,7 @@ mod tests {
         assert!(change_json(&changes[0]).contains("\"node\": \"node2\""));
         // A restarted master knows them; another node of the same name does not get them.
         let records: Records = batch.puts.into_iter().collect();
-        let other = HostFactsKeeper::default();
+        let other = HostFactsStore::default();
         assert!(other.load(&cluster, &records).unwrap().is_empty());
         assert_eq!(other.get(&name()), keeper.get(&name()));
         let mut replaced = cluster.clone();
@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn facts_go_with_their_node_and_with_the_cluster() {
         let mut cluster = examples::cluster();
-        let keeper = HostFactsKeeper::default();
+        let keeper = HostFactsStore::default();
         let tell = || keeper.told(&name(), cluster.nodes[&name()].uuid, &said(1, 1, "debian"), 1_000);
         tell();
         assert!(keeper.follow(&cluster, [&ConfigPart::Node(name())]).is_empty());

@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{events::Events, state::Term};
+use super::{events::Events, state::LeaderState};
 use crate::{
     driver::job_log::JobLog,
-    nodes::{Office, epoch::EPOCH_FIRST},
+    nodes::{Leadership, epoch::EPOCH_FIRST},
 };
 
 /// The port of node daemons, where the local node's is not known otherwise.
@@ -30,7 +30,7 @@ pub struct Master {
     pub(crate) config: Config,
     /// The uuid of the cluster that an init would make; drawn once.
     pub(crate) proposed: Uuid,
-    pub(crate) term: Arc<Term>,
+    pub(crate) term: Arc<LeaderState>,
     /// What scripts are told that is no operation.
     pub(crate) events: Arc<Events>,
     /// Where jobs that begin and end are told.
@@ -68,7 +68,8 @@ impl Master {
         }
         if !self.term.handle.has_cluster() {
             // The local node is asked in the name of the cluster that is to be.
-            let office = Office { cluster: Some(self.proposed), epoch: EPOCH_FIRST, ..Office::default() };
+            let office =
+                Leadership { cluster: Some(self.proposed), epoch: EPOCH_FIRST, ..Leadership::default() };
             self.term.handle.nodes.set_office(office);
         }
         let name = self.config.name.clone();

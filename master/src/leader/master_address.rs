@@ -19,7 +19,7 @@ use crate::candidate::Candidate;
 
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) struct AddressKeeper {
+pub(crate) struct AddressManager {
     handle: ClusterHandle,
     candidate: Arc<Candidate>,
     /// What this host is to have. Locked while its node daemon is asked for it.
@@ -30,14 +30,14 @@ pub(crate) struct AddressKeeper {
     problem: Mutex<Option<String>>,
 }
 
-impl AddressKeeper {
+impl AddressManager {
     pub(crate) fn new(
         handle: ClusterHandle,
         candidate: Arc<Candidate>,
         wanted: Option<MasterAddress>,
     ) -> Self {
         let problem = wanted.is_some().then(|| "this host has just become the master".to_owned());
-        AddressKeeper {
+        AddressManager {
             handle,
             candidate,
             wanted: tokio::sync::Mutex::new(wanted),

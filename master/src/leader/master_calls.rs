@@ -17,11 +17,11 @@ use muster_host::{error_chain, hex_bytes, wall_clock_ms};
 use muster_proto::{convert::host::node_facts, transport::Identity, v1};
 use uuid::Uuid;
 
-use super::{candidate_calls, state::Term};
+use super::{candidate_calls, state::LeaderState};
 use crate::{
     nodes::{
         NodeClient, OnProgress,
-        inactive_scripts::{IdleScripts, unused_directories},
+        inactive_scripts::{InactiveScripts, unused_directories},
     },
     pki::cluster_keys::NeedOldCa,
     store::Batch,
@@ -37,7 +37,7 @@ const HOST_LIMIT: Duration = Duration::from_secs(5);
 /// Why a call was not carried out, in words.
 type Failure = String;
 
-pub(crate) async fn run(term: &Term, job: u64, call: MasterCall, progress: &OnProgress) -> CallAnswer {
+pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress: &OnProgress) -> CallAnswer {
     let result = match call {
         MasterCall::CopyImage { from_node, from, to_node, to } => {
             return term.handle.nodes.copy_image(job, &from_node, &from, &to_node, &to, Some(progress)).await;
@@ -89,7 +89,7 @@ fn words(error: impl std::error::Error) -> Failure {
 
 /// Makes sure that a node is off, by the site's command on this host.
 async fn fence_node(
-    term: &Term,
+    term: &LeaderState,
     job: u64,
     node: &NodeName,
     address: IpAddr,
@@ -119,7 +119,7 @@ async fn fence_node(
 }
 
 /// Makes new keys, and tells the nodes: each believes in both CAs before one shows a certificate by the new one.
-async fn ca_replace(term: &Term, job: u64) -> Result<Output, Failure> {
+async fn ca_replace(term: &LeaderState, job: u64) -> Result<Output, Failure> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     if term.authority.begin_ca(job, &cluster, wall_clock_ms()).await.map_err(words)? {
         tell_nodes(term, &cluster).await?;
@@ -128,13 +128,13 @@ async fn ca_replace(term: &Term, job: u64) -> Result<Output, Failure> {
 }
 
 /// Has all nodes that answer greeted anew, and so told whom to trust.
-async fn tell_nodes(term: &Term, cluster: &Cluster) -> Result<(), Failure> {
+async fn tell_nodes(term: &LeaderState, cluster: &Cluster) -> Result<(), Failure> {
     term.renew_own(cluster).map_err(words)?;
     term.handle.nodes.hello_all().await;
     Ok(())
 }
 
-async fn ca_end(term: &Term, job: u64) -> Result<Output, Failure> {
+async fn ca_end(term: &LeaderState, job: u64) -> Result<Output, Failure> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     let NeedOldCa { nodes, clients, begun_by } = term.authority.end_ca(job, &cluster).await.map_err(words)?;
     let mut warnings = Vec::new();
@@ -184,7 +184,7 @@ async fn leave(node: &NodeClient) -> Result<Output, Failure> {
 
 /// A new key on the node, signed, recorded, pinned, and only then installed; its data certificate goes along.
 async fn renew(
-    term: &Term,
+    term: &LeaderState,
     client: &NodeClient,
     node: &NodeName,
     uuid: Uuid,
@@ -211,7 +211,7 @@ async fn renew(
 }
 
 /// Renews a member's certificate and sees that the node serves with it.
-async fn certificate_renew(term: &Term, node: &NodeName) -> Result<Output, Failure> {
+async fn certificate_renew(term: &LeaderState, node: &NodeName) -> Result<Output, Failure> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     let known = cluster.nodes.get(node).ok_or_else(|| format!("there is no node {node}"))?;
     let client = term.handle.nodes.node(node).map_err(words)?;
@@ -226,7 +226,7 @@ async fn certificate_renew(term: &Term, node: &NodeName) -> Result<Output, Failu
 }
 
 async fn pending_sign(
-    term: &Term,
+    term: &LeaderState,
     node: NodeName,
     uuid: Uuid,
     addresses: Vec<IpAddr>,
@@ -260,14 +260,14 @@ async fn with_hook_warnings(
 ) -> Result<Output, Failure> {
     let mut output = answer?;
     let list = client.list_hooks().await.ok();
-    let idle = list.and_then(|list| IdleScripts::find(&list, &unused_directories(&list, version)));
+    let idle = list.and_then(|list| InactiveScripts::find(&list, &unused_directories(&list, version)));
     output.warnings.extend(idle.map(|idle| format!("{node} {}", idle.text)));
     Ok(output)
 }
 
 /// Waits until the new node serves with its certificate.
 async fn pending_deliver(
-    term: &Term,
+    term: &LeaderState,
     node: &NodeName,
     address: SocketAddr,
     hypervisor: &HypervisorParams,
@@ -297,7 +297,7 @@ async fn pending_deliver(
 }
 
 async fn client_sign(
-    term: &Term,
+    term: &LeaderState,
     uuid: Uuid,
     role: ClientRole,
     is_gateway: bool,

@@ -18,34 +18,34 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsKeeper,
-    master_address::AddressKeeper,
+    cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore,
+    master_address::AddressManager,
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
-    nodes::Office,
-    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyKeeper},
+    nodes::Leadership,
+    pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyManager},
 };
 
-pub(crate) struct Term {
+pub(crate) struct LeaderState {
     pub(crate) handle: ClusterHandle,
     pub(crate) candidate: Arc<Candidate>,
     pub(crate) epoch: AtomicU64,
-    pub(crate) authority: Arc<KeyKeeper>,
+    pub(crate) authority: Arc<KeyManager>,
     pub(crate) accepted: Arc<AcceptedCertificates>,
     pub(crate) enrolment: Arc<Enrolment>,
     pub(crate) hook_sets: Arc<HookSets>,
-    pub(crate) host_facts: Arc<HostFactsKeeper>,
+    pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) port: Arc<TcpPort>,
     /// The address that the master has beside its host's own.
-    pub(crate) address: AddressKeeper,
+    pub(crate) address: AddressManager,
     /// The address by which other hosts reach this one, where it is known.
     pub(crate) advertised_ip: Option<IpAddr>,
     /// Held while own certificates are made: of two at once the later one has the newest keys.
     pub(crate) renewing: Mutex<()>,
 }
 
-impl Term {
+impl LeaderState {
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::SeqCst)
     }
@@ -54,7 +54,7 @@ impl Term {
     pub(crate) fn enter(&self, cluster: &Cluster, epoch: u64) -> Result<(), CertifyError> {
         self.epoch.store(epoch, Ordering::SeqCst);
         self.renew_own(cluster)?;
-        let office = Office {
+        let office = Leadership {
             cluster: Some(cluster.uuid),
             epoch,
             serial: cluster.serial,

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tonic::{Response, Status};
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
     link::{Link, NodeInfo},
@@ -22,7 +22,7 @@ impl NodeClient {
     pub async fn hello(&self, probe: bool) -> Result<NodeInfo, CallError> {
         let link = match probe {
             true => self.probed(self.inner.shared.limits().probe).await?,
-            false => self.ready(&mut Tries::new(false)).await?,
+            false => self.ready(&mut Attempts::new(false)).await?,
         };
         Ok(link.info.clone())
     }
@@ -118,7 +118,7 @@ impl NodeClient {
         R: Future<Output = Result<Response<T>, Status>>,
     {
         let limit: Duration = self.inner.shared.limits().unary;
-        let mut tries = Tries::new(false);
+        let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
             let answer = timeout(limit, call(link.clone(), self.inner.shared.context())).await;

@@ -110,16 +110,16 @@ struct Lost {
 }
 
 /// What a call has been through: whether to probe first, and what it lost.
-pub(super) struct Tries {
+pub(super) struct Attempts {
     probe: bool,
     short_connections: u32,
     lost: Option<Lost>,
 }
 
-impl Tries {
+impl Attempts {
     /// With `probe`, the node was silent a moment ago and gets one short chance.
     pub(super) fn new(probe: bool) -> Self {
-        Tries { probe, short_connections: 0, lost: None }
+        Attempts { probe, short_connections: 0, lost: None }
     }
 
     /// The connection was lost in the middle of the call: allows the next try, or gives the call's end.
@@ -322,7 +322,7 @@ impl NodeClient {
 
     /// A connection for a call's next try. A node that does not answer is waited for once, and then not again until it has
     /// answered (HOOKS.md R3).
-    pub(super) async fn ready(&self, tries: &mut Tries) -> Result<Arc<Link>, CallError> {
+    pub(super) async fn ready(&self, tries: &mut Attempts) -> Result<Arc<Link>, CallError> {
         let lost = tries.lost.take();
         if std::mem::take(&mut tries.probe) || (lost.is_none() && !self.is_waited_for()) {
             return self.probed(self.inner.shared.limits().again).await;

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
     link::Link,
@@ -42,7 +42,7 @@ impl NodeClient {
         limit: Duration,
         user: &str,
     ) -> Result<v1::CommandResult, CallError> {
-        let link = self.ready(&mut Tries::new(false)).await?;
+        let link = self.ready(&mut Attempts::new(false)).await?;
         let request = v1::RunRequest {
             context: Some(self.inner.shared.context()),
             argv: argv.to_vec(),
@@ -61,7 +61,7 @@ impl NodeClient {
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn put_file(&self, file: &Arc<SentFile>) -> Result<(), CallError> {
-        let link = self.ready(&mut Tries::new(false)).await?;
+        let link = self.ready(&mut Attempts::new(false)).await?;
         let start = v1::PutFileStart {
             context: Some(self.inner.shared.context()),
             file: Some(file.start.clone()),

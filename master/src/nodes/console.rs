@@ -7,7 +7,7 @@ use tonic::{Response, Status, Streaming};
 use uuid::Uuid;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
     link::Link,
@@ -23,7 +23,7 @@ impl NodeClient {
         instance: Uuid,
         typed: impl Stream<Item = Vec<u8>> + Send + 'static,
     ) -> Result<Streaming<v1::ConsoleOutput>, CallError> {
-        let link = self.ready(&mut Tries::new(false)).await?;
+        let link = self.ready(&mut Attempts::new(false)).await?;
         let start = v1::ConsoleStart {
             context: Some(self.inner.shared.context()),
             instance_uuid: instance.to_string(),

@@ -7,7 +7,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     execute::{OnProgress, Progress},
 };
@@ -86,7 +86,7 @@ async fn copy(
     on_progress: Option<&OnProgress>,
 ) -> Result<(), CopyError> {
     let (from_link, to_link) = {
-        let (mut from_tries, mut to_tries) = (Tries::new(false), Tries::new(false));
+        let (mut from_tries, mut to_tries) = (Attempts::new(false), Attempts::new(false));
         let (from_link, to_link) = tokio::join!(from.ready(&mut from_tries), to.ready(&mut to_tries));
         let silent = |client: &NodeClient, error| CopyError { client: client.clone(), error, begun: false };
         (from_link.map_err(|error| silent(from, error))?, to_link.map_err(|error| silent(to, error))?)

@@ -10,7 +10,7 @@ use muster_proto::{
 use tonic::Code;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     link::Link,
     read_to_end::read_to_end,
@@ -50,7 +50,7 @@ impl NodeClient {
         request: v1::ExecuteRequest,
         on_progress: Option<&OnProgress>,
     ) -> Result<CallAnswer, CallError> {
-        let mut tries = Tries::new(false);
+        let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
             match self.execute_once(&link, request.clone(), on_progress).await {

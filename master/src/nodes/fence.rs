@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
 };
@@ -29,7 +29,7 @@ impl NodeClient {
         what: v1::FenceStart,
         is_master: impl Fn() -> bool + Send + 'static,
     ) -> Result<Option<String>, CallError> {
-        let link = self.ready(&mut Tries::new(false)).await?;
+        let link = self.ready(&mut Attempts::new(false)).await?;
         let start = v1::FenceStart { context: Some(self.inner.shared.context()), ..what };
         let given_up = CancellationToken::new();
         let _guard = given_up.clone().drop_guard();

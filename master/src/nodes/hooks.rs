@@ -20,10 +20,10 @@ use muster_proto::{
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::driver::hook_progress::HookNews;
+use crate::driver::hook_progress::HookUpdate;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
     link::Link,
@@ -34,7 +34,7 @@ use super::{
 const GUARDS_TOLD_MAX: usize = 10;
 
 /// Told of what the node says on its way.
-pub type OnNews = Arc<dyn Fn(HookNews<'_>) + Send + Sync>;
+pub type OnHookUpdate = Arc<dyn Fn(HookUpdate<'_>) + Send + Sync>;
 
 /// A hook call; the same for all nodes of a phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl RunHooks {
 struct Collected<'a> {
     scripts: Vec<ScriptResult>,
     output: NodeOutput,
-    on_news: Option<&'a OnNews>,
+    on_news: Option<&'a OnHookUpdate>,
 }
 
 impl Collected<'_> {
@@ -115,12 +115,12 @@ impl Collected<'_> {
             return Err(CallError::refused(Code::Internal, text));
         }
         self.output.limit(&mut script);
-        self.tell(HookNews::Ended(&script));
+        self.tell(HookUpdate::Ended(&script));
         self.scripts.push(script);
         Ok(())
     }
 
-    fn tell(&self, news: HookNews<'_>) {
+    fn tell(&self, news: HookUpdate<'_>) {
         if let Some(on_news) = self.on_news {
             on_news(news);
         }
@@ -141,7 +141,7 @@ impl NodeClient {
     /// Runs a directory; always gives a report (HOOKS.md R3).
     ///
     /// A daemon that was reached and answers with an error could not run the scripts: its result is a failure.
-    pub async fn run_hooks(&self, run: &RunHooks, on_news: Option<&OnNews>) -> NodeReport {
+    pub async fn run_hooks(&self, run: &RunHooks, on_news: Option<&OnHookUpdate>) -> NodeReport {
         let start = Instant::now();
         let mut collected = Collected { scripts: Vec::new(), output: NodeOutput::default(), on_news };
         let answered = tokio::select! {
@@ -195,7 +195,7 @@ impl NodeClient {
         collected: &mut Collected<'_>,
     ) -> Result<NodeAnswer, CallError> {
         let request = run.request();
-        let mut tries = Tries::new(run.probe);
+        let mut tries = Attempts::new(run.probe);
         loop {
             let link = self.ready(&mut tries).await?;
             match self.run_hooks_once(&link, request.clone(), collected).await {
@@ -245,7 +245,7 @@ impl NodeClient {
                     request.facts_serial = self.facts_before_hooks(link).await;
                     events = link.hooks().run_hooks(request.clone()).await.map_err(error)?.into_inner();
                 }
-                Some(Event::Going(going)) => collected.tell(HookNews::Scripts(going.scripts)),
+                Some(Event::Going(going)) => collected.tell(HookUpdate::Scripts(going.scripts)),
                 // An event of a newer node says at least that it is there.
                 None => {}
             }

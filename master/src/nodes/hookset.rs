@@ -25,7 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
 };
@@ -56,7 +56,7 @@ pub struct SetOffer {
 
 /// How a set is brought.
 #[derive(Debug, Clone)]
-pub struct SetAsk {
+pub struct SetSyncOptions {
     /// All files are sent, also those that the node has.
     pub full: bool,
     /// The cluster's parameters on hooks.
@@ -67,7 +67,7 @@ pub struct SetAsk {
 
 /// What became of a set on a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Brought {
+pub struct SetSyncOutcome {
     /// It uses another set than before.
     pub switched: bool,
     /// Files that travelled.
@@ -142,8 +142,8 @@ impl NodeClient {
         &self,
         _turn: &OwnedMutexGuard<()>,
         offer: &SetOffer,
-        ask: &SetAsk,
-    ) -> Result<Brought, CallError> {
+        ask: &SetSyncOptions,
+    ) -> Result<SetSyncOutcome, CallError> {
         let silent =
             |_| CallError::NotReached(format!("the hook set was not taken within {}", words(SYNC_LIMIT)));
         let brought = timeout(SYNC_LIMIT, self.bring_set_tries(offer, ask)).await.map_err(silent)??;
@@ -154,8 +154,12 @@ impl NodeClient {
     }
 
     /// What comes again is small: a node keeps the files that it has got.
-    async fn bring_set_tries(&self, offer: &SetOffer, ask: &SetAsk) -> Result<Brought, CallError> {
-        let mut tries = Tries::new(false);
+    async fn bring_set_tries(
+        &self,
+        offer: &SetOffer,
+        ask: &SetSyncOptions,
+    ) -> Result<SetSyncOutcome, CallError> {
+        let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
             let sent = Sent::default();
@@ -185,7 +189,7 @@ impl NodeClient {
             match result.await {
                 Ok(brought) => {
                     let (files, bytes) = (sent.files.into_inner(), sent.bytes.into_inner());
-                    return Ok(Brought { files, bytes, ..brought });
+                    return Ok(SetSyncOutcome { files, bytes, ..brought });
                 }
                 Err(CallError::NotReached(reason)) => {
                     self.lost(&link, &reason);
@@ -196,7 +200,7 @@ impl NodeClient {
         }
     }
 
-    fn begin(&self, offer: &SetOffer, ask: &SetAsk) -> v1::SyncHooksBegin {
+    fn begin(&self, offer: &SetOffer, ask: &SetSyncOptions) -> v1::SyncHooksBegin {
         let variable = |(name, value): (&str, &str)| v1::HookSetVariable {
             name: format!("GANETI_{name}"),
             value: value.to_owned(),
@@ -215,7 +219,7 @@ impl NodeClient {
         link: &super::link::Link,
         mut events: tonic::Streaming<v1::SyncHooksEvent>,
         wants: oneshot::Sender<Vec<Digest>>,
-    ) -> Result<Brought, CallError> {
+    ) -> Result<SetSyncOutcome, CallError> {
         let mut wants = Some(wants);
         loop {
             let deadline = tokio::time::Instant::now() + SILENT_LIMIT;
@@ -241,11 +245,15 @@ impl NodeClient {
                 }
                 Some(Event::Used(used)) => {
                     let (switched, warnings) = (used.switched, used.warnings);
-                    return Ok(Brought { switched, warnings, ..Brought::default() });
+                    return Ok(SetSyncOutcome { switched, warnings, ..SetSyncOutcome::default() });
                 }
                 Some(Event::Refused(refused)) => {
                     let (reason, warnings) = (refused.reason, refused.warnings);
-                    return Ok(Brought { refused: Some(reason), warnings, ..Brought::default() });
+                    return Ok(SetSyncOutcome {
+                        refused: Some(reason),
+                        warnings,
+                        ..SetSyncOutcome::default()
+                    });
                 }
                 // An event of a newer node says at least that it is there.
                 Some(Event::Going(_)) | None => {}
@@ -259,7 +267,7 @@ impl NodeClient {
     /// When the node is not reached or refuses.
     pub async fn check_set(&self) -> Result<v1::CheckHookSetResponse, CallError> {
         let checked = async {
-            let link = self.ready(&mut Tries::new(false)).await?;
+            let link = self.ready(&mut Attempts::new(false)).await?;
             let request = v1::CheckHookSetRequest { context: Some(self.inner.shared.context()) };
             let answer = link.hooks().check_hook_set(request).await;
             let answer = answer.map_err(|status| self.inner.shared.error_after(link.idle(), &status))?;

@@ -11,14 +11,14 @@ const NAMED_MAX: usize = 3;
 
 /// What an operator should know of such scripts.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct IdleScripts {
+pub(crate) struct InactiveScripts {
     /// Some of them would be asked before an operation.
     pub(crate) has_guards: bool,
     /// Goes on after the node's name.
     pub(crate) text: String,
 }
 
-impl IdleScripts {
+impl InactiveScripts {
     /// Looks for them among the directories that nothing uses.
     ///
     /// A site may have the directories of both versions, with the same scripts in them, so that it can change the version at
@@ -51,7 +51,7 @@ impl IdleScripts {
              and the cluster uses version {own}; to change it: gnt-cluster modify --hooks-version {other}"
         );
         let has_guards = idle.iter().any(|name| phase(name) == "pre.d");
-        (!idle.is_empty()).then_some(IdleScripts { has_guards, text })
+        (!idle.is_empty()).then_some(InactiveScripts { has_guards, text })
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     /// What is found where a node has these scripts, each as `DIRECTORY/NAME`.
-    fn find(version: HooksVersion, scripts: &[&str]) -> Option<IdleScripts> {
+    fn find(version: HooksVersion, scripts: &[&str]) -> Option<InactiveScripts> {
         let mut list = v1::ListHooksResponse::default();
         for path in scripts {
             let (directory, name) = path.split_once('/').unwrap();
@@ -98,7 +98,7 @@ mod tests {
             }
         }
         let unused = unused_directories(&list, version);
-        IdleScripts::find(&list, &unused)
+        InactiveScripts::find(&list, &unused)
     }
 
     #[test]

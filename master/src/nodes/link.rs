@@ -15,7 +15,7 @@ use muster_core::names::NodeName;
 use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
     transport::{
-        CONNECT_LIMIT, ClientTls, DialCause, Expect, FirstByte, PROTOCOLS, PingError, Pins, TlsState,
+        CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, PROTOCOLS, PingError, Pins, TlsState,
         check_protocols, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
@@ -217,7 +217,7 @@ async fn connect(
             let own = own.ok_or_else(|| {
                 CallError::NotReached("this master has no certificate to show to other hosts".to_owned())
             })?;
-            let tls = ClientTls::new(own, Expect::Node { node: *node, accepted: accepted.clone() });
+            let tls = ClientTls::new(own, ExpectedPeer::Node { node: *node, accepted: accepted.clone() });
             connect_tls_once(*address, &tls, keepalive, heard).await
         }
     };

@@ -43,10 +43,10 @@ pub use self::{
     command::SentFile,
     error::{CallError, TRUST_COMMAND},
     execute::{OnProgress, Progress},
-    hooks::{OnNews, RunHooks},
-    hookset::{BeforeHooks, Brought, SetAsk, SetAttempt, SetOffer, UsedSet},
+    hooks::{OnHookUpdate, RunHooks},
+    hookset::{BeforeHooks, SetAttempt, SetOffer, SetSyncOptions, SetSyncOutcome, UsedSet},
     limits::Limits,
     link::NodeInfo,
     registry::NodeRegistry,
-    shared::{HostTold, Office, Settings},
+    shared::{Leadership, OnNodeState, Settings},
 };

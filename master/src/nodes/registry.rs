@@ -25,7 +25,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
 use super::{
-    BeforeHooks, CallError, NodeClient, NodeInfo, Office, OnNews, OnProgress, RunHooks, Settings,
+    BeforeHooks, CallError, Leadership, NodeClient, NodeInfo, OnHookUpdate, OnProgress, RunHooks, Settings,
     copy::copy_image, facts::facts_of, link::Target, shared::Shared,
 };
 
@@ -69,7 +69,7 @@ impl NodeRegistry {
 
     /// Sets what every call tells the nodes of this master. With another cluster, epoch or master all nodes are greeted
     /// anew.
-    pub fn set_office(&self, office: Office) {
+    pub fn set_office(&self, office: Leadership) {
         let old = self.inner.shared.office.swap(Arc::new(office));
         if (old.cluster, old.epoch, old.master) != (office.cluster, office.epoch, office.master) {
             self.reset_all();
@@ -93,7 +93,7 @@ impl NodeRegistry {
     /// Follows a commit, which touched these parts: the nodes hear only of what concerns them.
     pub fn follow(&self, cluster: &Cluster, touched: &BTreeSet<ConfigPart>) {
         let old = *self.inner.shared.office.load_full();
-        self.set_office(Office { cluster: Some(cluster.uuid), serial: cluster.serial, ..old });
+        self.set_office(Leadership { cluster: Some(cluster.uuid), serial: cluster.serial, ..old });
         // A cleanup may be that of a node that is leaving.
         let is_of_node = |part: &ConfigPart| {
             matches!(part, ConfigPart::All | ConfigPart::Node(_) | ConfigPart::Cleanup(_))
@@ -110,14 +110,14 @@ impl NodeRegistry {
     /// the first facts of a newer epoch.
     pub fn meet(&self, cluster: &Cluster) {
         let old = *self.inner.shared.office.load_full();
-        self.set_office(Office { cluster: Some(cluster.uuid), serial: cluster.serial, ..old });
+        self.set_office(Leadership { cluster: Some(cluster.uuid), serial: cluster.serial, ..old });
         self.update_members(cluster);
     }
 
     /// Forgets the cluster: no node but the local one is known, nothing goes on in the background.
     pub fn clear(&self) {
         self.end_members();
-        self.set_office(Office::default());
+        self.set_office(Leadership::default());
     }
 
     /// The same after a cluster was destroyed: the local node is called in its name still, for the post scripts of its
@@ -200,7 +200,12 @@ impl NodeRegistry {
     }
 
     /// Runs a hook directory on a node; see [`NodeClient::run_hooks`].
-    pub async fn run_hooks(&self, node: &NodeName, run: &RunHooks, on_news: Option<&OnNews>) -> NodeReport {
+    pub async fn run_hooks(
+        &self,
+        node: &NodeName,
+        run: &RunHooks,
+        on_news: Option<&OnHookUpdate>,
+    ) -> NodeReport {
         let start = Instant::now();
         match self.node(node) {
             Ok(client) => client.run_hooks(run, on_news).await,

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 use tonic::Streaming;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
 };
 
@@ -20,7 +20,7 @@ impl NodeClient {
         begin: v1::RehearseBegin,
         inputs: impl Stream<Item = v1::RehearseInput> + Send + 'static,
     ) -> Result<Streaming<v1::RehearseReport>, CallError> {
-        let link = self.ready(&mut Tries::new(false)).await?;
+        let link = self.ready(&mut Attempts::new(false)).await?;
         let begin = v1::RehearseBegin { context: Some(self.inner.shared.context()), ..begin };
         let begin = v1::RehearseInput { input: Some(Input::Begin(begin)) };
         // What a node does not read yet would hold up all other calls on this connection: it waits until this returns.

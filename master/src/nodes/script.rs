@@ -7,7 +7,7 @@ use muster_proto::v1::{self, run_hooks_event::Event};
 use tonic::Code;
 
 use super::{
-    client::{NodeClient, Tries},
+    client::{Attempts, NodeClient},
     error::CallError,
     hooks::{RunHooks, unreadable},
     link::Link,
@@ -21,7 +21,7 @@ impl NodeClient {
     /// When the node is not reached, or refuses, or could not run it.
     pub async fn run_script(&self, run: &RunHooks, script: &str) -> Result<ScriptResult, CallError> {
         let request = v1::RunScriptRequest { run: Some(run.request()), script: script.to_owned() };
-        let mut tries = Tries::new(false);
+        let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
             match self.run_script_once(&link, request.clone()).await {

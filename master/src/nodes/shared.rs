@@ -19,7 +19,7 @@ use super::{BeforeHooks, Limits, facts::facts_of};
 use crate::driver::view::View;
 
 /// Told each state that a node pushes.
-pub type HostTold = Arc<dyn Fn(&NodeName, &v1::NodeState) + Send + Sync>;
+pub type OnNodeState = Arc<dyn Fn(&NodeName, &v1::NodeState) + Send + Sync>;
 
 /// What a registry is made with.
 #[derive(Clone)]
@@ -31,12 +31,12 @@ pub struct Settings {
     /// What nodes are told of jobs, guests and the cluster.
     pub view: Arc<View>,
     /// Told of nodes' states.
-    pub host_told: HostTold,
+    pub host_told: OnNodeState,
 }
 
 /// What every call tells the node of this master.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Office {
+pub struct Leadership {
     /// The cluster; unset before there is one.
     pub cluster: Option<Uuid>,
     pub epoch: u64,
@@ -49,7 +49,7 @@ pub(super) struct Shared {
     pub(super) settings: Settings,
     /// The master's own threads.
     pub(super) runtime: Handle,
-    pub(super) office: ArcSwap<Office>,
+    pub(super) office: ArcSwap<Leadership>,
     /// What this master shows to nodes: one certificate for each master key that one may obey, the newest first.
     pub(super) tls: ArcSwap<Vec<TlsState>>,
     /// Whom every node is told to trust.

@@ -13,7 +13,7 @@ use muster_proto::transport::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::cluster_keys::{KeyError, KeyKeeper, moment};
+use super::cluster_keys::{KeyError, KeyManager, moment};
 use crate::store::{Batch, RecordWriter, WriteError, encode, keys};
 
 /// The record of a signed certificate that is not, or not yet, in the configuration.
@@ -51,7 +51,7 @@ impl Unrecorded {
     }
 }
 
-impl KeyKeeper {
+impl KeyManager {
     /// SHA-256 of the certificate by which new hosts know this master, as tokens carry it.
     pub fn digest(&self) -> Result<Fingerprint, KeyError> {
         Ok(self.held()?.masters_ca().digest())

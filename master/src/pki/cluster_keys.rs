@@ -229,17 +229,17 @@ impl NeedOldCa {
 }
 
 /// The keys as they are used: the record, with its CAs read.
-pub(crate) struct Held {
+pub(crate) struct LoadedKeys {
     pub(crate) keys: ClusterKeys,
     pub(crate) ca: Ca,
     /// Signs this master's own certificate, as long as clients may know the old CA only.
     pub(crate) old_ca: Option<Ca>,
 }
 
-impl Held {
+impl LoadedKeys {
     pub(crate) fn read(keys: ClusterKeys) -> Result<Self, PkiError> {
         let old_ca = keys.old_ca.as_ref().map(|old| old.ca.read()).transpose()?;
-        Ok(Held { ca: keys.ca.read()?, old_ca, keys })
+        Ok(LoadedKeys { ca: keys.ca.read()?, old_ca, keys })
     }
 
     /// The CA by which clients know masters: the old one, while some may believe in no other.
@@ -259,15 +259,15 @@ struct Seen {
 type Candidates = BTreeMap<Uuid, NodeName>;
 
 /// Keeps the record, and changes it.
-pub struct KeyKeeper {
+pub struct KeyManager {
     writer: Arc<dyn RecordWriter>,
-    held: RwLock<Option<Arc<Held>>>,
+    held: RwLock<Option<Arc<LoadedKeys>>>,
     seen: Mutex<Option<Seen>>,
     /// Held during a change.
     changing: tokio::sync::Mutex<()>,
 }
 
-impl KeyKeeper {
+impl KeyManager {
     /// There are no keys yet.
     pub fn new(writer: Arc<dyn RecordWriter>) -> Self {
         Self {
@@ -290,11 +290,11 @@ impl KeyKeeper {
     }
 
     fn hold(&self, keys: Option<ClusterKeys>) -> Result<(), KeyError> {
-        *lock_write(&self.held) = keys.map(Held::read).transpose()?.map(Arc::new);
+        *lock_write(&self.held) = keys.map(LoadedKeys::read).transpose()?.map(Arc::new);
         Ok(())
     }
 
-    pub(crate) fn held(&self) -> Result<Arc<Held>, KeyError> {
+    pub(crate) fn held(&self) -> Result<Arc<LoadedKeys>, KeyError> {
         lock_read(&self.held).clone().ok_or(KeyError::None)
     }
 

@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status};
 
 use crate::{
     leader::cluster_handle::ClusterHandle,
-    pki::cluster_keys::KeyKeeper,
+    pki::cluster_keys::KeyManager,
     store::{self, Contents, keys},
 };
 
@@ -40,7 +40,7 @@ const SEND_LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Backups {
     pub(crate) handle: ClusterHandle,
-    pub(crate) keys: Arc<KeyKeeper>,
+    pub(crate) keys: Arc<KeyManager>,
     pub(crate) store: PathBuf,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use muster_core::{
     calls::Call,
-    explain::{Explanation, Question, explain as explained},
+    explain::{ExplainRequest, Explanation, explain as explained},
     hooks::{Env, HookPhase, HookPolicy, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX, check_script_count},
     model::Cluster,
     names::NodeName,
@@ -65,7 +65,7 @@ pub(super) async fn explain(
     let node_facts = master.term.facts_for(&op);
     let undone = undone(handle);
     let repair = repair(handle, &op);
-    let question = Question {
+    let question = ExplainRequest {
         op: &op,
         cluster: committed.as_deref(),
         new_cluster: new_cluster.as_deref(),
@@ -98,7 +98,7 @@ pub(super) async fn explain(
 pub(super) fn prepared_now(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<Prepared, Refusal> {
     let local = handle.nodes.local();
     let (undone, repair) = (undone(handle), repair(handle, op));
-    let question = Question {
+    let question = ExplainRequest {
         op,
         cluster: Some(cluster),
         new_cluster: None,

@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{caller, permits::in_turn, query::nodes_named};
-use crate::leader::hookset::{Changes, HookSets, SyncFailure, Wish, diff, sync};
+use crate::leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ impl HookSetService for HookSetsGrpc {
         let request = request.into_inner();
         let nodes = node_names(&*sets.handle.cluster()?, &request.nodes)?;
         let digest = request.digest.as_deref().map(str::parse::<Digest>).transpose();
-        let wish = Wish {
+        let wish = SyncRequest {
             nodes: (!nodes.is_empty()).then_some(nodes),
             full: request.full,
             only_new: false,
@@ -103,7 +103,7 @@ async fn tell(events: &EventSender, event: Result<Event, Status>) {
 /// One sync, its events handed on, with signs of life between.
 async fn one(
     sets: &Arc<HookSets>,
-    wish: &Wish,
+    wish: &SyncRequest,
     events: &EventSender,
 ) -> Result<v1::HookSetDone, SyncFailure> {
     let (told, mut heard) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -129,7 +129,7 @@ async fn one(
 
 /// A sync now, and one after each change; one that fails is told, and the next change begins another, or time where it may
 /// succeed then.
-async fn go_on(sets: &Arc<HookSets>, wish: Wish, dir: std::path::PathBuf, events: &EventSender) {
+async fn go_on(sets: &Arc<HookSets>, wish: SyncRequest, dir: std::path::PathBuf, events: &EventSender) {
     loop {
         let mut changes = Changes::of(dir.clone()).await;
         let round = {

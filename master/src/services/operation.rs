@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 use super::{caller, preflight};
 use crate::{
     driver::{self, SubmitRefusal},
-    leader::{master::Master, state::Term},
+    leader::{master::Master, state::LeaderState},
 };
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);
@@ -31,7 +31,7 @@ impl OperationService for Operations {
             submit.op.write_out_names(&cluster);
         }
         caller::check(&peer, submit.op.submitter(), &submit.op.title())?;
-        let Term { handle, host_facts, .. } = &*master.term;
+        let LeaderState { handle, host_facts, .. } = &*master.term;
         preflight::check(handle, host_facts, &submit.op, &submit.request_id).await?;
         let job_id = hand_to_driver(master, &peer, submit).await?;
         Ok(Response::new(v1::SubmitResponse { job_id }))

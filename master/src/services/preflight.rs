@@ -20,7 +20,7 @@ use tonic::Status;
 
 use super::explain;
 use crate::{
-    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsKeeper},
+    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsStore},
     nodes::CallError,
 };
 
@@ -43,7 +43,7 @@ struct Needs {
 /// already.
 pub(super) async fn check(
     handle: &ClusterHandle,
-    host_facts: &HostFactsKeeper,
+    host_facts: &HostFactsStore,
     op: &Op,
     request_id: &str,
 ) -> Result<(), Status> {
@@ -56,7 +56,7 @@ pub(super) async fn check(
     check_new(handle, host_facts, op).await.or_else(|refused| if is_known() { Ok(()) } else { Err(refused) })
 }
 
-async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsKeeper, op: &Op) -> Result<(), Status> {
+async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsStore, op: &Op) -> Result<(), Status> {
     handle.check_takes_jobs()?;
     let Some(cluster) = handle.view.cluster() else { return Ok(()) };
     if let Op::ClusterInit(_) = op {
@@ -246,7 +246,7 @@ async fn check_os(handle: &ClusterHandle, node: &NodeName, os: &OsName) -> Resul
 /// What is known of the host may be of before QEMU was installed: it is asked again before anything is refused.
 async fn check_host(
     handle: &ClusterHandle,
-    host_facts: &HostFactsKeeper,
+    host_facts: &HostFactsStore,
     cluster: &Cluster,
     needs: &Needs,
 ) -> Result<(), Status> {

@@ -26,7 +26,7 @@ use crate::{
         cluster_handle::ClusterHandle,
         master::Master,
         mirrors::{ObservedMirrors, degraded, mirror_of, mirrors_of},
-        state::Term,
+        state::LeaderState,
     },
     nodes::{NodeClient, inactive_scripts::unused_directories},
 };
@@ -37,7 +37,7 @@ fn copy_state(copy: &CopyState) -> v1::CopyState {
 }
 
 pub(crate) struct Queries {
-    pub(crate) term: Arc<Term>,
+    pub(crate) term: Arc<LeaderState>,
     /// For what an operation would do.
     pub(crate) master: Arc<Master>,
 }

@@ -12,7 +12,7 @@ use super::{
 };
 
 /// Makes the store of a new cluster, and removes it.
-pub trait Founder: Send {
+pub trait StoreFactory: Send {
     /// An empty store, which keeps what is committed.
     ///
     /// # Errors
@@ -27,7 +27,7 @@ pub trait Founder: Send {
 }
 
 pub struct MasterStore {
-    founder: Box<dyn Founder>,
+    founder: Box<dyn StoreFactory>,
     memory: MemoryStore,
     /// That of the cluster, while there is one.
     kept: Option<Box<dyn Store + Send>>,
@@ -35,7 +35,7 @@ pub struct MasterStore {
 
 impl MasterStore {
     /// That of a host with this store, or with none.
-    pub fn new(founder: Box<dyn Founder>, kept: Option<Box<dyn Store + Send>>) -> Self {
+    pub fn new(founder: Box<dyn StoreFactory>, kept: Option<Box<dyn Store + Send>>) -> Self {
         Self { founder, memory: MemoryStore::default(), kept }
     }
 

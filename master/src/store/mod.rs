@@ -54,7 +54,7 @@ pub use self::{
     cluster::{ClusterRecordError, cluster_from, jobs_from, records_of},
     history::ArchivedJobs,
     machine::{StoreMachine, entry_of},
-    master::{Founder, MasterStore},
+    master::{MasterStore, StoreFactory},
     memory::MemoryStore,
     reader::Reader,
     replicated::ReplicatedStore,

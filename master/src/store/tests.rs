@@ -273,7 +273,7 @@ fn each_copy_is_made_of_the_same_entries_and_stands_where_it_says() {
 /// Keeps a cluster's records in a file of this host alone.
 struct Alone(PathBuf);
 
-impl Founder for Alone {
+impl StoreFactory for Alone {
     fn found(&mut self) -> Result<Box<dyn Store + Send>, StoreError> {
         Ok(Box::new(SqliteStore::create(&self.0, &Records::new())?))
     }

@@ -39,10 +39,10 @@ fn a_repeat_gets_the_first_answer_also_after_a_restart() {
     let node = Node::new();
     let call = call("17/pre/1", "x");
     let mut journal = node.open();
-    assert_eq!(journal.begin(&call, 1).unwrap(), Begin::New);
-    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
+    assert_eq!(journal.begin(&call, 1).unwrap(), BeginOutcome::New);
+    assert_eq!(journal.begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Begun));
     journal.answer(&call.id, "\"first\"", 3).unwrap();
-    let answered = Begin::Repeated(CallState::Answered("\"first\"".to_owned()));
+    let answered = BeginOutcome::Repeated(CallState::Answered("\"first\"".to_owned()));
     assert_eq!(journal.begin(&call, 4).unwrap(), answered);
     assert_eq!(node.open().begin(&call, 5).unwrap(), answered);
     assert!(matches!(journal.answer(&call.id, "second", 6), Err(JournalError::NotBegun { .. })));
@@ -72,7 +72,7 @@ fn a_begun_call_is_lost_after_a_restart_and_only_told_so() {
     let mut journal = node.open();
     let lost = LostCall { id: call.id.clone(), output_dir: call.output_dir.clone(), job: Some(17) };
     assert_eq!(journal.lost(), [lost]);
-    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
+    assert_eq!(journal.begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Lost));
     assert_eq!(journal.ask(&call.id, 2).unwrap(), CallState::Lost);
     assert!(matches!(journal.answer(&call.id, "1", 3), Err(JournalError::NotBegun { .. })));
 }
@@ -85,10 +85,13 @@ fn a_lost_call_whose_work_goes_on_is_begun_again_and_answered() {
     let mut journal = node.open();
     assert!(journal.resume(&call.id));
     assert!(!journal.resume(&call.id), "it is not lost any more");
-    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Begun));
+    assert_eq!(journal.begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Begun));
     assert_eq!(journal.lost(), []);
     journal.answer(&call.id, "1", 3).unwrap();
-    assert_eq!(node.open().begin(&call, 4).unwrap(), Begin::Repeated(CallState::Answered("1".to_owned())));
+    assert_eq!(
+        node.open().begin(&call, 4).unwrap(),
+        BeginOutcome::Repeated(CallState::Answered("1".to_owned()))
+    );
     assert!(!node.open().resume(&call.id));
 }
 
@@ -98,9 +101,9 @@ fn a_lost_call_that_may_come_twice_is_done_again() {
     let call = Call { on_lost: OnLost::Repeat, ..call("17/3/1", "x") };
     node.open().begin(&call, 1).unwrap();
     let mut journal = node.open();
-    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::New);
+    assert_eq!(journal.begin(&call, 2).unwrap(), BeginOutcome::New);
     journal.answer(&call.id, "1", 3).unwrap();
-    assert_eq!(journal.begin(&call, 4).unwrap(), Begin::Repeated(CallState::Answered("1".to_owned())));
+    assert_eq!(journal.begin(&call, 4).unwrap(), BeginOutcome::Repeated(CallState::Answered("1".to_owned())));
 }
 
 #[test]
@@ -109,8 +112,8 @@ fn an_id_said_to_be_unknown_never_starts() {
     let call = call("17/pre/1", "x");
     let mut journal = node.open();
     assert_eq!(journal.ask(&call.id, 1).unwrap(), CallState::Withdrawn);
-    assert_eq!(journal.begin(&call, 2).unwrap(), Begin::Repeated(CallState::Withdrawn));
-    assert_eq!(node.open().begin(&call, 3).unwrap(), Begin::Repeated(CallState::Withdrawn));
+    assert_eq!(journal.begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Withdrawn));
+    assert_eq!(node.open().begin(&call, 3).unwrap(), BeginOutcome::Repeated(CallState::Withdrawn));
 }
 
 #[test]
@@ -128,7 +131,7 @@ fn a_lost_call_that_is_withdrawn_is_not_done_again() {
     assert_eq!(journal.withdraw(&answered.id, 3).unwrap(), CallState::Answered("1".to_owned()));
     assert_eq!(journal.withdraw(&id("17/2/1"), 3).unwrap(), CallState::Withdrawn);
     for mut journal in [journal, node.open()] {
-        assert_eq!(journal.begin(&lost, 4).unwrap(), Begin::Repeated(CallState::Withdrawn));
+        assert_eq!(journal.begin(&lost, 4).unwrap(), BeginOutcome::Repeated(CallState::Withdrawn));
     }
 }
 
@@ -139,7 +142,11 @@ fn a_damaged_record_counts_as_lost() {
         let call = call("17/pre/1", "x");
         node.open().begin(&call, 1).unwrap();
         std::fs::write(node.dir.path().join("17.pre.1.call"), damage).unwrap();
-        assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost), "{damage:?}");
+        assert_eq!(
+            node.open().begin(&call, 2).unwrap(),
+            BeginOutcome::Repeated(CallState::Lost),
+            "{damage:?}"
+        );
         assert!(!node.open().resume(&call.id), "{damage:?}");
         assert_eq!(node.open().lost()[0].job, None, "{damage:?}");
     }
@@ -154,9 +161,9 @@ fn an_answer_that_is_not_whole_is_none() {
     let path = node.dir.path().join("17.pre.1.call");
     let begun = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, format!("{begun}\"half")).unwrap();
-    assert_eq!(node.open().begin(&call, 2).unwrap(), Begin::Repeated(CallState::Lost));
+    assert_eq!(node.open().begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Lost));
     std::fs::write(&path, format!("{begun}\"whole\"\n")).unwrap();
-    let answered = Begin::Repeated(CallState::Answered("\"whole\"".to_owned()));
+    let answered = BeginOutcome::Repeated(CallState::Answered("\"whole\"".to_owned()));
     assert_eq!(node.open().begin(&call, 2).unwrap(), answered);
 }
 
@@ -182,8 +189,8 @@ fn clearing_forgets_all_but_what_runs() {
     journal.answer(&id("1/pre/1"), "1", 0).unwrap();
     journal.begin(&call("2/pre/1", "x"), 0).unwrap();
     journal.clear().unwrap();
-    assert_eq!(journal.begin(&call("1/pre/1", "other"), 1).unwrap(), Begin::New);
-    assert_eq!(journal.begin(&call("2/pre/1", "x"), 1).unwrap(), Begin::Repeated(CallState::Begun));
+    assert_eq!(journal.begin(&call("1/pre/1", "other"), 1).unwrap(), BeginOutcome::New);
+    assert_eq!(journal.begin(&call("2/pre/1", "x"), 1).unwrap(), BeginOutcome::Repeated(CallState::Begun));
 }
 
 #[test]

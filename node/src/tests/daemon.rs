@@ -11,7 +11,7 @@ use std::{
 use muster_host::{Config, prepare_process};
 use muster_proto::{
     transport::{
-        Ca, ClientTls, Expect, Identity, IdentityKind, LEAF_LIFETIME, Pins, PrivateKeyPem, TlsState,
+        Ca, ClientTls, ExpectedPeer, Identity, IdentityKind, LEAF_LIFETIME, Pins, PrivateKeyPem, TlsState,
         connect_tls, connect_unix, csr_of, key_fingerprint, new_key_and_csr,
     },
     v1::{self, agent_service_client::AgentServiceClient},
@@ -122,7 +122,7 @@ impl Daemon {
     /// The same with any certificate.
     pub(super) async fn dial_as(&self, own: &TlsState) -> Channel {
         let pin = self.agent.as_ref().unwrap().credentials().tls().unwrap().fingerprint();
-        let tls = ClientTls::new(own, Expect::Node { node: NODE, accepted: Pins::new([pin]) });
+        let tls = ClientTls::new(own, ExpectedPeer::Node { node: NODE, accepted: Pins::new([pin]) });
         let address: SocketAddr = self.config.listen;
         wait_for(async || connect_tls(address, &tls).await.ok()).await
     }

@@ -148,7 +148,7 @@ async fn m2_a_call_of_an_epoch_without_a_greeting_makes_the_master_connect_anew(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_are_refused_and_clients_may_ask_for_health_while_accepted() {
-    use muster_proto::transport::{ClientRole, ClientTls, Expect, Pins};
+    use muster_proto::transport::{ClientRole, ClientTls, ExpectedPeer, Pins};
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
     let daemon = Daemon::start().await;
     let ca = new_ca();
@@ -161,7 +161,7 @@ async fn nodes_are_refused_and_clients_may_ask_for_health_while_accepted() {
 
     let reader = certificate(&ca, &Identity::client(CLUSTER, Uuid::from_u128(6), ClientRole::Reader));
     let pin = daemon.agent.as_ref().unwrap().credentials().tls().unwrap().fingerprint();
-    let tls = ClientTls::new(&reader, Expect::Node { node: NODE, accepted: Pins::new([pin]) });
+    let tls = ClientTls::new(&reader, ExpectedPeer::Node { node: NODE, accepted: Pins::new([pin]) });
     let channel = connect_tls(daemon.config.listen, &tls).await.unwrap();
     let mut health = HealthClient::new(channel.clone());
     assert_eq!(health.check(check()).await.unwrap_err().code(), Code::Unauthenticated, "not accepted yet");

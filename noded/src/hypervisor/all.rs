@@ -9,7 +9,7 @@ use crate::{guest_users::GuestUsers, storage::DiskStores};
 
 /// Where hypervisors keep their own files.
 #[derive(Debug, Clone)]
-pub struct Places {
+pub struct HypervisorPaths {
     /// What must survive a restart.
     pub state: PathBuf,
     pub run: PathBuf,
@@ -30,7 +30,7 @@ impl Hypervisors {
     /// # Errors
     /// When a directory can't be made or read.
     pub async fn open(
-        places: &Places,
+        places: &HypervisorPaths,
         disks: &DiskStores,
         changed: Arc<dyn Fn() + Send + Sync>,
     ) -> Result<Self, HypervisorError> {

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, Mirrors, Moves, RunState,
+    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors,
+    RunState,
 };
 use crate::{
     cancel::Cancel,
@@ -188,7 +189,7 @@ impl Hypervisor for Fake {
         None
     }
 
-    fn moves(&self) -> Result<&dyn Moves, HypervisorError> {
+    fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Err(HypervisorError::NoMoves(self.kind()))
     }
 

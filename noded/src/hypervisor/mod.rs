@@ -17,13 +17,13 @@ use muster_core::{
 };
 use uuid::Uuid;
 
-pub use all::{Hypervisors, Places};
+pub use all::{HypervisorPaths, Hypervisors};
 pub use muster_core::hypervisor::HypervisorKind;
 
 use crate::{
     cancel::{Cancel, ENDED},
     guest_users::GuestUserError,
-    progress::Tell,
+    progress::ProgressFn,
     storage::StorageError,
 };
 
@@ -153,7 +153,7 @@ pub enum HypervisorError {
     Control { instance: Uuid, words: String },
     /// The guest's process outlives being killed.
     #[error("the process of guest {instance} is still there {seconds} s after it was killed")]
-    StillThere {
+    SurvivedKill {
         instance: Uuid,
         /// How long it was awaited.
         seconds: u64,
@@ -211,7 +211,7 @@ pub trait Hypervisor: Send + Sync {
     ///
     /// # Errors
     /// When it can't.
-    fn moves(&self) -> Result<&dyn Moves, HypervisorError>;
+    fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError>;
 
     /// How copies follow its guests' disks, where they do.
     fn mirrors(&self) -> Option<&dyn Mirrors>;
@@ -247,7 +247,7 @@ pub struct Destination {
 ///                +------------------+-------------------+
 /// destination  (none) --receive--> awaits -------------------------> paused --resume--> runs
 /// ```
-pub trait Moves {
+pub trait LiveMigration {
     /// Makes a guest that awaits the state of another, which only the host of that name may send; gives its port. Its disks
     /// are left alone until the state has come, and may be served meanwhile. A repeated call gives the port again; one that
     /// awaits another peer, or whose sender has failed, is made anew. On failure there is none.
@@ -265,7 +265,7 @@ pub trait Moves {
         &self,
         instance: Uuid,
         to: &Destination,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;
 
@@ -282,7 +282,7 @@ pub trait Moves {
         &self,
         instance: Uuid,
         disks: &[(Uuid, Uuid)],
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;
 }
@@ -326,7 +326,7 @@ pub trait Mirrors {
         &self,
         instance: Uuid,
         target: &MirrorTarget,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;
 

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     cancel::Cancel,
     image::{ImageWriter, Target, bytes_u64, read_data},
-    progress::{Copying, Tell},
+    progress::{CopyProgress, ProgressFn},
     storage::DiskStores,
 };
 
@@ -25,7 +25,7 @@ impl Oses {
         guest: &Guest,
         reinstall: bool,
         disks: &DiskStores,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), OsError> {
         if guest.os.is_none() {
@@ -86,7 +86,7 @@ fn copy(
     guest: &Guest,
     image: &Path,
     disks: &DiskStores,
-    tell: Tell<'_>,
+    tell: ProgressFn<'_>,
     cancel: &Cancel,
 ) -> Result<(), OsError> {
     let Some((_, disk, _)) = guest.disks.first() else {
@@ -99,7 +99,7 @@ fn copy(
     let target = Target::Disk(store.size(*disk)?);
     let mut writer = ImageWriter::begin(store.open_write(*disk)?, target, length).map_err(image_error)?;
     let mut stopped = None;
-    let mut copying = Copying::begin(tell, length);
+    let mut copying = CopyProgress::begin(tell, length);
     read_data(&from, length, |offset, data| {
         let written = if cancel.is_cancelled() {
             Err(OsError::Cancelled)
@@ -191,7 +191,7 @@ mod tests {
             self.create_telling(&|_| (), cancel)
         }
 
-        fn create_telling(&self, tell: Tell<'_>, cancel: &Cancel) -> Result<(), String> {
+        fn create_telling(&self, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<(), String> {
             let created = self.oses.create(&self.guest, false, &self.disks, tell, cancel);
             created.map_err(|error| error_chain(&error))
         }

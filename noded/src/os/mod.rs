@@ -11,7 +11,7 @@ mod script;
 use std::{fs, io, path::PathBuf};
 
 use muster_core::names::{OsName, nearest};
-use muster_host::{FileError, StillThere, end_writers, error_chain, failed};
+use muster_host::{FileError, SurvivedKill, end_writers, error_chain, failed};
 use tokio::runtime::Handle;
 
 use self::definition::{Definition, Problem};
@@ -90,11 +90,11 @@ pub(crate) enum OsError {
     },
     /// A script's processes can't be ended.
     #[error("could not end {script} of OS definition {name}")]
-    StillThere {
+    SurvivedKill {
         script: &'static str,
         name: OsName,
         #[source]
-        source: StillThere,
+        source: SurvivedKill,
     },
     /// The call was told to end.
     #[error("{ENDED}")]

@@ -28,7 +28,8 @@ impl Oses {
     /// Runs a script. Blocks until it has ended, with all that it started where that is left behind.
     pub(super) fn run(&self, run: &Run<'_>, cancel: &Cancel) -> Result<(), OsError> {
         let folder = self.work.join(run.instance.to_string());
-        let still_there = |source| OsError::StillThere { script: run.script, name: run.name.clone(), source };
+        let still_there =
+            |source| OsError::SurvivedKill { script: run.script, name: run.name.clone(), source };
         // An attempt that was broken off must not write to the disks any more.
         end_writers(&folder).map_err(still_there)?;
         fs::create_dir_all(&folder).map_err(failed("make", &folder))?;

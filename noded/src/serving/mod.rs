@@ -84,7 +84,7 @@ pub enum ServingError {
     Start { copy: Uuid, words: String },
     /// The storage daemon outlives being killed.
     #[error("what serves copy {0} does not end")]
-    StillThere(Uuid),
+    SurvivedKill(Uuid),
 }
 
 /// To whom a copy is served, and where.
@@ -340,7 +340,7 @@ impl Serving {
                     sleep(AGAIN).await;
                 }
             };
-            timeout(QUIT_LIMIT, killed).await.map_err(|_| ServingError::StillThere(copy))
+            timeout(QUIT_LIMIT, killed).await.map_err(|_| ServingError::SurvivedKill(copy))
         })
     }
 

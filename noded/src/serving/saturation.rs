@@ -8,7 +8,7 @@ use std::{net::SocketAddr, path::Path};
 use serde_json::{Value, json};
 
 use super::argv::EXPORT_ID;
-use crate::{nbd_greeting::greets, qmp::Qmp};
+use crate::{nbd_handshake::greets, qmp::Qmp};
 
 /// Tells whether the daemon accepts new clients or has the peer as a client. If not, it may have lost its export.
 pub(super) async fn is_usable(control: &Path, at: SocketAddr) -> bool {

@@ -62,7 +62,7 @@ pub enum StorageError {
     NoDisk(Uuid),
     /// A disk that should be lost is here.
     #[error("its file is still there: {}", .0.display())]
-    StillThere(PathBuf),
+    SurvivedKill(PathBuf),
     /// No export (or no staged export) of this uuid is here.
     #[error("{what} {export} is not on this node")]
     NoExport {

@@ -48,7 +48,7 @@ impl Pins {
 
 /// Who the server must be.
 #[derive(Debug, Clone)]
-pub enum Expect {
+pub enum ExpectedPeer {
     /// This node, with one of these certificates, whoever signed it and whenever.
     Node {
         /// The node.
@@ -96,18 +96,18 @@ enum Unexpected {
 #[derive(Debug, Clone)]
 pub struct ClientTls {
     own: Option<TlsState>,
-    expect: Expect,
+    expect: ExpectedPeer,
 }
 
 impl ClientTls {
     /// A client with a certificate.
-    pub fn new(own: &TlsState, expect: Expect) -> Self {
+    pub fn new(own: &TlsState, expect: ExpectedPeer) -> Self {
         Self { own: Some(own.clone()), expect }
     }
 
     /// A host that is about to enrol: no certificate yet, and only the CA's digest to go by.
     pub fn enrolment(digest: Fingerprint) -> Self {
-        Self { own: None, expect: Expect::CaDigest { digest } }
+        Self { own: None, expect: ExpectedPeer::CaDigest { digest } }
     }
 
     /// For one connection.
@@ -135,7 +135,7 @@ impl ClientTls {
 #[derive(Debug)]
 struct ServerVerifier {
     roots: Option<Arc<RootCertStore>>,
-    expect: Expect,
+    expect: ExpectedPeer,
 }
 
 impl ServerVerifier {
@@ -146,12 +146,12 @@ impl ServerVerifier {
         intermediates: &[CertificateDer<'_>],
     ) -> Result<Option<Arc<RootCertStore>>, rustls::Error> {
         match &self.expect {
-            Expect::Node { .. } | Expect::Key { .. } => Ok(None),
-            Expect::Master { .. } => match &self.roots {
+            ExpectedPeer::Node { .. } | ExpectedPeer::Key { .. } => Ok(None),
+            ExpectedPeer::Master { .. } => match &self.roots {
                 Some(roots) => Ok(Some(roots.clone())),
                 None => Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)),
             },
-            Expect::CaDigest { digest } => {
+            ExpectedPeer::CaDigest { digest } => {
                 let ca = intermediates.iter().find(|certificate| Fingerprint::of(certificate) == *digest);
                 let ca = ca.ok_or_else(|| refusal(Unexpected::CaDigest { digest: *digest }))?;
                 let mut roots = RootCertStore::empty();
@@ -165,7 +165,7 @@ impl ServerVerifier {
         let found = Identity::from_certificate(certificate);
         let fingerprint = Fingerprint::of(certificate);
         match &self.expect {
-            Expect::Node { node, accepted } => match found {
+            ExpectedPeer::Node { node, accepted } => match found {
                 Ok(Identity { kind: IdentityKind::Node { node: found }, .. }) if found == *node => {
                     let known = accepted.contains(&fingerprint);
                     known.then_some(()).ok_or(Unexpected::Fingerprint { node: *node, fingerprint })
@@ -173,21 +173,21 @@ impl ServerVerifier {
                 Ok(found) => Err(Unexpected::NotNode { node: *node, found }),
                 Err(error) => Err(Unexpected::Identity(error)),
             },
-            Expect::Master { cluster } => match found {
+            ExpectedPeer::Master { cluster } => match found {
                 Ok(Identity { cluster: found, kind: IdentityKind::Master { .. } }) if found == *cluster => {
                     Ok(())
                 }
                 Ok(found) => Err(Unexpected::NotMaster { cluster: *cluster, found }),
                 Err(error) => Err(Unexpected::Identity(error)),
             },
-            Expect::Key { key } => match (found, Fingerprint::of_key(certificate)) {
+            ExpectedPeer::Key { key } => match (found, Fingerprint::of_key(certificate)) {
                 (Ok(Identity { kind: IdentityKind::Master { .. }, .. }), Ok(found)) if found == *key => {
                     Ok(())
                 }
                 (Ok(_), Ok(_)) => Err(Unexpected::Key { key: *key }),
                 (Err(error), _) | (_, Err(error)) => Err(Unexpected::Identity(error)),
             },
-            Expect::CaDigest { .. } => match found {
+            ExpectedPeer::CaDigest { .. } => match found {
                 Ok(Identity { kind: IdentityKind::Master { .. }, .. }) => Ok(()),
                 Ok(found) => Err(Unexpected::NotAnyMaster { found }),
                 Err(error) => Err(Unexpected::Identity(error)),

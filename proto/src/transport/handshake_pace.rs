@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use muster_host::{Pace, lock};
 
-use super::places::Source;
+use super::slots::Source;
 
 /// A hundred a second in the long run, and five hundred at once.
 const COST: Duration = Duration::from_millis(10);

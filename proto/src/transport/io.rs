@@ -18,7 +18,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
 
-use super::{gate::Caller, identity::Fingerprint, places::Place, roles::Role, usage::Usage};
+use super::{gate::Caller, identity::Fingerprint, roles::Role, slots::Slot, usage::Usage};
 
 /// Open connections of one certificate, or of one user of this host. Each may cost a megabyte, of what HTTP/2 reads ahead.
 pub const CONNECTIONS_MAX: usize = 128;
@@ -61,12 +61,12 @@ enum Holder {
     User(u32),
     /// Whoever has this connection's certificate.
     Certificate,
-    /// Nobody that is known. [`super::places`] bounds their number.
+    /// Nobody that is known. [`super::slots`] bounds their number.
     Stranger,
 }
 
 impl Holder {
-    fn of(caller: &Caller, place: Option<&Place>) -> Self {
+    fn of(caller: &Caller, place: Option<&Slot>) -> Self {
         match caller {
             _ if place.is_some() => Self::Stranger,
             Caller::Anonymous { .. } => Self::Stranger,
@@ -200,7 +200,7 @@ pub(crate) struct ServerIo<T> {
     /// Its caller sends too much.
     pause: Option<Pin<Box<Sleep>>>,
     /// A stranger's.
-    _place: Option<Place>,
+    _place: Option<Slot>,
 }
 
 impl<T> ServerIo<T> {
@@ -209,7 +209,7 @@ impl<T> ServerIo<T> {
     pub(crate) fn new(
         inner: T,
         caller: Caller,
-        place: Option<Place>,
+        place: Option<Slot>,
         server: &CancellationToken,
         connections: &Connections,
     ) -> Option<Self> {

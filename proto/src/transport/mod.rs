@@ -3,7 +3,7 @@
 //! - [`Ca`], [`new_key_and_csr`]: the cluster's CA; keys stay on the host that made them.
 //! - [`Ca::sign_data`], [`check_data_certificate`]: certificates for QEMU processes, which no service here accepts.
 //! - [`Identity`], [`Fingerprint`]: whom a certificate stands for, and which one it is.
-//! - [`TlsState`], [`ClientTls`], [`Expect`]: one side's certificate, and whom it expects at the other.
+//! - [`TlsState`], [`ClientTls`], [`ExpectedPeer`]: one side's certificate, and whom it expects at the other.
 //! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate finds the [`Peer`], asks the [`Admission`]
 //!   and looks into the table of [`METHODS`]. [`Connections`] closes those of a withdrawn certificate, or old ones. What one
 //!   caller can use has a limit: `places`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
@@ -25,7 +25,6 @@ mod lease;
 mod list_items;
 mod not_master;
 mod pki;
-mod places;
 mod prefixed_stream;
 mod protocols;
 mod roles;
@@ -33,6 +32,7 @@ mod schema;
 mod serve;
 mod services;
 mod single_use_channel;
+mod slots;
 mod threads;
 mod tls;
 mod tls_errors;
@@ -49,7 +49,7 @@ pub use self::{
     },
     data::check_data_certificate,
     describe::{describe, dial_error, unanswered},
-    expect::{ClientTls, Expect, Pins},
+    expect::{ClientTls, ExpectedPeer, Pins},
     first_byte::FirstByte,
     forwarded::{FORWARDED, Forwarded, Gateway},
     gate::{Admission, Certificate, NotAdmitted, Peer},

@@ -1,7 +1,7 @@
 //! Serves gRPC on a TCP port by TLS, and on a unix socket.
 //!
 //! Each handshake is a task of its own with a limit, so that a slow client holds up nobody else. Who has not shown an accepted
-//! certificate has one of a number of places, of which [`super::places`] says who loses one.
+//! certificate has one of a number of places, of which [`super::slots`] says who loses one.
 use std::{
     future::Future,
     io,
@@ -28,8 +28,8 @@ use super::{
     gate::{Admission, Caller, Certificate, GateLayer, NotAdmitted, admit},
     handshake_pace::HandshakePace,
     io::{Connections, ServerIo, descriptors_for_callers},
-    places::{Place, Places, Source},
     roles::Role,
+    slots::{Slot, Slots, Source},
     threads::Threads,
     tls::TlsState,
     tls_errors::tls_reason_in,
@@ -88,8 +88,8 @@ pub async fn serve_tls(
         open: open.clone(),
         admission: admission.clone(),
         pace: Arc::default(),
-        unfinished: Places::new(HANDSHAKES_MAX.min(descriptors_for_callers() / 2)),
-        strangers: Places::new(ANONYMOUS_MAX.min(descriptors_for_callers() / 4)),
+        unfinished: Slots::new(HANDSHAKES_MAX.min(descriptors_for_callers() / 2)),
+        strangers: Slots::new(ANONYMOUS_MAX.min(descriptors_for_callers() / 4)),
     };
     let prepare = move |(stream, address)| {
         let handshakes = handshakes.clone();
@@ -283,8 +283,8 @@ struct Handshakes {
     open: CancellationToken,
     admission: Arc<dyn Admission>,
     pace: Arc<HandshakePace>,
-    unfinished: Places,
-    strangers: Places,
+    unfinished: Slots,
+    strangers: Slots,
 }
 
 impl Handshakes {
@@ -324,7 +324,7 @@ impl Handshakes {
         stream: TcpStream,
         address: SocketAddr,
         source: Source,
-        place: &Place,
+        place: &Slot,
     ) -> Option<TlsStream<TcpStream>> {
         if let Err(error) = prepare_tcp(&stream) {
             tracing::debug!(%address, %error, "could not set the connection's options");

@@ -122,8 +122,8 @@ impl Fixture {
         member
     }
 
-    fn expect(&self) -> Expect {
-        Expect::Node { node: NODE, accepted: Pins::new([self.server.fingerprint()]) }
+    fn expect(&self) -> ExpectedPeer {
+        ExpectedPeer::Node { node: NODE, accepted: Pins::new([self.server.fingerprint()]) }
     }
 
     async fn connect(&self, own: &TlsState) -> Result<Channel, DialError> {

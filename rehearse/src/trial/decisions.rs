@@ -8,7 +8,7 @@ use muster_core::{
     text::visible_line,
 };
 
-use super::{NodeCase, Scripts, Trial, scripts::TriedScript, words::outside_words};
+use super::{NodeCase, Scripts, Trial, messages::outside_words, scripts::TriedScript};
 use crate::{
     protocol::ScriptRun,
     rehearsal::{RehearsalError, ScratchMachine},

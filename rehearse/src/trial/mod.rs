@@ -5,9 +5,9 @@
 //! `work` on a few and in other orders, and `words` tells what was found.
 
 mod decisions;
+mod messages;
 mod process;
 mod scripts;
-mod words;
 mod work;
 
 use std::{

@@ -14,8 +14,8 @@ use muster_core::{
 
 use super::{
     NodeCase, Scripts, Trial, TrialError,
+    messages::{ScriptNames, remark},
     scripts::TriedScript,
-    words::{ScriptNames, remark},
 };
 use crate::rehearsal::{RehearsalError, ScratchMachine};
 

@@ -11,7 +11,7 @@ use muster_core::rehearse::{Answer, State};
 use muster_rehearse::{Failure, RehearsalError, ScratchMachine, ScriptRun};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{Rights, begin, rights, run, try_run};
+use crate::support::{Privileges, begin, rights, run, try_run};
 
 /// Longest wait for a state: far beyond what any takes on a busy machine.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -56,9 +56,9 @@ fn traces() -> Vec<String> {
 /// Kills a process while a script runs that has left a daemon; how the run ended, and the rehearsal.
 ///
 /// 0 is the script, 1 its watcher, 2 the process of the run, 3 that of the rehearsal.
-fn kill(rights: Rights, number: usize) -> (Result<ScriptRun, RehearsalError>, ScratchMachine) {
+fn kill(rights: Privileges, number: usize) -> (Result<ScriptRun, RehearsalError>, ScratchMachine) {
     let before = traces();
-    let marker = format!("{}{number}{}", std::process::id(), u8::from(rights == Rights::Root));
+    let marker = format!("{}{number}{}", std::process::id(), u8::from(rights == Privileges::Root));
     let body = format!("setsid sleep {marker} & exec sleep {marker}");
     let mut rehearsal = begin(rights, &[&body, "exit 5"]);
     let running = thread::spawn(move || (try_run(&mut rehearsal, 0, State::default()), rehearsal));

@@ -4,10 +4,10 @@ use std::{os::unix::net::UnixListener, path::PathBuf};
 
 use muster_core::rehearse::{Answer, Outside};
 
-use crate::support::{Place, Rights, rights, run_once};
+use crate::support::{Place, Privileges, rights, run_once};
 
 /// Runs a command that must fail, and compares what it asked for outside of files.
-fn check(rights: Rights, command: &str, expected: &[Outside]) {
+fn check(rights: Privileges, command: &str, expected: &[Outside]) {
     let run = run_once(rights, &format!("{command} && exit 1; exit 0"));
     assert_eq!(run.run.answer, Answer::Exit(0), "{rights:?}: {command} is refused");
     assert_eq!(run.run.outside.into_iter().collect::<Vec<_>>(), expected, "{rights:?}: {command}");

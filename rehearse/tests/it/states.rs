@@ -5,7 +5,7 @@ use std::os::unix::net::UnixListener;
 use muster_core::rehearse::{Change, Entry, Scratch, State};
 use muster_rehearse::{ScratchMachine, ScriptRun};
 
-use crate::support::{Place, Rights, begin, rights, run};
+use crate::support::{Place, Privileges, begin, rights, run};
 
 /// What a run leaves of a state.
 fn after(rehearsal: &mut ScratchMachine, mut state: State, run: &ScriptRun) -> State {
@@ -32,7 +32,7 @@ const SHOW: &str = "find . -printf '%P %y %m %U:%G %l\\n' | sort; find . -type f
 fn a_script_over_a_state_finds_what_it_would_find_after_the_others() {
     for rights in rights() {
         let place = Place::new(rights);
-        let chown = if rights == Rights::Root { "chown 5:6 new fresh" } else { "" };
+        let chown = if rights == Privileges::Root { "chown 5:6 new fresh" } else { "" };
         let change = place.script(&format!("{CHANGE}\n{chown}"));
         let (show, more) =
             (place.script(SHOW), place.script("echo three >>log; rm new; rmdir fresh; echo y >dir/new"));

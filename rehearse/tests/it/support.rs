@@ -22,27 +22,27 @@ const USER: u32 = 1000;
 const NOT_RUN: &str = "scripts are rehearsed with root's rights: this needs root";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rights {
+pub(crate) enum Privileges {
     Root,
     User,
 }
 
 /// What can be tried here: a user can't become root. That is told as the tests in `tests/it` tell it.
-pub(crate) fn rights() -> Vec<Rights> {
+pub(crate) fn rights() -> Vec<Privileges> {
     if rustix::process::geteuid().is_root() {
-        return vec![Rights::Root, Rights::User];
+        return vec![Privileges::Root, Privileges::User];
     }
     if let Some(place) = std::env::var_os("MUSTER_NOT_RUN") {
         assert_ne!(place, "fail", "{NOT_RUN}");
         let mut file = fs::OpenOptions::new().create(true).append(true).open(place).unwrap();
         writeln!(file, "{NOT_RUN}").unwrap();
     }
-    vec![Rights::User]
+    vec![Privileges::User]
 }
 
-pub(crate) fn program(rights: Rights) -> WorkerProgram {
+pub(crate) fn program(rights: Privileges) -> WorkerProgram {
     let mut program = WorkerProgram::new(PROGRAM.into());
-    if rights == Rights::User && rustix::process::geteuid().is_root() {
+    if rights == Privileges::User && rustix::process::geteuid().is_root() {
         let user = [format!("--reuid={USER}"), format!("--regid={USER}"), "--clear-groups".to_owned()];
         program.arguments.insert(0, PROGRAM.into());
         program.arguments.splice(0..0, user.map(Into::into));
@@ -63,7 +63,7 @@ pub(crate) fn script(body: &str) -> Script {
     }
 }
 
-pub(crate) fn begin(rights: Rights, bodies: &[&str]) -> ScratchMachine {
+pub(crate) fn begin(rights: Privileges, bodies: &[&str]) -> ScratchMachine {
     let scripts = bodies.iter().map(|body| script(body)).collect();
     ScratchMachine::begin(&program(rights), Setup::default(), scripts).unwrap()
 }
@@ -84,7 +84,7 @@ pub(crate) fn run(rehearsal: &mut ScratchMachine, script: usize, state: State) -
 }
 
 /// Runs a single script from the ground.
-pub(crate) fn run_once(rights: Rights, body: &str) -> ScriptRun {
+pub(crate) fn run_once(rights: Privileges, body: &str) -> ScriptRun {
     run(&mut begin(rights, &[body]), 0, State::default())
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn run_once(rights: Rights, body: &str) -> ScriptRun {
 pub(crate) struct Place(tempfile::TempDir);
 
 impl Place {
-    pub(crate) fn new(rights: Rights) -> Self {
+    pub(crate) fn new(rights: Privileges) -> Self {
         // Not in /tmp, where other tests mount file systems: a user's copies have the first hundred directories beside them.
         let place = Place(tempfile::tempdir_in("/var/tmp").unwrap());
         for (name, text) in [
@@ -110,7 +110,7 @@ impl Place {
         fs::create_dir(place.path().join("full")).unwrap();
         place.file("full/a", "x");
         symlink("keep", place.path().join("link")).unwrap();
-        if rights == Rights::User && rustix::process::geteuid().is_root() {
+        if rights == Privileges::User && rustix::process::geteuid().is_root() {
             let owner = format!("{USER}:{USER}");
             assert!(
                 Command::new("chown").args(["-hR", &owner]).arg(place.path()).status().unwrap().success()

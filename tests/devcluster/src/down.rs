@@ -22,7 +22,7 @@ pub(super) fn down(layout: &Layout) -> Result<(), DevclusterError> {
         let _ = kill_process(pid, Signal::KILL);
         if !wait_until(SIGNAL_LIMIT, || ended(pid)) {
             let what = "the holder of the addresses is left".to_owned();
-            return Err(DevclusterError::StillThere { what, limit: SIGNAL_LIMIT });
+            return Err(DevclusterError::SurvivedKill { what, limit: SIGNAL_LIMIT });
         }
     }
     Ok(())

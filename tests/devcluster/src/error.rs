@@ -103,7 +103,7 @@ pub enum DevclusterError {
     },
     /// Something is still there after the limit.
     #[error("{what} after {limit:?}")]
-    StillThere {
+    SurvivedKill {
         what: String,
         /// How long it was waited for.
         limit: Duration,

@@ -26,7 +26,7 @@ pub(super) fn kill_all(dir: &Path, spare: Option<Pid>) -> Result<(), DevclusterE
     if gone {
         return Ok(());
     }
-    Err(DevclusterError::StillThere {
+    Err(DevclusterError::SurvivedKill {
         what: format!("processes of {} are left", dir.display()),
         limit: SIGNAL_LIMIT,
     })

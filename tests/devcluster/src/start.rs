@@ -28,7 +28,7 @@ pub(super) fn start(layout: &Layout, daemon: Daemon) -> Result<Started, Devclust
         && !wait_until(SIGNAL_LIMIT, || ended(pid))
     {
         let what = format!("threads of the {daemon} before are left");
-        return Err(DevclusterError::StillThere { what, limit: SIGNAL_LIMIT });
+        return Err(DevclusterError::SurvivedKill { what, limit: SIGNAL_LIMIT });
     }
     // A socket left by a killed daemon would only tell that nobody listens, but a fresh start looks the same every time.
     let socket = layout.socket(daemon);

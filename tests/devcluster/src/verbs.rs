@@ -54,5 +54,5 @@ fn settle(daemon: Daemon, what: &str, reached: impl FnMut() -> bool) -> Result<(
     if wait_until(SIGNAL_LIMIT, reached) {
         return Ok(());
     }
-    Err(DevclusterError::StillThere { what: format!("{daemon} {what}"), limit: SIGNAL_LIMIT })
+    Err(DevclusterError::SurvivedKill { what: format!("{daemon} {what}"), limit: SIGNAL_LIMIT })
 }

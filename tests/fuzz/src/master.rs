@@ -13,7 +13,7 @@ use std::{
 use muster_devcluster::{Daemon, Layout, rpc, wait_until};
 use muster_host::Config;
 use muster_master::{daemon::serve, driver::failpoint::Failpoints};
-use muster_proto::transport::{ClientTls, Expect, TlsState, channel_tls};
+use muster_proto::transport::{ClientTls, ExpectedPeer, TlsState, channel_tls};
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
@@ -70,7 +70,7 @@ fn client(layout: &Layout, address: SocketAddr, role: &str) -> Client {
     command(layout, "gnt", &format!("cluster client-cert sign --role {role} --out {} {role}", dir.display()));
     let file = |extension| dir.join(role).with_extension(extension);
     let own = TlsState::load(&dir.join("ca.pem"), &file("pem"), &file("key")).expect("it was just signed");
-    let tls = ClientTls::new(&own, Expect::Master { cluster: own.identity().cluster });
+    let tls = ClientTls::new(&own, ExpectedPeer::Master { cluster: own.identity().cluster });
     Client { channel: run(async { channel_tls(address, &tls) }), tls }
 }
 

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use muster_proto::transport::{
-    Ca, ClientRole, ClientTls, DialError, Expect, Identity, LEAF_LIFETIME, Pins, PrivateKeyPem, TlsState,
-    connect_tls, csr_of, describe, new_key_and_csr, unanswered,
+    Ca, ClientRole, ClientTls, DialError, ExpectedPeer, Identity, LEAF_LIFETIME, Pins, PrivateKeyPem,
+    TlsState, connect_tls, csr_of, describe, new_key_and_csr, unanswered,
 };
 use muster_proto::v1;
 use time::OffsetDateTime;
@@ -105,13 +105,13 @@ impl<'a> Doors<'a> {
         self.node(number).uuid.parse().unwrap()
     }
 
-    pub(super) fn expect(&self, door: Door) -> Expect {
+    pub(super) fn expect(&self, door: Door) -> ExpectedPeer {
         match door {
-            Door::Master => Expect::Master { cluster: self.uuid },
+            Door::Master => ExpectedPeer::Master { cluster: self.uuid },
             Door::Node(number) => {
                 let node = self.node(number);
                 let accepted = Pins::new(node.fingerprints.iter().map(|text| text.parse().unwrap()));
-                Expect::Node { node: node.uuid.parse().unwrap(), accepted }
+                ExpectedPeer::Node { node: node.uuid.parse().unwrap(), accepted }
             }
         }
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use muster_proto::transport::{
-    ANONYMOUS_MAX, ClientRole, ClientTls, Expect, Identity, TlsState, connect_tls,
+    ANONYMOUS_MAX, ClientRole, ClientTls, ExpectedPeer, Identity, TlsState, connect_tls,
 };
 use muster_proto::v1;
 use time::OffsetDateTime;
@@ -20,7 +20,7 @@ use crate::cluster::{Cluster, devcluster_program, start, wait_for};
 const RESTARTS: u32 = 10;
 
 /// What node3 answers to somebody who wants to run a program there.
-fn command_node3(doors: &Doors<'_>, expect: &Expect, own: &TlsState) -> String {
+fn command_node3(doors: &Doors<'_>, expect: &ExpectedPeer, own: &TlsState) -> String {
     let tls = ClientTls::new(own, expect.clone());
     let channel = match doors.wait(connect_tls(doors.address(Door::Node(3)), &tls)) {
         Ok(channel) => channel,

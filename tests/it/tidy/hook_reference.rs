@@ -1,4 +1,4 @@
-//! `docs/hooks.md` says what the operations table says, and what scripts see is what it says.
+//! `docs/hooks/reference.md` says what the operations table says, and what scripts see is what it says.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,18 +18,21 @@ use muster_tests::hook_reference::{Document, Said, differences, hook_reference};
 
 #[test]
 fn the_hook_reference_is_that_of_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/hooks.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/hooks/reference.md");
     let right = hook_reference();
     if std::env::var_os("MUSTER_UPDATE_DOCS").is_some() {
         fs::write(&path, &right).unwrap();
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == right, "docs/hooks.md is out of date: run this test once with MUSTER_UPDATE_DOCS=1");
+    assert!(
+        written == right,
+        "docs/hooks/reference.md is out of date: run this test once with MUSTER_UPDATE_DOCS=1"
+    );
 }
 
 /// The document as it stands in the repository.
 pub(crate) fn documented() -> Document {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/hooks.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/hooks/reference.md");
     Document::read(&fs::read_to_string(path).unwrap())
 }
 

@@ -16,8 +16,8 @@ use super::{
     forms::{Field, Kind, Known},
     instances, job, nodes,
     page::{Page, Tab, document, redirect},
-    sessions::{Person, secret},
-    visit::{Visit, encoded},
+    request::{PageRequest, encoded},
+    sessions::{User, secret},
 };
 use crate::answer::{Body, Refusal};
 
@@ -32,7 +32,7 @@ pub(crate) struct Action {
     is_harsh: bool,
     fields: &'static [Field],
     /// What was entered for the object of this name, as an operation.
-    operation: fn(String, &Visit) -> Result<Operation, Refusal>,
+    operation: fn(String, &PageRequest) -> Result<Operation, Refusal>,
 }
 
 const fn text(name: &'static str, label: &'static str, hint: &'static str, known: Known) -> Field {
@@ -305,7 +305,7 @@ const NEW: &[Action] = &[
     },
 ];
 
-fn new_instance(form: &Visit) -> Result<InstanceAdd, Refusal> {
+fn new_instance(form: &PageRequest) -> Result<InstanceAdd, Refusal> {
     let template = form.value("template");
     Ok(InstanceAdd {
         name: form.value("name").to_owned(),
@@ -386,7 +386,7 @@ impl Asked<'_> {
     }
 
     /// Whether all that it can't do without was entered.
-    fn is_filled_in(&self, visit: &Visit) -> bool {
+    fn is_filled_in(&self, visit: &PageRequest) -> bool {
         self.action
             .fields
             .iter()
@@ -394,7 +394,7 @@ impl Asked<'_> {
             .all(|field| !visit.value(field.name).is_empty())
     }
 
-    async fn page(&self, visit: &Visit, wrong: Option<&str>) -> Result<Page, Refusal> {
+    async fn page(&self, visit: &PageRequest, wrong: Option<&str>) -> Result<Page, Refusal> {
         let (mut fields, mut object) = (Vec::new(), Object::default());
         // The script takes the preview alone, again at each change.
         if !visit.has("preview") {
@@ -445,7 +445,7 @@ impl Asked<'_> {
 }
 
 /// The pages that ask for a confirmation.
-pub(crate) async fn page(visit: &Visit, path: &[&str]) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest, path: &[&str]) -> Result<Page, Refusal> {
     match path {
         ["jobs", id, "cancel"] => cancel_page(visit, id).await,
         // The same, from the form that shows what would run.
@@ -460,8 +460,8 @@ pub(crate) async fn page(visit: &Visit, path: &[&str]) -> Result<Page, Refusal> 
 
 /// Does what a form asks for, and shows the job.
 pub(crate) async fn submit(
-    visit: &Visit,
-    person: &Person,
+    visit: &PageRequest,
+    person: &User,
     path: &[&str],
     asked: &str,
 ) -> Result<Response<Body>, Refusal> {
@@ -483,7 +483,7 @@ pub(crate) async fn submit(
     }
 }
 
-async fn carry_out(visit: &Visit, asked: &Asked<'_>) -> Result<u64, Refusal> {
+async fn carry_out(visit: &PageRequest, asked: &Asked<'_>) -> Result<u64, Refusal> {
     let operation = (asked.action.operation)(asked.object.to_owned(), visit)?;
     let request = SubmitRequest {
         operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),
@@ -495,7 +495,7 @@ async fn carry_out(visit: &Visit, asked: &Asked<'_>) -> Result<u64, Refusal> {
     Ok(muster_client::submit(&visit.master, request, |_| {}).await?)
 }
 
-async fn cancel_page(visit: &Visit, id: &str) -> Result<Page, Refusal> {
+async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, Refusal> {
     let job = job::find(visit, id).await?;
     Ok(Page::still(
         format!("Cancel job {id}"),
@@ -513,7 +513,7 @@ async fn cancel_page(visit: &Visit, id: &str) -> Result<Page, Refusal> {
     ))
 }
 
-async fn cancel(visit: &Visit, id: &str) -> Result<Response<Body>, Refusal> {
+async fn cancel(visit: &PageRequest, id: &str) -> Result<Response<Body>, Refusal> {
     let job = job::find(visit, id).await?.id;
     let request = CancelJobRequest { id: job, kill: visit.switch("kill") };
     muster_client::answer(visit.master.jobs().cancel_job(request)).await?;

@@ -12,10 +12,10 @@ use muster_proto::v1::{
     ExplainRequest, ExplainResponse, ExplainedNode, ExplainedPhase, HookPhase, operation::Operation,
 };
 
-use super::{hooks::heading, page::link, visit::Visit};
+use super::{hooks::heading, page::link, request::PageRequest};
 
 /// What would happen, or why it would be refused.
-pub(crate) async fn preview(visit: &Visit, operation: Operation) -> Markup {
+pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup {
     let has_jobs_of_its_own = matches!(operation, Operation::NodeEvacuate(_));
     let request = ExplainRequest {
         operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),

@@ -7,7 +7,7 @@ use muster_client::{Master, ask, words::text::size};
 use muster_proto::v1::{ListNetworksRequest, ListNodeOsesRequest};
 use tokio::time::timeout;
 
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::answer::Refusal;
 
 /// Nodes have so long to tell of their OS definitions.
@@ -44,7 +44,7 @@ pub(crate) enum Known {
 
 impl Known {
     /// Names, and what helps to choose.
-    async fn names(self, visit: &Visit) -> Result<Vec<(String, String)>, Refusal> {
+    async fn names(self, visit: &PageRequest) -> Result<Vec<(String, String)>, Refusal> {
         Ok(match self {
             Known::Nothing => Vec::new(),
             Known::Nodes => {
@@ -82,7 +82,7 @@ impl Known {
 }
 
 impl Field {
-    pub(crate) async fn render(&self, visit: &Visit) -> Result<Markup, Refusal> {
+    pub(crate) async fn render(&self, visit: &PageRequest) -> Result<Markup, Refusal> {
         let (name, value) = (self.name, visit.value(self.name));
         let input = match self.kind {
             Kind::Switch => {
@@ -126,7 +126,7 @@ impl Field {
 }
 
 /// What was entered.
-impl Visit {
+impl PageRequest {
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         Some(self.value(name).to_owned()).filter(|value| !value.is_empty())
     }

@@ -14,15 +14,15 @@ use muster_proto::v1::{HookDirectory, ListHookRunsRequest, ListNodeHooksRequest,
 
 use super::{
     actions::KINDS,
-    page::{Mood, Page, Tab, badge, capitalized, link, moment},
-    visit::Visit,
+    page::{Page, Severity, Tab, badge, capitalized, link, moment},
+    request::PageRequest,
 };
 use crate::answer::Refusal;
 
 /// Nodes that are named with a script; of more it is said how many they are.
 const NODES_NAMED_MAX: usize = 8;
 
-pub(crate) async fn page(visit: &Visit) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let list = |master: Master| async move {
         master.queries().list_node_hooks(ListNodeHooksRequest::default()).await
     };
@@ -86,7 +86,7 @@ fn directories(nodes: &[NodeHooks]) -> Markup {
             dl .facts {
                 @for (script, on) in found.scripts { div { dt { code { (visible_line(script)) } } dd { (named(&on, nodes.len())) } } }
                 @for ((entry, why), on) in found.skipped {
-                    div { dt { code { (visible_line(entry)) } } dd { (badge(Mood::Off, "skipped")) " " (why) ", on " (named(&on, nodes.len())) } }
+                    div { dt { code { (visible_line(entry)) } } dd { (badge(Severity::Off, "skipped")) " " (why) ", on " (named(&on, nodes.len())) } }
                 }
             }
         }
@@ -136,12 +136,12 @@ fn problems(nodes: &[NodeHooks]) -> Markup {
     html! {
         @if !found.is_empty() {
             h2 { "What does not run" }
-            ul .findings { @for (node, text) in found { li { (badge(Mood::Warning, "warning")) p { (link("nodes", node)) ": " (text) } } } }
+            ul .findings { @for (node, text) in found { li { (badge(Severity::Warning, "warning")) p { (link("nodes", node)) ": " (text) } } } }
         }
     }
 }
 
-pub(crate) async fn runs(visit: &Visit) -> Result<Page, Refusal> {
+pub(crate) async fn runs(visit: &PageRequest) -> Result<Page, Refusal> {
     let request = ListHookRunsRequest {
         node: visit.text("node"),
         script: visit.text("script"),
@@ -182,11 +182,11 @@ pub(crate) async fn runs(visit: &Visit) -> Result<Page, Refusal> {
     ))
 }
 
-fn mood(outcome: &str) -> Mood {
+fn mood(outcome: &str) -> Severity {
     match outcome {
-        "ok" => Mood::Good,
-        "warning" => Mood::Warning,
-        "skipped" => Mood::Off,
-        _ => Mood::Bad,
+        "ok" => Severity::Good,
+        "warning" => Severity::Warning,
+        "skipped" => Severity::Off,
+        _ => Severity::Bad,
     }
 }

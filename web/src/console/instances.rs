@@ -7,8 +7,8 @@ use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus};
 use super::{
     actions, jobs,
     list::{Column, List, Order},
-    page::{Mood, Page, Tab, badge, facts, link, links, moment, text},
-    visit::{Visit, encoded},
+    page::{Page, Severity, Tab, badge, facts, link, links, moment, text},
+    request::{PageRequest, encoded},
 };
 use crate::answer::Refusal;
 
@@ -70,20 +70,20 @@ fn disk_mib(instance: &InstanceInfo) -> u64 {
 }
 
 /// The state in words. What should be and what is are one matter where they agree.
-pub(crate) fn words(instance: &InstanceInfo) -> (Mood, &'static str) {
+pub(crate) fn words(instance: &InstanceInfo) -> (Severity, &'static str) {
     match instance.status.as_str() {
-        "running" if instance.degraded => (Mood::Warning, "running, copy not in sync"),
-        "running" => (Mood::Good, "running"),
-        "ADMIN_down" => (Mood::Off, "shut down"),
-        "USER_down" => (Mood::Warning, "shut down by its own system"),
-        "paused" => (Mood::Warning, "paused"),
-        "ERROR_crashed" => (Mood::Bad, "crashed"),
-        "ERROR_down" => (Mood::Bad, "down, should run"),
-        "ERROR_up" => (Mood::Bad, "runs, should be down"),
-        "ERROR_wrongnode" => (Mood::Bad, "runs on another node"),
-        "ERROR_nodedown" => (Mood::Bad, "node does not answer"),
-        "ERROR_nodeoffline" => (Mood::Bad, "node is offline"),
-        _ => (Mood::Warning, "unknown"),
+        "running" if instance.degraded => (Severity::Warning, "running, copy not in sync"),
+        "running" => (Severity::Good, "running"),
+        "ADMIN_down" => (Severity::Off, "shut down"),
+        "USER_down" => (Severity::Warning, "shut down by its own system"),
+        "paused" => (Severity::Warning, "paused"),
+        "ERROR_crashed" => (Severity::Bad, "crashed"),
+        "ERROR_down" => (Severity::Bad, "down, should run"),
+        "ERROR_up" => (Severity::Bad, "runs, should be down"),
+        "ERROR_wrongnode" => (Severity::Bad, "runs on another node"),
+        "ERROR_nodedown" => (Severity::Bad, "node does not answer"),
+        "ERROR_nodeoffline" => (Severity::Bad, "node is offline"),
+        _ => (Severity::Warning, "unknown"),
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn state(instance: &InstanceInfo) -> Markup {
     badge(mood, text)
 }
 
-pub(crate) async fn list(visit: &Visit) -> Result<Page, Refusal> {
+pub(crate) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let instances = visit.instances(&[]).await?;
     let head = html! {
         div .title {
@@ -104,7 +104,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Page, Refusal> {
     Ok(Page::live("Instances", Tab::Instances, vec![("search", head), ("rows", LIST.rows(visit, instances))]))
 }
 
-pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
     let instance = visit.instances(&[name]).await?.into_iter().next().ok_or_else(Refusal::not_found)?;
     let name = &instance.name;
     let has_terminal = instance.status == "running" && visit.cluster().await?.hypervisor != "fake";
@@ -122,13 +122,13 @@ pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Page, Refusal> {
 }
 
 /// What an operation on the instance is about.
-pub(super) async fn object(visit: &Visit, name: &str) -> Result<actions::Object, Refusal> {
+pub(super) async fn object(visit: &PageRequest, name: &str) -> Result<actions::Object, Refusal> {
     let instance = visit.instances(&[name]).await?.into_iter().next().ok_or_else(Refusal::not_found)?;
     let contents = html! { h2 { (instance.name) " " (state(&instance)) } (about(&instance)) };
     Ok(actions::Object { contents, is_offline: instance.status == "ERROR_nodeoffline" })
 }
 
-fn head(visit: &Visit, instance: &InstanceInfo, has_terminal: bool) -> Markup {
+fn head(visit: &PageRequest, instance: &InstanceInfo, has_terminal: bool) -> Markup {
     // What would be refused is not offered.
     let offered: &[&str] = match instance.status.as_str() {
         "running" | "paused" | "ERROR_up" => &["shutdown", "reboot", "migrate", "failover", "modify"],
@@ -141,7 +141,7 @@ fn head(visit: &Visit, instance: &InstanceInfo, has_terminal: bool) -> Markup {
             h1 { (instance.name) }
             (state(instance))
             @if let Some(job) = instance.blocked_by {
-                (badge(Mood::Warning, "held by a killed job")) (link("jobs", &job.to_string()))
+                (badge(Severity::Warning, "held by a killed job")) (link("jobs", &job.to_string()))
             }
         }
         @if visit.may_change() {
@@ -197,12 +197,12 @@ fn disk_row(disk: &DiskInfo) -> Markup {
 
 fn copy_state(copy: &MirrorInfo) -> Markup {
     let (mood, text) = match (copy.state.as_str(), copy.mirror()) {
-        (_, MirrorStatus::Syncing) => (Mood::Busy, "being brought in sync"),
-        (_, MirrorStatus::Broken) => (Mood::Bad, "misses writes"),
-        ("consistent", MirrorStatus::Ready) => (Mood::Good, "in sync"),
-        ("consistent", MirrorStatus::Unspecified) => (Mood::Good, "consistent"),
+        (_, MirrorStatus::Syncing) => (Severity::Busy, "being brought in sync"),
+        (_, MirrorStatus::Broken) => (Severity::Bad, "misses writes"),
+        ("consistent", MirrorStatus::Ready) => (Severity::Good, "in sync"),
+        ("consistent", MirrorStatus::Unspecified) => (Severity::Good, "consistent"),
         (state, MirrorStatus::Ready | MirrorStatus::Unspecified) => {
-            return badge(Mood::Warning, &visible_line(state));
+            return badge(Severity::Warning, &visible_line(state));
         }
     };
     html! {

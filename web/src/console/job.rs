@@ -17,12 +17,12 @@ use muster_proto::v1::{
 
 use super::{
     matrix,
-    page::{Mood, Page, Tab, badge, capitalized, facts, link, moment, text},
-    visit::Visit,
+    page::{Page, Severity, Tab, badge, capitalized, facts, link, moment, text},
+    request::PageRequest,
 };
 use crate::answer::Refusal;
 
-pub(crate) async fn find(visit: &Visit, id: &str) -> Result<Job, Refusal> {
+pub(crate) async fn find(visit: &PageRequest, id: &str) -> Result<Job, Refusal> {
     let wrong = || Refusal::bad(format!("{id:?} is not the number of a job"));
     let id = id.parse().map_err(|_| wrong())?;
     let get =
@@ -30,7 +30,7 @@ pub(crate) async fn find(visit: &Visit, id: &str) -> Result<Job, Refusal> {
     Ok(ask(&visit.master, get).await?)
 }
 
-pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest, id: &str) -> Result<Page, Refusal> {
     let job = find(visit, id).await?;
     let parts = vec![
         ("state", state(visit, &job)),
@@ -43,13 +43,13 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Page, Refusal> {
     Ok(Page::live(capitalized(&job.title), Tab::Jobs, parts))
 }
 
-pub(crate) fn mood(job: &Job) -> Mood {
+pub(crate) fn mood(job: &Job) -> Severity {
     match job.status() {
-        JobStatus::Success => Mood::Good,
-        JobStatus::Error => Mood::Bad,
-        JobStatus::Running => Mood::Busy,
-        JobStatus::Canceling | JobStatus::Canceled | JobStatus::Waiting | JobStatus::Queued => Mood::Off,
-        JobStatus::Unspecified => Mood::Warning,
+        JobStatus::Success => Severity::Good,
+        JobStatus::Error => Severity::Bad,
+        JobStatus::Running => Severity::Busy,
+        JobStatus::Canceling | JobStatus::Canceled | JobStatus::Waiting | JobStatus::Queued => Severity::Off,
+        JobStatus::Unspecified => Severity::Warning,
     }
 }
 
@@ -72,7 +72,7 @@ fn is_going(job: &Job) -> bool {
     }
 }
 
-fn state(visit: &Visit, job: &Job) -> Markup {
+fn state(visit: &PageRequest, job: &Job) -> Markup {
     let id = job.id;
     html! {
         div .title {

@@ -11,7 +11,7 @@ use super::{
     job::{outcome, script_words, sentence, who},
     list::{Column, List, Order},
     page::{Page, Tab, capitalized, moment},
-    visit::Visit,
+    request::PageRequest,
 };
 use crate::answer::Refusal;
 
@@ -57,7 +57,7 @@ const LIST: List<'static, Job> = List {
     found_by: |job| format!("{} {} {} {} {}", job.id, job.title, status(job.status()), job.user, job.reason),
 };
 
-pub(crate) async fn page(visit: &Visit) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let jobs = visit.jobs(false).await?;
     let head = html! { div .title { h1 { "Jobs" } } (LIST.search(visit)) };
     Ok(Page::live("Jobs", Tab::Jobs, vec![("search", head), ("rows", LIST.rows(visit, jobs))]))

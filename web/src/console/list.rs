@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::visit::{Visit, address};
+use super::request::{PageRequest, address};
 
 /// Rows on a page.
 const ROWS_MAX: usize = 100;
@@ -45,7 +45,7 @@ pub(crate) struct List<'a, T> {
 
 impl<T> List<'_, T> {
     /// The form with the search; it stays as it is when rows change.
-    pub(crate) fn search(&self, visit: &Visit) -> Markup {
+    pub(crate) fn search(&self, visit: &PageRequest) -> Markup {
         html! {
             form .search method="get" action=(self.path) role="search" {
                 input type="search" name="q" value=(visit.value("q")) placeholder={ "Search " (self.what) }
@@ -56,7 +56,7 @@ impl<T> List<'_, T> {
         }
     }
 
-    pub(crate) fn rows(&self, visit: &Visit, mut rows: Vec<T>) -> Markup {
+    pub(crate) fn rows(&self, visit: &PageRequest, mut rows: Vec<T>) -> Markup {
         let total = rows.len();
         let words: Vec<String> =
             visit.value("q").to_lowercase().split_whitespace().map(str::to_owned).collect();
@@ -98,7 +98,7 @@ impl<T> List<'_, T> {
         }
     }
 
-    fn address(&self, visit: &Visit, sort: &str, page: usize) -> String {
+    fn address(&self, visit: &PageRequest, sort: &str, page: usize) -> String {
         let page = if page > 1 { page.to_string() } else { String::new() };
         address(self.path, &[("q", visit.value("q")), ("sort", sort), ("page", &page)])
     }

@@ -24,7 +24,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Console, visit::Visit};
+use super::{Console, request::PageRequest};
 use crate::answer::{Body, whole};
 
 /// Changes that a page may miss before it is made anew all the same.
@@ -43,7 +43,7 @@ const SIGN_PERIOD: Duration = Duration::from_secs(5);
 
 pub(crate) struct Live {
     changes: broadcast::Sender<Arc<ClusterChange>>,
-    pages: Mutex<HashMap<Key, Arc<watch::Sender<Shown>>>>,
+    pages: Mutex<HashMap<Key, Arc<watch::Sender<RenderedPage>>>>,
 }
 
 /// Who sees the same.
@@ -55,7 +55,7 @@ struct Key {
 
 /// A page at a moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Shown {
+pub(crate) struct RenderedPage {
     pub(crate) parts: Vec<(&'static str, Arc<str>)>,
     /// Why it is not up to date.
     pub(crate) trouble: String,
@@ -70,7 +70,7 @@ impl Live {
     }
 
     /// Forgets a page that nobody shows any more.
-    fn is_left(&self, key: &Key, shown: &watch::Sender<Shown>) -> bool {
+    fn is_left(&self, key: &Key, shown: &watch::Sender<RenderedPage>) -> bool {
         let mut pages = lock(&self.pages);
         let is_left = shown.receiver_count() == 0;
         if is_left {
@@ -94,13 +94,13 @@ async fn watch_master(master: Master, changes: broadcast::Sender<Arc<ClusterChan
 }
 
 /// Sends what changes on a page.
-pub(crate) fn follow(console: &Arc<Console>, visit: Visit, address: &str) -> Response<Body> {
+pub(crate) fn follow(console: &Arc<Console>, visit: PageRequest, address: &str) -> Response<Body> {
     let key = Key { role: visit.role, address: address.to_owned() };
     let mut pages = lock(&console.live.pages);
     let receiver = match pages.get(&key) {
         Some(shown) => shown.subscribe(),
         None => {
-            let (shown, receiver) = watch::channel(Shown::default());
+            let (shown, receiver) = watch::channel(RenderedPage::default());
             let shown = Arc::new(shown);
             pages.insert(key.clone(), shown.clone());
             tokio::spawn(make(console.clone(), key, visit, shown));
@@ -111,7 +111,7 @@ pub(crate) fn follow(console: &Arc<Console>, visit: Visit, address: &str) -> Res
 }
 
 /// Makes a page again and again, for as long as somebody shows it.
-async fn make(console: Arc<Console>, key: Key, visit: Visit, shown: Arc<watch::Sender<Shown>>) {
+async fn make(console: Arc<Console>, key: Key, visit: PageRequest, shown: Arc<watch::Sender<RenderedPage>>) {
     let mut changes = console.live.changes.subscribe();
     loop {
         let began = Instant::now();
@@ -119,7 +119,7 @@ async fn make(console: Arc<Console>, key: Key, visit: Visit, shown: Arc<watch::S
         let new = match made {
             // Nobody needs to be told of changes of one that stays as it is.
             Ok(page) if !page.is_live => return drop(lock(&console.live.pages).remove(&key)),
-            Ok(page) => Shown {
+            Ok(page) => RenderedPage {
                 parts: page
                     .parts
                     .into_iter()
@@ -127,7 +127,7 @@ async fn make(console: Arc<Console>, key: Key, visit: Visit, shown: Arc<watch::S
                     .collect(),
                 trouble: String::new(),
             },
-            Err(refusal) => Shown { parts: shown.borrow().parts.clone(), trouble: refusal.explain },
+            Err(refusal) => RenderedPage { parts: shown.borrow().parts.clone(), trouble: refusal.explain },
         };
         shown.send_if_modified(|old| {
             let is_new = *old != new;
@@ -157,9 +157,9 @@ async fn next_change(changes: &mut broadcast::Receiver<Arc<ClusterChange>>, job:
 }
 
 /// Server-sent events: each part of a page once, and again when it is another one.
-pub(crate) fn events(shown: watch::Receiver<Shown>) -> Response<Body> {
+pub(crate) fn events(shown: watch::Receiver<RenderedPage>) -> Response<Body> {
     let begin = stream::iter([Ok(Frame::data(Bytes::from_static(BEGIN)))]);
-    let events = stream::unfold((shown, Shown::default()), |(mut shown, sent)| async move {
+    let events = stream::unfold((shown, RenderedPage::default()), |(mut shown, sent)| async move {
         let now = match timeout(SIGN_PERIOD, shown.wait_for(|now| *now != sent)).await {
             Ok(Ok(now)) => Some(now.clone()),
             // It has ended.
@@ -175,7 +175,7 @@ pub(crate) fn events(shown: watch::Receiver<Shown>) -> Response<Body> {
     response.map(|_| StreamBody::new(begin.chain(events)).boxed_unsync())
 }
 
-fn news(old: &Shown, new: &Shown) -> String {
+fn news(old: &RenderedPage, new: &RenderedPage) -> String {
     let parts = new.parts.iter().filter(|part| !old.parts.contains(part));
     let mut text: String =
         parts.map(|(id, html)| format!("data: {}\n\n", json!({ "id": id, "html": &**html }))).collect();
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn only_what_is_new_is_sent() {
-        let shown = |one: &str, two: &str, trouble: &str| Shown {
+        let shown = |one: &str, two: &str, trouble: &str| RenderedPage {
             parts: vec![("one", one.into()), ("two", two.into())],
             trouble: trouble.to_owned(),
         };
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!(news(&old, &shown("c", "<b>\n", "")), "data: {\"html\":\"c\",\"id\":\"one\"}\n\n");
         assert_eq!(news(&old, &shown("a", "<b>\n", "gone")), "data: {\"trouble\":\"gone\"}\n\n");
         assert_eq!(
-            news(&Shown::default(), &old).lines().count(),
+            news(&RenderedPage::default(), &old).lines().count(),
             4,
             "a line for each event, and one between"
         );

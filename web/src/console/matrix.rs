@@ -9,7 +9,7 @@ use muster_client::words::{
 };
 use muster_proto::v1::{HookPhase, HooksGoing, Job, NodeReport, ScriptResult};
 
-use super::page::{Mood, link};
+use super::page::{Severity, link};
 
 /// A node's part in a phase.
 struct Row<'a> {
@@ -133,9 +133,9 @@ fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Markup {
 }
 
 /// A script that did not succeed is one of the reasons of a denial, or only worth a warning.
-fn mood(job: &Job, phase: HookPhase, node: &str, script: &ScriptResult) -> Mood {
+fn mood(job: &Job, phase: HookPhase, node: &str, script: &ScriptResult) -> Severity {
     if passed(script) {
-        return Mood::Good;
+        return Severity::Good;
     }
     let objections = job.error.iter().flat_map(|error| &error.objections);
     let objects = |name: &str| name == script.name;
@@ -144,7 +144,7 @@ fn mood(job: &Job, phase: HookPhase, node: &str, script: &ScriptResult) -> Mood 
             .filter(|objection| objection.node == node)
             .any(|objection| objection.script.as_ref().is_some_and(|script| objects(&script.name)));
     // While a phase goes on, nobody has decided yet.
-    if denied { Mood::Bad } else { Mood::Warning }
+    if denied { Severity::Bad } else { Severity::Warning }
 }
 
 #[cfg(test)]

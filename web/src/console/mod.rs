@@ -15,10 +15,10 @@ mod matrix;
 mod nodes;
 mod overview;
 mod page;
+mod request;
 mod screen;
 mod sessions;
 mod terminals;
-mod visit;
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -36,8 +36,8 @@ use tokio::{
 pub(crate) use self::sessions::is_from_here;
 use self::{
     page::{Page, document, plain, redirect},
-    sessions::{Person, Sessions, is_from_elsewhere},
-    visit::{Visit, address},
+    request::{PageRequest, address},
+    sessions::{Sessions, User, is_from_elsewhere},
 };
 use crate::{
     answer::{Body, Refusal},
@@ -169,7 +169,7 @@ impl Console {
     }
 
     /// What changes on a page from now on.
-    async fn follow(self: &Arc<Self>, person: &Person, visit: &Visit) -> Result<Response<Body>, Refusal> {
+    async fn follow(self: &Arc<Self>, person: &User, visit: &PageRequest) -> Result<Response<Body>, Refusal> {
         let page = visit.value("page");
         let path = segments(page.split('?').next().unwrap_or_default())?;
         match path.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -178,17 +178,17 @@ impl Console {
         }
     }
 
-    fn visit(&self, person: &Person, values: Vec<(String, String)>) -> Visit {
+    fn visit(&self, person: &User, values: Vec<(String, String)>) -> PageRequest {
         let asks_for = Forwarded { role: person.role, user: person.name.clone(), node: "web".to_owned() };
-        Visit { master: self.master.asking_for(asks_for), role: person.role, values }
+        PageRequest { master: self.master.asking_for(asks_for), role: person.role, values }
     }
 
     /// Makes the page of an address.
-    pub(crate) async fn page(&self, visit: &Visit, address: &str) -> Result<Page, Refusal> {
+    pub(crate) async fn page(&self, visit: &PageRequest, address: &str) -> Result<Page, Refusal> {
         let (path, values) = address.split_once('?').unwrap_or((address, ""));
         let path = segments(path)?;
         let path: Vec<&str> = path.iter().skip(1).map(String::as_str).collect();
-        let visit = &Visit { values: query(values)?, ..visit.clone() };
+        let visit = &PageRequest { values: query(values)?, ..visit.clone() };
         let busy =
             |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many pages are asked for; try again");
         let _turn = timeout(TURN_LIMIT, self.turns.acquire()).await.map_err(busy)?;

@@ -7,8 +7,8 @@ use muster_proto::v1::{NodeInfo, NodeState};
 use super::{
     actions, instances,
     list::{Column, List, Order},
-    page::{Mood, Page, Tab, badge, facts, link, links, text, usage},
-    visit::Visit,
+    page::{Page, Severity, Tab, badge, facts, link, links, text, usage},
+    request::PageRequest,
 };
 use crate::answer::Refusal;
 
@@ -71,15 +71,15 @@ fn disk(state: &NodeState) -> Markup {
     usage(state.disk_total_mib.saturating_sub(state.disk_free_mib), state.disk_total_mib)
 }
 
-pub(crate) fn words(node: &NodeInfo) -> (Mood, &'static str) {
+pub(crate) fn words(node: &NodeInfo) -> (Severity, &'static str) {
     match node {
-        NodeInfo { offline: true, .. } => (Mood::Off, "offline"),
-        NodeInfo { incompatible: true, .. } => (Mood::Bad, "runs an incompatible release"),
-        NodeInfo { not_reached: Some(_), .. } => (Mood::Bad, "does not answer"),
-        NodeInfo { drained: true, .. } => (Mood::Warning, "drained"),
-        NodeInfo { state: None, .. } => (Mood::Warning, "no answer yet"),
-        NodeInfo { master: true, .. } => (Mood::Good, "up, master"),
-        NodeInfo { .. } => (Mood::Good, "up"),
+        NodeInfo { offline: true, .. } => (Severity::Off, "offline"),
+        NodeInfo { incompatible: true, .. } => (Severity::Bad, "runs an incompatible release"),
+        NodeInfo { not_reached: Some(_), .. } => (Severity::Bad, "does not answer"),
+        NodeInfo { drained: true, .. } => (Severity::Warning, "drained"),
+        NodeInfo { state: None, .. } => (Severity::Warning, "no answer yet"),
+        NodeInfo { master: true, .. } => (Severity::Good, "up, master"),
+        NodeInfo { .. } => (Severity::Good, "up"),
     }
 }
 
@@ -88,30 +88,30 @@ fn state(node: &NodeInfo) -> Markup {
     badge(mood, text)
 }
 
-pub(crate) async fn list(visit: &Visit) -> Result<Page, Refusal> {
+pub(crate) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let nodes = visit.nodes(&[]).await?;
     let head = html! { div .title { h1 { "Nodes" } } (LIST.search(visit)) };
     Ok(Page::live("Nodes", Tab::Nodes, vec![("search", head), ("rows", LIST.rows(visit, nodes))]))
 }
 
-async fn find(visit: &Visit, name: &str) -> Result<NodeInfo, Refusal> {
+async fn find(visit: &PageRequest, name: &str) -> Result<NodeInfo, Refusal> {
     visit.nodes(&[name]).await?.into_iter().next().ok_or_else(Refusal::not_found)
 }
 
 /// What an operation on the node touches.
-pub(super) async fn object(visit: &Visit, name: &str) -> Result<actions::Object, Refusal> {
+pub(super) async fn object(visit: &PageRequest, name: &str) -> Result<actions::Object, Refusal> {
     let node = find(visit, name).await?;
     Ok(actions::Object { contents: contents(visit, &node).await?, is_offline: node.offline })
 }
 
-pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
     let node = find(visit, name).await?;
     let instances = contents(visit, &node).await?;
     let parts = vec![("state", head(visit, &node)), ("facts", about(&node)), ("instances", instances)];
     Ok(Page::live(node.name.clone(), Tab::Nodes, parts))
 }
 
-fn head(visit: &Visit, node: &NodeInfo) -> Markup {
+fn head(visit: &PageRequest, node: &NodeInfo) -> Markup {
     // What would be refused is not offered.
     let mut offered = Vec::new();
     if !node.offline {
@@ -154,7 +154,7 @@ fn about(node: &NodeInfo) -> Markup {
 }
 
 /// Its instances, and those whose copies it has.
-async fn contents(visit: &Visit, node: &NodeInfo) -> Result<Markup, Refusal> {
+async fn contents(visit: &PageRequest, node: &NodeInfo) -> Result<Markup, Refusal> {
     let names: Vec<&str> = node.primary_instances.iter().map(String::as_str).collect();
     let own = match names.as_slice() {
         [] => Vec::new(),

@@ -25,8 +25,8 @@ use tokio::{
 
 use super::{
     instances, jobs, nodes,
-    page::{Mood, Page, Tab, badge, link, usage},
-    visit::{Visit, address},
+    page::{Page, Severity, Tab, badge, link, usage},
+    request::{PageRequest, address},
 };
 use crate::answer::Refusal;
 
@@ -80,7 +80,7 @@ impl Health {
     }
 }
 
-pub(crate) async fn page(visit: &Visit, health: &Health) -> Result<Page, Refusal> {
+pub(crate) async fn page(visit: &PageRequest, health: &Health) -> Result<Page, Refusal> {
     let (cluster, nodes, instances, jobs) =
         tokio::try_join!(visit.cluster(), visit.nodes(&[]), visit.instances(&[]), visit.jobs(false))?;
     let found = health.check(&visit.master).await;
@@ -108,23 +108,23 @@ pub(crate) async fn page(visit: &Visit, health: &Health) -> Result<Page, Refusal
     Ok(Page::live(cluster.name, Tab::Overview, parts))
 }
 
-async fn pending(visit: &Visit) -> Result<Vec<PendingNode>, Refusal> {
+async fn pending(visit: &PageRequest) -> Result<Vec<PendingNode>, Refusal> {
     let list = |master: Master| async move { master.tokens().list_pending(ListPendingRequest {}).await };
     Ok(ask(&visit.master, list).await?.nodes)
 }
 
 fn head(cluster: &ClusterInfo, found: Option<&VerifyResponse>) -> Markup {
     let Some(found) = found else {
-        return html! { div .title { h1 { (cluster.name) } (badge(Mood::Busy, "being checked")) } };
+        return html! { div .title { h1 { (cluster.name) } (badge(Severity::Busy, "being checked")) } };
     };
     let errors = found.findings.iter().filter(|finding| finding.error).count();
     let warnings = found.findings.len() - errors;
     let (mood, text) = match (errors, warnings) {
-        (0, 0) => (Mood::Good, "no problems found".to_owned()),
-        (0, warnings) => (Mood::Warning, counted(warnings, "warning")),
-        (errors, 0) => (Mood::Bad, counted(errors, "error")),
+        (0, 0) => (Severity::Good, "no problems found".to_owned()),
+        (0, warnings) => (Severity::Warning, counted(warnings, "warning")),
+        (errors, 0) => (Severity::Bad, counted(errors, "error")),
         (errors, warnings) => {
-            (Mood::Bad, format!("{}, {}", counted(errors, "error"), counted(warnings, "warning")))
+            (Severity::Bad, format!("{}, {}", counted(errors, "error"), counted(warnings, "warning")))
         }
     };
     html! {
@@ -133,9 +133,9 @@ fn head(cluster: &ClusterInfo, found: Option<&VerifyResponse>) -> Markup {
 }
 
 fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -> Markup {
-    let up = all_nodes.iter().filter(|node| matches!(nodes::words(node).0, Mood::Good)).count();
+    let up = all_nodes.iter().filter(|node| matches!(nodes::words(node).0, Severity::Good)).count();
     let running = all_instances.iter().filter(|instance| instance.status == "running").count();
-    let wrong = all_instances.iter().filter(|instance| instances::words(instance).0 == Mood::Bad).count();
+    let wrong = all_instances.iter().filter(|instance| instances::words(instance).0 == Severity::Bad).count();
     let sum = |of: fn(&muster_proto::v1::NodeState) -> u64| -> u64 {
         all_nodes.iter().filter_map(|node| node.state.as_ref()).map(of).sum()
     };
@@ -160,7 +160,7 @@ fn findings(found: &VerifyResponse) -> Markup {
             h2 { "What needs care" }
             ul .findings {
                 @for finding in &found.findings { (one(finding)) }
-                @for advice in &found.advice { li { (badge(Mood::Off, "advice")) p { (visible(advice)) } } }
+                @for advice in &found.advice { li { (badge(Severity::Off, "advice")) p { (visible(advice)) } } }
             }
         }
     }
@@ -168,7 +168,7 @@ fn findings(found: &VerifyResponse) -> Markup {
 
 /// The master sends errors first, and says of each what to do.
 fn one(finding: &VerifyFinding) -> Markup {
-    let (mood, word) = if finding.error { (Mood::Bad, "error") } else { (Mood::Warning, "warning") };
+    let (mood, word) = if finding.error { (Severity::Bad, "error") } else { (Severity::Warning, "warning") };
     html! {
         li {
             (badge(mood, word))
@@ -191,7 +191,7 @@ fn waiting(pending: &[PendingNode]) -> Markup {
             ul .findings {
                 @for host in pending {
                     li {
-                        (badge(Mood::Busy, "new"))
+                        (badge(Severity::Busy, "new"))
                         p { b { (host.name) } " from " (host.source_ip) ", key " code { (host.key) } }
                         a .button href=(address("/console/new-node", &[("name", &host.name)])) { "Add it" }
                     }

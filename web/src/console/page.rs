@@ -7,8 +7,8 @@ use muster_client::words::text::{rfc3339, size, visible_line};
 
 use super::{
     assets,
-    sessions::Person,
-    visit::{Visit, encoded},
+    request::{PageRequest, encoded},
+    sessions::User,
 };
 use crate::answer::{Body, whole};
 
@@ -54,7 +54,12 @@ impl Page {
 }
 
 /// The whole document; `address` is the page's own.
-pub(crate) async fn document(visit: &Visit, page: &Page, person: &Person, address: &str) -> Response<Body> {
+pub(crate) async fn document(
+    visit: &PageRequest,
+    page: &Page,
+    person: &User,
+    address: &str,
+) -> Response<Body> {
     // So that nobody works on another cluster than he means to.
     let cluster = visit.cluster().await.map(|cluster| cluster.name).unwrap_or_default();
     let live = page.is_live.then(|| format!("/console/live?page={}", encoded(address)));
@@ -155,7 +160,7 @@ pub(crate) fn usage(used_mib: u64, total_mib: u64) -> Markup {
 
 /// Whether all is well with something, by its colour and by a word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mood {
+pub(crate) enum Severity {
     Good,
     Busy,
     Warning,
@@ -164,19 +169,19 @@ pub(crate) enum Mood {
     Off,
 }
 
-impl Mood {
+impl Severity {
     pub(crate) fn class(self) -> &'static str {
         match self {
-            Mood::Good => "good",
-            Mood::Busy => "busy",
-            Mood::Warning => "warning",
-            Mood::Bad => "bad",
-            Mood::Off => "off",
+            Severity::Good => "good",
+            Severity::Busy => "busy",
+            Severity::Warning => "warning",
+            Severity::Bad => "bad",
+            Severity::Off => "off",
         }
     }
 }
 
-pub(crate) fn badge(mood: Mood, text: &str) -> Markup {
+pub(crate) fn badge(mood: Severity, text: &str) -> Markup {
     html! { span .badge .(mood.class()) { (visible_line(text)) } }
 }
 

@@ -32,7 +32,7 @@ struct Session {
 
 /// Somebody who has logged in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Person {
+pub(crate) struct User {
     pub(crate) name: String,
     pub(crate) role: Role,
 }
@@ -55,7 +55,7 @@ impl Sessions {
     }
 
     /// Who sends a request, if he is logged in and still the user that he was.
-    pub(crate) fn person(&self, headers: &HeaderMap, logins: &Logins) -> Result<Option<Person>, Refusal> {
+    pub(crate) fn person(&self, headers: &HeaderMap, logins: &Logins) -> Result<Option<User>, Refusal> {
         let Some(secret) = secret_in(headers) else { return Ok(None) };
         let known = {
             let sessions = lock(&self.0);
@@ -63,7 +63,7 @@ impl Sessions {
             session.map(|session| (session.user.clone(), session.stamp))
         };
         let Some((name, stamp)) = known else { return Ok(None) };
-        Ok(logins.role_since(&name, stamp)?.map(|role| Person { name, role }))
+        Ok(logins.role_since(&name, stamp)?.map(|role| User { name, role }))
     }
 
     /// Ends a session; gives the cookie that takes the place of its own.

@@ -19,11 +19,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::{
-    live::{Shown, events},
+    live::{RenderedPage, events},
     page::{Page, Tab, link, redirect},
+    request::{PageRequest, encoded},
     screen,
-    sessions::Person,
-    visit::{Visit, encoded},
+    sessions::User,
 };
 use crate::answer::{Body, Refusal, whole};
 
@@ -43,12 +43,12 @@ pub(crate) struct Terminals(Mutex<HashMap<(String, String), Terminal>>);
 #[derive(Clone)]
 struct Terminal {
     typed: mpsc::Sender<InstanceConsoleInput>,
-    shown: watch::Receiver<Shown>,
+    shown: watch::Receiver<RenderedPage>,
 }
 
 impl Terminals {
     /// The terminal of an instance; a new one where there is none, or it has ended.
-    async fn open(&self, person: &Person, visit: &Visit, name: &str) -> Result<Terminal, Refusal> {
+    async fn open(&self, person: &User, visit: &PageRequest, name: &str) -> Result<Terminal, Refusal> {
         if !visit.may_change() {
             return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{} may only read", person.name)));
         }
@@ -68,14 +68,14 @@ impl Terminals {
         let first = InstanceConsoleInput { input: Some(Input::Instance(name.to_owned())) };
         drop(typed.try_send(first));
         let output = answer(visit.master.queries().instance_console(ReceiverStream::new(waiting))).await?;
-        let (picture, shown) = watch::channel(Shown::default());
+        let (picture, shown) = watch::channel(RenderedPage::default());
         let terminal = Terminal { typed, shown };
         lock(&self.0).insert(key, terminal.clone());
         tokio::spawn(show(output, picture));
         Ok(terminal)
     }
 
-    pub(crate) async fn page(&self, person: &Person, visit: &Visit, name: &str) -> Result<Page, Refusal> {
+    pub(crate) async fn page(&self, person: &User, visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
         let terminal = self.open(person, visit, name).await?;
         let picture = terminal.shown.borrow().parts.first().map(|(_, picture)| picture.to_string());
         let parts = vec![
@@ -88,8 +88,8 @@ impl Terminals {
 
     pub(crate) async fn follow(
         &self,
-        person: &Person,
-        visit: &Visit,
+        person: &User,
+        visit: &PageRequest,
         name: &str,
     ) -> Result<Response<Body>, Refusal> {
         Ok(events(self.open(person, visit, name).await?.shown))
@@ -98,8 +98,8 @@ impl Terminals {
     /// Sends what was typed: keys as they are, in hexadecimal digits, or a whole line.
     pub(crate) async fn type_in(
         &self,
-        person: &Person,
-        visit: &Visit,
+        person: &User,
+        visit: &PageRequest,
         name: &str,
     ) -> Result<Response<Body>, Refusal> {
         let terminal = self.open(person, visit, name).await?;
@@ -135,7 +135,7 @@ fn keys(name: &str) -> Markup {
 }
 
 /// Keeps the picture of a terminal up to date until the guest's side ends, or nobody looks any more.
-async fn show(mut output: Streaming<ConsoleOutput>, picture: watch::Sender<Shown>) {
+async fn show(mut output: Streaming<ConsoleOutput>, picture: watch::Sender<RenderedPage>) {
     let mut terminal = vt100::Parser::default();
     let (mut drawn, mut seen, mut is_new) = (Instant::now(), Instant::now(), true);
     let end = loop {
@@ -152,7 +152,7 @@ async fn show(mut output: Streaming<ConsoleOutput>, picture: watch::Sender<Shown
         }
         if is_new && drawn.elapsed() >= PICTURE_PERIOD {
             let part = screen::render(terminal.screen()).into_string().into();
-            picture.send_replace(Shown { parts: vec![("screen", part)], trouble: String::new() });
+            picture.send_replace(RenderedPage { parts: vec![("screen", part)], trouble: String::new() });
             (drawn, is_new) = (Instant::now(), false);
         }
         // One receiver is the terminal's own.

@@ -6,7 +6,7 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, ListNodeOsesRequest};
 use serde_json::{Value, json};
 
-use super::Ask;
+use super::ApiRequest;
 use crate::answer::{Answer, Refusal};
 
 /// Limits for instances, by which tools decide where one may go. Muster has none: the largest are more than hosts have, and the
@@ -32,7 +32,7 @@ pub(super) fn node_parameters() -> Value {
     json!({ "exclusive_storage": false, "spindle_count": 1, "oob_program": "", "ovs": false, "ovs_name": "", "ovs_link": "", "ssh_port": 22, "cpu_speed": 1 })
 }
 
-pub(super) async fn get(ask: &Ask) -> Result<ClusterInfo, Refusal> {
+pub(super) async fn get(ask: &ApiRequest) -> Result<ClusterInfo, Refusal> {
     let get = |master: muster_client::Master| async move {
         master.queries().get_cluster(GetClusterRequest {}).await
     };
@@ -44,7 +44,7 @@ pub(super) fn hypervisor(cluster: &ClusterInfo) -> &str {
     if cluster.hypervisor == "qemu" { "kvm" } else { &cluster.hypervisor }
 }
 
-pub(super) async fn info(ask: &Ask) -> Answer {
+pub(super) async fn info(ask: &ApiRequest) -> Answer {
     let cluster = get(ask).await?;
     let queue =
         |master: muster_client::Master| async move { master.jobs().get_queue(GetQueueRequest {}).await };
@@ -84,7 +84,7 @@ pub(super) async fn info(ask: &Ask) -> Answer {
 }
 
 /// The names of what every node can install.
-pub(super) async fn oses(ask: &Ask) -> Answer {
+pub(super) async fn oses(ask: &ApiRequest) -> Answer {
     let list = |master: muster_client::Master| async move {
         master.queries().list_node_oses(ListNodeOsesRequest::default()).await
     };

@@ -5,12 +5,12 @@ use muster_proto::v1::{GroupInfo, ListGroupsRequest};
 use serde_json::{Value, json};
 
 use super::{
-    Ask,
+    ApiRequest,
     cluster::{node_parameters, policy},
 };
 use crate::answer::Refusal;
 
-pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<GroupInfo>, Refusal> {
+pub(super) async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<GroupInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();
@@ -19,7 +19,7 @@ pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<GroupInfo>, Re
     Ok(ask_master(&ask.master, list).await?.groups)
 }
 
-pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
     let shown = list(ask, names).await?.into_iter().map(|group| {
         json!({
             "name": group.name, "uuid": group.uuid, "alloc_policy": group.alloc_policy, "tags": group.tags,

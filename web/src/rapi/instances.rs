@@ -7,10 +7,10 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{GroupInfo, InstanceInfo, ListInstancesRequest};
 use serde_json::{Value, json};
 
-use super::{Ask, cluster, groups};
+use super::{ApiRequest, cluster, groups};
 use crate::answer::{Answer, Refusal};
 
-async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
+async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();
@@ -19,18 +19,18 @@ async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
     Ok(ask_master(&ask.master, list).await?.instances)
 }
 
-pub(super) async fn find(ask: &Ask, name: &str) -> Result<Option<InstanceInfo>, Refusal> {
+pub(super) async fn find(ask: &ApiRequest, name: &str) -> Result<Option<InstanceInfo>, Refusal> {
     match list(ask, &[name]).await {
         Err(refusal) if refusal.status == StatusCode::NOT_FOUND => Ok(None),
         found => Ok(found?.pop()),
     }
 }
 
-pub(super) async fn one(ask: &Ask, name: &str) -> Result<InstanceInfo, Refusal> {
+pub(super) async fn one(ask: &ApiRequest, name: &str) -> Result<InstanceInfo, Refusal> {
     find(ask, name).await?.ok_or_else(Refusal::not_found)
 }
 
-pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
     let instances = list(ask, names).await?;
     // How a guest is connected is one setting for all.
     let nic = cluster::get(ask).await?.nic;
@@ -38,7 +38,7 @@ pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal
 }
 
 /// Returns all instances with the fields that only queries have.
-pub(super) async fn for_queries(ask: &Ask) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn for_queries(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
     let (mut instances, groups) = (all(ask, &[]).await?, groups::list(ask, &[]).await?);
     let cluster = cluster::get(ask).await?;
     let group_of: HashMap<&str, &GroupInfo> =
@@ -109,7 +109,7 @@ fn seconds(ms: u64) -> Value {
 }
 
 /// Where to go for a console: it is a command on the master's host.
-pub(super) async fn console(ask: &Ask, name: &str) -> Answer {
+pub(super) async fn console(ask: &ApiRequest, name: &str) -> Answer {
     let instance = &one(ask, name).await?;
     if runs(instance) != Some(true) {
         let explain = format!("instance {} does not run ({})", instance.name, instance.status);

@@ -7,7 +7,7 @@ use muster_proto::v1::{
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Ask, params::Params, query};
+use super::{ApiRequest, params::Params, query};
 use crate::answer::{Answer, Refusal};
 
 /// Operations whose result lists the jobs that do their work.
@@ -17,20 +17,20 @@ fn number(id: &str) -> Result<u64, Refusal> {
     id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not the number of a job")))
 }
 
-async fn get(ask: &Ask, id: u64) -> Result<Job, Refusal> {
+async fn get(ask: &ApiRequest, id: u64) -> Result<Job, Refusal> {
     let get =
         |master: muster_client::Master| async move { master.jobs().get_job(GetJobRequest { id }).await };
     Ok(ask_master(&ask.master, get).await?)
 }
 
-pub(super) async fn all(ask: &Ask) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn all(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
     let list = |master: muster_client::Master| async move {
         master.jobs().list_jobs(ListJobsRequest { active: false }).await
     };
     Ok(ask_master(&ask.master, list).await?.jobs.iter().map(shown).collect())
 }
 
-pub(super) async fn one(ask: &Ask, id: &str) -> Answer {
+pub(super) async fn one(ask: &ApiRequest, id: &str) -> Answer {
     Ok(shown(&get(ask, number(id)?).await?))
 }
 
@@ -113,7 +113,7 @@ impl Wait {
     }
 
     /// Answers at the first change, and at once for a job that has ended.
-    pub(super) async fn answer(self, ask: &Ask) -> Answer {
+    pub(super) async fn answer(self, ask: &ApiRequest) -> Answer {
         let Self { id, fields, known, seen } = self;
         let follow = |master: muster_client::Master| async move {
             master.jobs().follow_job(FollowJobRequest { id, parent_job: 0 }).await
@@ -141,7 +141,7 @@ impl Wait {
     }
 }
 
-pub(super) async fn cancel(ask: &Ask, id: &str, mut params: Params) -> Answer {
+pub(super) async fn cancel(ask: &ApiRequest, id: &str, mut params: Params) -> Answer {
     params.alias("dry-run", "dry_run");
     params.only_flag("dry-run", false, "a cancellation has no dry run")?;
     params.finish()?;

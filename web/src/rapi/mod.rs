@@ -89,7 +89,7 @@ const RESOURCES: &[&str] = &[
 ];
 
 /// One request, by somebody who is known.
-pub(crate) struct Ask {
+pub(crate) struct ApiRequest {
     /// Asked on that person's behalf.
     pub(crate) master: Master,
     pub(crate) method: Method,
@@ -158,7 +158,7 @@ pub(crate) fn needs_login(path: &[String]) -> bool {
     )
 }
 
-impl Ask {
+impl ApiRequest {
     /// Whether the answer may take long by design.
     pub(crate) fn waits(&self) -> bool {
         self.path.last().is_some_and(|last| last == "wait")
@@ -169,7 +169,7 @@ impl Ask {
     }
 }
 
-pub(crate) async fn answer(ask: &Ask) -> Answer {
+pub(crate) async fn answer(ask: &ApiRequest) -> Answer {
     let path: Vec<&str> = ask.path.iter().map(String::as_str).collect();
     if !RESOURCES.iter().any(|known| is_at(known, &path)) {
         return Err(Refusal::not_found());

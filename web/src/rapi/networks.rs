@@ -4,10 +4,10 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{ListNetworksRequest, NetworkInfo};
 use serde_json::{Value, json};
 
-use super::Ask;
+use super::ApiRequest;
 use crate::answer::Refusal;
 
-pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();

@@ -6,10 +6,10 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{ListNodesRequest, NodeInfo, NodeState, RunState};
 use serde_json::{Value, json};
 
-use super::{Ask, cluster::node_parameters, groups};
+use super::{ApiRequest, cluster::node_parameters, groups};
 use crate::answer::{Answer, Refusal};
 
-pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<NodeInfo>, Refusal> {
+pub(super) async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<NodeInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();
@@ -18,11 +18,11 @@ pub(super) async fn list(ask: &Ask, names: &[&str]) -> Result<Vec<NodeInfo>, Ref
     Ok(ask_master(&ask.master, list).await?.nodes)
 }
 
-pub(super) async fn one(ask: &Ask, name: &str) -> Result<NodeInfo, Refusal> {
+pub(super) async fn one(ask: &ApiRequest, name: &str) -> Result<NodeInfo, Refusal> {
     list(ask, &[name]).await?.pop().ok_or_else(Refusal::not_found)
 }
 
-pub(super) async fn all(ask: &Ask, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
     let groups = groups::list(ask, &[]).await?;
     let groups: HashMap<String, String> = groups.into_iter().map(|group| (group.name, group.uuid)).collect();
     Ok(list(ask, names).await?.iter().map(|node| shown(node, groups.get(&node.group))).collect())
@@ -71,7 +71,7 @@ fn role_of(node: &NodeInfo) -> &'static str {
     }
 }
 
-pub(super) async fn role(ask: &Ask, name: &str) -> Answer {
+pub(super) async fn role(ask: &ApiRequest, name: &str) -> Answer {
     Ok(json!(match role_of(&one(ask, name).await?) {
         "M" => "master",
         "O" => "offline",

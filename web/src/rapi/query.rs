@@ -7,7 +7,7 @@ use muster_client::{
 use muster_proto::v1::ListExportsRequest;
 use serde_json::{Value, json};
 
-use super::{Ask, groups, instances, jobs, networks, nodes, params::Params};
+use super::{ApiRequest, groups, instances, jobs, networks, nodes, params::Params};
 use crate::answer::{Answer, Refusal};
 
 /// More than any kind of object has; each costs memory for each object.
@@ -133,7 +133,7 @@ impl<'a> Query<'a> {
         Ok(Self { what, known, wanted, filter: filter.transpose().map_err(bad_filter)? })
     }
 
-    pub(super) async fn answer(self, ask: &Ask) -> Answer {
+    pub(super) async fn answer(self, ask: &ApiRequest) -> Answer {
         let objects = match self.what {
             "instance" => instances::for_queries(ask).await?,
             "node" => nodes::all(ask, &[]).await?,
@@ -188,7 +188,7 @@ fn bad_filter(error: FilterError) -> Refusal {
     Refusal::bad(format!("filter (qfilter): {error}"))
 }
 
-async fn exports(ask: &Ask) -> Result<Vec<Value>, Refusal> {
+async fn exports(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
     let list = |master: muster_client::Master| async move {
         master.queries().list_exports(ListExportsRequest::default()).await
     };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Ask, cluster, groups, instances,
+    ApiRequest, cluster, groups, instances,
     jobs::{self, Wait},
     networks, nodes,
     params::Params,
@@ -15,7 +15,7 @@ use crate::answer::{Answer, Refusal};
 const FEATURES: [&str; 4] =
     ["instance-create-reqv1", "instance-reinstall-reqv1", "node-migrate-reqv1", "node-evac-res1"];
 
-pub(super) async fn answer(ask: &Ask, path: &[&str], mut params: Params) -> Answer {
+pub(super) async fn answer(ask: &ApiRequest, path: &[&str], mut params: Params) -> Answer {
     // A read makes no job that could record a reason, and it sees only committed state without taking locks.
     params.text("reason")?;
     params.without_effect(&["lock", "dry-run"])?;
@@ -32,7 +32,7 @@ pub(super) async fn answer(ask: &Ask, path: &[&str], mut params: Params) -> Answ
     }
 }
 
-async fn resource(ask: &Ask, path: &[&str], is_bulk: bool) -> Answer {
+async fn resource(ask: &ApiRequest, path: &[&str], is_bulk: bool) -> Answer {
     let list = |kind, key, objects: Vec<Value>| {
         Ok(if is_bulk { objects.into() } else { links(kind, key, &objects) })
     };

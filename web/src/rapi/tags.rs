@@ -4,7 +4,7 @@ use muster_client::ask as ask_master;
 use muster_proto::v1::{ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};
 
 use super::{
-    Ask,
+    ApiRequest,
     params::{Params, WHOLE_BODY},
 };
 use crate::answer::{Answer, Refusal};
@@ -21,7 +21,7 @@ fn object(path: &[&str]) -> Result<Option<TagObject>, Refusal> {
     Ok(Some(TagObject { kind: kind.to_owned(), name: name.to_owned() }))
 }
 
-pub(super) async fn list(ask: &Ask, path: &[&str]) -> Answer {
+pub(super) async fn list(ask: &ApiRequest, path: &[&str]) -> Answer {
     let object = object(path)?;
     let list = |master: muster_client::Master| {
         let request = ListTagsRequest { object: object.clone(), pattern: String::new() };

@@ -13,7 +13,7 @@ use crate::{
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, common, examples, hooks,
-        mirror::mirroring::{self, Starting},
+        mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
 };
@@ -199,7 +199,7 @@ impl Operation for BackupExport {
         }
         if stop {
             // As soon as all is copied. It is the stop's undo too, so there is nothing of its own to undo.
-            let how = Starting { force: false, undone: false };
+            let how = StartOptions { force: false, undone: false };
             plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
             let after = mirroring::started(given.cluster, Some(instance), instance);
             if after != *instance {

@@ -19,8 +19,8 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, common, examples, hooks,
-        mirror::mirroring::{self, Starting},
-        network::allocation::{self, NetworkCard, Wanted},
+        mirror::mirroring::{self, StartOptions},
+        network::allocation::{self, NicAssignment, NicRequest},
         plan_parts,
     },
     tags::Tags,
@@ -144,7 +144,7 @@ pub(crate) fn check_nic(
     given: CheckInput<'_>,
     network: Option<&NetworkName>,
     mac: &str,
-) -> Result<NetworkCard, Refusal> {
+) -> Result<NicAssignment, Refusal> {
     if op.ip_pool && op.ip.is_some() {
         return Err(Refusal("give an address or take one from the pool, not both".to_owned()));
     }
@@ -157,12 +157,12 @@ pub(crate) fn check_nic(
     }
     let mac = allocation::mac(cluster, network, mac, &op.name)?;
     let ip = allocation::address(given, network, op.wanted(), &op.name)?;
-    Ok(NetworkCard { network: network.map(|network| network.uuid), ip, mac })
+    Ok(NicAssignment { network: network.map(|network| network.uuid), ip, mac })
 }
 
 impl InstanceAdd {
-    pub(crate) fn wanted(&self) -> Wanted {
-        if self.ip_pool { Wanted::Pool } else { self.ip.map_or(Wanted::None, Wanted::Address) }
+    pub(crate) fn wanted(&self) -> NicRequest {
+        if self.ip_pool { NicRequest::Pool } else { self.ip.map_or(NicRequest::None, NicRequest::Address) }
     }
 }
 
@@ -240,7 +240,7 @@ impl Operation for InstanceAdd {
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
         let (memory_mib, vcpus, os) = check_hardware(self, export)?;
         let sizes = check_disks(self, export)?;
-        let Restored { nic: NetworkCard { network, ip, mac }, tags, warnings } =
+        let Restored { nic: NicAssignment { network, ip, mac }, tags, warnings } =
             match self.source.as_ref().zip(export) {
                 Some((source, export)) => import::restore(self, given, source, export)?,
                 None => {
@@ -341,7 +341,7 @@ impl Operation for InstanceAdd {
         }
         let mut after = instance.clone();
         if !self.no_start {
-            let how = Starting { force: false, undone: true };
+            let how = StartOptions { force: false, undone: true };
             plan = mirroring::plan_start(plan, given.cluster, None, instance, how);
             after = mirroring::started(given.cluster, None, instance);
         }

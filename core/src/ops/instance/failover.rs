@@ -12,7 +12,7 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
         examples, hooks,
-        mirror::mirroring::{self, Copy, Starting},
+        mirror::mirroring::{self, Copy, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
     },
@@ -208,7 +208,7 @@ impl Operation for InstanceFailover {
         let mut turned = mirroring::stopped(given.cluster, before, after);
         if after.up {
             plan = plan_parts::plan_elsewhere(plan, given, after);
-            let how = Starting { force: false, undone: true };
+            let how = StartOptions { force: false, undone: true };
             plan = mirroring::plan_start(plan, given.cluster, Some(before), after, how);
             turned = mirroring::started(given.cluster, Some(before), after);
         }

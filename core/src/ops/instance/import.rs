@@ -12,7 +12,7 @@ use crate::{
         CheckInput, InstanceAdd, Refusal,
         backup::remove,
         common,
-        network::allocation::{self, NetworkCard, Wanted},
+        network::allocation::{self, NicAssignment, NicRequest},
     },
     tags::Tags,
 };
@@ -41,7 +41,7 @@ pub struct Omitted {
 
 /// The NIC and tags of a new instance, with a warning for each exported value that it could not get.
 pub(crate) struct Restored {
-    pub(crate) nic: NetworkCard,
+    pub(crate) nic: NicAssignment,
     pub(crate) tags: Tags,
     pub(crate) warnings: Vec<String>,
 }
@@ -88,14 +88,14 @@ impl ImportSource {
     }
 
     /// Returns the exported address, unless the user left it out or asked for another.
-    fn address(&self, nic: &ExportedNic, wanted: Wanted) -> Option<Wanted> {
+    fn address(&self, nic: &ExportedNic, wanted: NicRequest) -> Option<NicRequest> {
         nic.ip
-            .filter(|_| wanted == Wanted::None && !self.omitted.ip)
-            .map(|ip| Wanted::Address(ip.to_canonical()))
+            .filter(|_| wanted == NicRequest::None && !self.omitted.ip)
+            .map(|ip| NicRequest::Address(ip.to_canonical()))
     }
 
     /// Adds the locks on the export, the network and the addresses. `network` and `wanted` are the user's overrides.
-    pub(crate) fn lock(&self, locks: Locks, network: Option<&NetworkName>, wanted: Wanted) -> Locks {
+    pub(crate) fn lock(&self, locks: Locks, network: Option<&NetworkName>, wanted: NicRequest) -> Locks {
         let mut locks = allocation::lock(locks, network, wanted).shared(LockName::Node(&self.node));
         for nic in &self.expected_nics {
             let wanted = self.address(nic, wanted).unwrap_or(wanted);

@@ -14,7 +14,7 @@ use crate::{
     ops::{
         Change, CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         common, examples, hooks,
-        network::allocation::{self, NetworkCard, Wanted},
+        network::allocation::{self, NicAssignment, NicRequest},
     },
 };
 
@@ -42,11 +42,11 @@ pub struct InstanceModify {
 }
 
 impl InstanceModify {
-    fn wanted(&self) -> Wanted {
+    fn wanted(&self) -> NicRequest {
         match self.ip {
-            Some(IpChange::Set(ip)) => Wanted::Address(ip),
-            Some(IpChange::Pool) => Wanted::Pool,
-            Some(IpChange::Clear) | None => Wanted::None,
+            Some(IpChange::Set(ip)) => NicRequest::Address(ip),
+            Some(IpChange::Pool) => NicRequest::Pool,
+            Some(IpChange::Clear) | None => NicRequest::None,
         }
     }
 
@@ -58,20 +58,20 @@ impl InstanceModify {
         }
     }
 
-    fn check_card(&self, given: CheckInput<'_>, before: &Instance) -> Result<NetworkCard, Refusal> {
+    fn check_card(&self, given: CheckInput<'_>, before: &Instance) -> Result<NicAssignment, Refusal> {
         let mac = before.mac.clone();
         match (&self.network, self.wanted(), given.cluster.network_of(before)) {
-            (None, Wanted::None, _) | (Some(Change::Clear), Wanted::None, None) => {
+            (None, NicRequest::None, _) | (Some(Change::Clear), NicRequest::None, None) => {
                 let ip = before.ip.filter(|_| self.ip.is_none());
-                Ok(NetworkCard { network: before.network, ip, mac })
+                Ok(NicAssignment { network: before.network, ip, mac })
             }
-            (None, Wanted::Address(_) | Wanted::Pool, Some(network)) => Err(Refusal(format!(
+            (None, NicRequest::Address(_) | NicRequest::Pool, Some(network)) => Err(Refusal(format!(
                 "instance {} is in network {}: name it with the address (--network {})",
                 self.instance, network.name, network.name
             ))),
             (None | Some(Change::Clear), wanted, _) => {
                 let ip = allocation::address(given, None, wanted, &self.instance)?;
-                Ok(NetworkCard { network: None, ip, mac })
+                Ok(NicAssignment { network: None, ip, mac })
             }
             (Some(Change::Set(name)), wanted, _) => self.check_network(given, before, name, wanted),
         }
@@ -83,8 +83,8 @@ impl InstanceModify {
         given: CheckInput<'_>,
         before: &Instance,
         name: &NetworkName,
-        wanted: Wanted,
-    ) -> Result<NetworkCard, Refusal> {
+        wanted: NicRequest,
+    ) -> Result<NicAssignment, Refusal> {
         let network = allocation::network(given.cluster, name)?;
         for node in before.secondaries().iter().chain([&before.primary]) {
             allocation::reaches(given.cluster, network, node)?;
@@ -103,7 +103,7 @@ impl InstanceModify {
         } else {
             before.mac.clone()
         };
-        Ok(NetworkCard { network: Some(network.uuid), ip, mac })
+        Ok(NicAssignment { network: Some(network.uuid), ip, mac })
     }
 }
 
@@ -145,7 +145,7 @@ impl Operation for InstanceModify {
             let words = "give memory, virtual processors, an address or a network";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
-        let NetworkCard { network, ip, mac } = self.check_card(given, &before)?;
+        let NicAssignment { network, ip, mac } = self.check_card(given, &before)?;
         let memory_mib = self.memory_mib.unwrap_or(before.memory_mib);
         let vcpus = self.vcpus.unwrap_or(before.vcpus);
         bounds::memory(memory_mib)?;

@@ -12,7 +12,7 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks,
-        mirror::mirroring::{self, Starting},
+        mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
 };
@@ -112,7 +112,7 @@ impl Operation for InstanceReboot {
                     instance,
                     plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
                 );
-                let how = Starting { force: false, undone: false };
+                let how = StartOptions { force: false, undone: false };
                 let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
                 let after = mirroring::started(given.cluster, Some(instance), instance);
                 if after == *instance {

@@ -11,7 +11,7 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks,
-        mirror::mirroring::{self, Starting},
+        mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
 };
@@ -64,7 +64,7 @@ impl Operation for InstanceStart {
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
         let plan = plan_parts::plan_elsewhere(Plan::new(), given, instance);
         // It may run already: an undo would stop what was running before.
-        let how = Starting { force: self.force, undone: !instance.up };
+        let how = StartOptions { force: self.force, undone: !instance.up };
         let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
         let after = mirroring::started(given.cluster, Some(instance), instance);
         plan.edit(Edit::InstancePut { instance: Box::new(after) })

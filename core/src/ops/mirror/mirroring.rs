@@ -14,7 +14,7 @@ use crate::{
     edit::Edit,
     model::{Cluster, CopyState, Instance, Mirror},
     names::{DiskName, NodeName},
-    ops::{CopyCheck, Plan, Witness, common, plan_parts},
+    ops::{CopyCheck, Plan, ReplicaSource, common, plan_parts},
 };
 
 /// A disk's copy, with all that calls must say of it.
@@ -139,10 +139,10 @@ pub(crate) fn plan_rely(
     if on.is_empty() || !cluster.copies_follow(instance) {
         return plan;
     }
-    plan.check_copies(check(instance, on), copy_check(instance, on, Witness::Primary, advice))
+    plan.check_copies(check(instance, on), copy_check(instance, on, ReplicaSource::Primary, advice))
 }
 
-fn copy_check(instance: &Instance, on: &[Copy], witness: Witness, advice: &str) -> CopyCheck {
+fn copy_check(instance: &Instance, on: &[Copy], witness: ReplicaSource, advice: &str) -> CopyCheck {
     let words = |copy: &Copy| format!("the copy of {} on {}", copy.name.as_str(), copy.mirror.node);
     CopyCheck {
         instance: instance.name.clone(),
@@ -167,7 +167,7 @@ pub(crate) fn plan_rely_on_server(
         return plan;
     }
     match served(instance, on) {
-        Some(call) => plan.check_copies(call, copy_check(instance, on, Witness::Server, advice)),
+        Some(call) => plan.check_copies(call, copy_check(instance, on, ReplicaSource::Server, advice)),
         None => plan,
     }
 }
@@ -181,7 +181,7 @@ fn served(instance: &Instance, copies: &[Copy]) -> Option<Call> {
 
 /// How a guest is started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Starting {
+pub(crate) struct StartOptions {
     /// `--force`.
     pub(crate) force: bool,
     /// It is stopped on the way back.
@@ -196,7 +196,7 @@ pub(crate) fn plan_start(
     cluster: &Cluster,
     before: Option<&Instance>,
     after: &Instance,
-    how: Starting,
+    how: StartOptions,
 ) -> Plan {
     let followers = match cluster.copies_follow(after) {
         true => followers(cluster, &left_behind(cluster, before, after)),

@@ -18,7 +18,7 @@ use crate::{
 /// Who is asked about copies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Witness {
+pub enum ReplicaSource {
     /// The node that sees the writes.
     #[default]
     Primary,
@@ -35,7 +35,7 @@ pub struct CopyCheck {
     /// The guest was up: its node must know all of them. One that was down may have been down since before that node had it,
     /// and then the configuration is all that there is.
     pub known: bool,
-    pub witness: Witness,
+    pub witness: ReplicaSource,
     /// What can be done about it.
     pub advice: String,
 }
@@ -47,7 +47,7 @@ impl CopyCheck {
             let what = match told.mirrors.get(copy) {
                 Some(MirrorStatus::Ready) => return None,
                 Some(MirrorStatus::Broken | MirrorStatus::Syncing) | None
-                    if self.witness == Witness::Server =>
+                    if self.witness == ReplicaSource::Server =>
                 {
                     "may miss writes: what serves it to the old primary has ended"
                 }
@@ -82,7 +82,7 @@ mod tests {
                 instance: InstanceName::parse("web1").unwrap(),
                 copies: [(one, "one".to_owned()), (two, "two".to_owned())].into(),
                 known,
-                witness: Witness::Primary,
+                witness: ReplicaSource::Primary,
                 advice: "wait".to_owned(),
             };
             let told = Output { mirrors: mirrors.iter().copied().collect(), ..Output::default() };

@@ -28,7 +28,7 @@ pub(crate) fn name_free(cluster: &Cluster, name: &NetworkName) -> Result<(), Ref
 
 /// What of an instance its network decides.
 #[derive(Debug)]
-pub(crate) struct NetworkCard {
+pub(crate) struct NicAssignment {
     pub(crate) network: Option<Uuid>,
     pub(crate) ip: Option<IpAddr>,
     pub(crate) mac: String,
@@ -36,7 +36,7 @@ pub(crate) struct NetworkCard {
 
 /// Where an instance's address comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum NicRequest {
     None,
     Address(IpAddr),
     /// The first of its network that nobody has.
@@ -44,22 +44,22 @@ pub(crate) enum Wanted {
 }
 
 /// The locks for an address in a network, or outside all of them.
-pub(crate) fn lock(locks: Locks, network: Option<&NetworkName>, wanted: Wanted) -> Locks {
+pub(crate) fn lock(locks: Locks, network: Option<&NetworkName>, wanted: NicRequest) -> Locks {
     let locks = match wanted {
         // No node may get the address in the meantime.
-        Wanted::Address(ip) => locks.exclusive(LockName::Ip(ip)).shared(LockName::NodeAddresses),
-        Wanted::Pool => locks.shared(LockName::NodeAddresses),
-        Wanted::None => locks,
+        NicRequest::Address(ip) => locks.exclusive(LockName::Ip(ip)).shared(LockName::NodeAddresses),
+        NicRequest::Pool => locks.shared(LockName::NodeAddresses),
+        NicRequest::None => locks,
     };
     match (network, wanted) {
-        (Some(network), Wanted::Pool) => {
+        (Some(network), NicRequest::Pool) => {
             locks.exclusive(LockName::Network(network)).shared(LockName::InstanceNetworks)
         }
-        (Some(network), Wanted::Address(_) | Wanted::None) => {
+        (Some(network), NicRequest::Address(_) | NicRequest::None) => {
             locks.shared(LockName::Network(network)).shared(LockName::InstanceNetworks)
         }
-        (None, Wanted::Address(_)) => locks.shared(LockName::Subnets),
-        (None, Wanted::Pool | Wanted::None) => locks,
+        (None, NicRequest::Address(_)) => locks.shared(LockName::Subnets),
+        (None, NicRequest::Pool | NicRequest::None) => locks,
     }
 }
 
@@ -88,27 +88,27 @@ pub(crate) fn node_for(cluster: &Cluster, instance: &Instance, node: &NodeName) 
 pub(crate) fn address(
     given: CheckInput<'_>,
     network: Option<&Network>,
-    wanted: Wanted,
+    wanted: NicRequest,
     own: &InstanceName,
 ) -> Result<Option<IpAddr>, Refusal> {
     let cluster = given.cluster;
     match (wanted, network) {
-        (Wanted::None, _) => Ok(None),
-        (Wanted::Pool, None) => {
+        (NicRequest::None, _) => Ok(None),
+        (NicRequest::Pool, None) => {
             Err(Refusal("an address from the pool is one of a network: name it (--network)".to_owned()))
         }
-        (Wanted::Pool, Some(network)) => match cluster.free_addresses(network).next() {
+        (NicRequest::Pool, Some(network)) => match cluster.free_addresses(network).next() {
             Some(ip) => Ok(Some(ip.into())),
             None => {
                 Err(Refusal(format!("network {} ({}) has no free address", network.name, network.subnet)))
             }
         },
-        (Wanted::Address(ip), Some(network)) => {
+        (NicRequest::Address(ip), Some(network)) => {
             fits(network, ip)?;
             addresses::instance_address_free(cluster, ip, own)?;
             Ok(Some(ip))
         }
-        (Wanted::Address(ip), None) => {
+        (NicRequest::Address(ip), None) => {
             addresses::instance_address_free(cluster, ip, own)?;
             match cluster.networks.values().find(|network| network.contains(ip)) {
                 Some(network) => Err(Refusal(format!(

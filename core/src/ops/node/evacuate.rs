@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{Leave, Leaving, Load, Relocation, primary_after};
+use super::relocate::{FailoverOptions, Load, Relocation, RelocationRequest, primary_after};
 use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -85,7 +85,7 @@ impl Operation for NodeEvacuate {
         hooks1: None,
         hooks2: None,
     };
-    type Checked = Leaving;
+    type Checked = RelocationRequest;
 
     fn target(&self) -> String {
         self.name.to_string()
@@ -103,7 +103,7 @@ impl Operation for NodeEvacuate {
         }
     }
 
-    fn check(&self, given: CheckInput<'_>) -> Result<Leaving, Refusal> {
+    fn check(&self, given: CheckInput<'_>) -> Result<RelocationRequest, Refusal> {
         let cluster = given.cluster;
         common::node(cluster, &self.name)?;
         if let Some(node) = &self.new_secondary {
@@ -117,7 +117,7 @@ impl Operation for NodeEvacuate {
             }
             common::node_for_instances(cluster, node)?;
         }
-        let leave = Leave { ignore_consistency: self.ignore_consistency, fenced: self.fenced };
+        let leave = FailoverOptions { ignore_consistency: self.ignore_consistency, fenced: self.fenced };
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
         if self.which != EvacuationScope::Secondaries {
             for instance in cluster.primaries_on(&self.name) {
@@ -138,7 +138,7 @@ impl Operation for NodeEvacuate {
         relocation.leaving(&self.name, self.ignore_unmovable)
     }
 
-    fn plan(&self, _given: CheckInput<'_>, leaving: &Leaving) -> Plan {
+    fn plan(&self, _given: CheckInput<'_>, leaving: &RelocationRequest) -> Plan {
         leaving.plan()
     }
 

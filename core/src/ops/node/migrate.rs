@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{Leave, Leaving, Load, Relocation};
+use super::relocate::{FailoverOptions, Load, Relocation, RelocationRequest};
 use crate::{
     hooks::Env,
     locks::{LockName, Locks},
@@ -32,7 +32,7 @@ impl Operation for NodeMigrate {
         hooks1: None,
         hooks2: Some(HookRow::both("node-migrate", "OP_NODE_MIGRATE", hooks::MASTER)),
     };
-    type Checked = Leaving;
+    type Checked = RelocationRequest;
 
     fn target(&self) -> String {
         self.name.to_string()
@@ -47,23 +47,23 @@ impl Operation for NodeMigrate {
         Locks::within_cluster().exclusive(LockName::Node(&self.name))
     }
 
-    fn check(&self, given: CheckInput<'_>) -> Result<Leaving, Refusal> {
+    fn check(&self, given: CheckInput<'_>) -> Result<RelocationRequest, Refusal> {
         let cluster = given.cluster;
         common::node_online(cluster, &self.name)?;
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
         for instance in cluster.primaries_on(&self.name) {
-            relocation.leave_primary(given, instance, Leave::default(), &mut load);
+            relocation.leave_primary(given, instance, FailoverOptions::default(), &mut load);
         }
         relocation.leaving(&self.name, self.ignore_unmovable)
     }
 
-    fn hooks(&self, given: CheckInput<'_>, _leaving: &Leaving) -> Hooks {
+    fn hooks(&self, given: CheckInput<'_>, _leaving: &RelocationRequest) -> Hooks {
         let node = hooks::node_before(given, &self.name).clone();
         Hooks::on_master(given, HookObject::Node(Box::new(node)))
             .with(Env::new().boolean("ALLOW_RUNTIME_CHANGES", false))
     }
 
-    fn plan(&self, _given: CheckInput<'_>, leaving: &Leaving) -> Plan {
+    fn plan(&self, _given: CheckInput<'_>, leaving: &RelocationRequest) -> Plan {
         leaving.plan()
     }
 

@@ -17,7 +17,7 @@ const FOLLOW_UPS_MAX: usize = 1_000;
 
 /// What an operator says of all failovers.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Leave {
+pub(crate) struct FailoverOptions {
     /// Goes on from copies that miss writes.
     pub(crate) ignore_consistency: bool,
     /// The node, which is marked offline, runs nothing any more.
@@ -38,7 +38,7 @@ impl Relocation {
         &mut self,
         given: CheckInput<'_>,
         instance: &Instance,
-        leave: Leave,
+        leave: FailoverOptions,
         load: &mut Load,
     ) -> Option<usize> {
         match leave_job(given, instance, leave, load) {
@@ -85,7 +85,11 @@ impl Relocation {
 
     /// All jobs. If something speaks against one of them nothing is begun, unless whoever asks lets those stay that can't
     /// leave.
-    pub(crate) fn leaving(self, node: &NodeName, ignore_unmovable: bool) -> Result<Leaving, Refusal> {
+    pub(crate) fn leaving(
+        self,
+        node: &NodeName,
+        ignore_unmovable: bool,
+    ) -> Result<RelocationRequest, Refusal> {
         let nothing_leaves = self.jobs.is_empty() && !self.refused.is_empty();
         if nothing_leaves || (!self.refused.is_empty() && !ignore_unmovable) {
             let hint = if nothing_leaves { "" } else { " (--ignore-unmovable moves the others)" };
@@ -99,18 +103,18 @@ impl Relocation {
             )));
         }
         let warnings = self.refused.iter().map(|why| format!("stays on {node}: {why}")).collect();
-        Ok(Leaving { jobs: self.jobs, warnings })
+        Ok(RelocationRequest { jobs: self.jobs, warnings })
     }
 }
 
 /// What is asked for, and what is told of the rest.
 #[derive(Debug)]
-pub struct Leaving {
+pub struct RelocationRequest {
     jobs: Vec<FollowUp>,
     warnings: Vec<String>,
 }
 
-impl Leaving {
+impl RelocationRequest {
     /// A plan of this alone.
     pub(crate) fn plan(&self) -> Plan {
         Plan { follow_ups: self.jobs.clone(), warnings: self.warnings.clone(), ..Plan::new() }
@@ -121,7 +125,7 @@ impl Leaving {
 fn leave_job(
     given: CheckInput<'_>,
     instance: &Instance,
-    leave: Leave,
+    leave: FailoverOptions,
     load: &mut Load,
 ) -> Result<Op, Refusal> {
     let is_away = common::node(given.cluster, &instance.primary)?.offline;
@@ -147,7 +151,7 @@ fn leave_job(
         op.check(given)?;
         return Ok(Op::InstanceMigrate(op));
     }
-    let Leave { ignore_consistency, fenced } = leave;
+    let FailoverOptions { ignore_consistency, fenced } = leave;
     let op = InstanceFailover { instance: name, node, ignore_consistency, fenced, shutdown_timeout_s: None };
     op.check(given)?;
     Ok(Op::InstanceFailover(op))

@@ -17,7 +17,7 @@ const OFFICE: &str = "office";
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Office {
+enum Leadership {
     Active,
     Retired { successor: String },
 }
@@ -38,7 +38,7 @@ pub(crate) fn keys_from_ca_files(
 /// Removes the store of a former master, which must not become a second one, and returns whether it did. `copy` has it all.
 pub(super) fn remove_if_retired(store: &Path, copy: &Path) -> Result<bool, UpgradeError> {
     let office = Reader::open(store)?.record(OFFICE)?.map(|text| decode(OFFICE, &text)).transpose()?;
-    let Some(Office::Retired { successor }) = office else { return Ok(false) };
+    let Some(Leadership::Retired { successor }) = office else { return Ok(false) };
     // The store goes first: after a crash the next start would replace the copy by one without the CA.
     remove_database(store)?;
     remove_files_before_raft(store.parent().unwrap_or(store))?;

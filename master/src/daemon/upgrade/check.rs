@@ -7,7 +7,7 @@ use crate::{
     leader::{
         enrol::{PendingHost, Token},
         hookset::HookSetRecord,
-        host_facts::KeptFacts,
+        host_facts::StoredFacts,
     },
     pki::{ca::Issued, cluster_keys::ClusterKeys},
     store::{ClusterRecordError, Records, ValueError, cluster_from, decode, jobs_from, keys, with_prefix},
@@ -23,7 +23,7 @@ pub(crate) fn check_records(records: &Records) -> Result<(), ClusterRecordError>
     check::<QueueState>(records, keys::QUEUE)?;
     check::<HookSetRecord>(records, keys::HOOK_SET)?;
     check::<ClusterKeys>(records, keys::CLUSTER_KEYS)?;
-    check::<KeptFacts>(records, keys::HOST_FACTS)?;
+    check::<StoredFacts>(records, keys::HOST_FACTS)?;
     check::<Token>(records, keys::TOKEN)?;
     check::<PendingHost>(records, keys::PENDING)?;
     Ok(check::<Issued>(records, keys::ISSUED)?)

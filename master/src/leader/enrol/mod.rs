@@ -26,7 +26,7 @@ mod wire_tests;
 pub use self::{
     pending::{FACTS_MAX, PENDING_LIFETIME, PENDING_MAX, PendingHost, SignedHost},
     services::{ENROL_BYTES_MAX, token_server},
-    state::{EnrolError, Enrolment, Wall},
+    state::{EnrolError, Enrolment, WallClock},
     token::{TOKEN_LIFETIME, TOKEN_LIFETIME_MAX, TOKENS_MAX, Token},
 };
 pub(crate) use services::enrolment_server;

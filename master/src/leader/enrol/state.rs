@@ -23,13 +23,13 @@ use crate::{
     leader::cluster_handle::ClusterHandle,
     pki::{
         accepted_certificates::AcceptedCertificates,
-        cluster_keys::{KeyError, KeyKeeper},
+        cluster_keys::{KeyError, KeyManager},
     },
     store::{Batch, RecordWriter, Records, ValueError, WriteError, decode, encode, keys, with_prefix},
 };
 
 /// The wall clock: milliseconds since 1970.
-pub type Wall = Arc<dyn Fn() -> u64 + Send + Sync>;
+pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// Why a host can't be enrolled or signed for.
 #[derive(Debug, thiserror::Error)]
@@ -87,13 +87,13 @@ pub(super) struct State {
 
 /// Tokens and pending hosts.
 pub struct Enrolment {
-    ca: Arc<KeyKeeper>,
+    ca: Arc<KeyManager>,
     accepted: Arc<AcceptedCertificates>,
     writer: Arc<dyn RecordWriter>,
     handle: ClusterHandle,
     /// Where hosts reach this master.
     address: SocketAddr,
-    wall: Wall,
+    wall: WallClock,
     state: Mutex<State>,
     /// Held during a change: from looking at the state to having it as the records are.
     changing: tokio::sync::Mutex<()>,
@@ -105,12 +105,12 @@ pub struct Enrolment {
 impl Enrolment {
     /// Nothing is pending; [`Enrolment::load`] follows where there are records.
     pub fn new(
-        ca: Arc<KeyKeeper>,
+        ca: Arc<KeyManager>,
         accepted: Arc<AcceptedCertificates>,
         writer: Arc<dyn RecordWriter>,
         handle: ClusterHandle,
         address: SocketAddr,
-        wall: Wall,
+        wall: WallClock,
     ) -> Arc<Self> {
         Arc::new(Self {
             ca,

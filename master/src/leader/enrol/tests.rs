@@ -34,7 +34,7 @@ use crate::{
     leader::cluster_handle::ClusterHandle,
     pki::{
         accepted_certificates::AcceptedCertificates,
-        cluster_keys::{KeyKeeper, tests::keeper},
+        cluster_keys::{KeyManager, tests::keeper},
     },
     store::{Batch, MemoryStore, RecordWriter, Records, Store, WriteError, keys},
 };
@@ -62,7 +62,7 @@ impl RecordWriter for Writer {
 }
 
 pub(super) struct World {
-    pub(super) ca: Arc<KeyKeeper>,
+    pub(super) ca: Arc<KeyManager>,
     writer: Arc<Writer>,
     pub(super) cluster: Uuid,
     handle: ClusterHandle,
@@ -134,7 +134,7 @@ impl World {
 }
 
 fn start(
-    ca: &Arc<KeyKeeper>,
+    ca: &Arc<KeyManager>,
     writer: &Arc<Writer>,
     handle: &ClusterHandle,
     clock: &Arc<AtomicU64>,
@@ -142,7 +142,7 @@ fn start(
 ) -> (Arc<AcceptedCertificates>, Arc<Enrolment>) {
     let accepted = Arc::new(AcceptedCertificates::new(connections.clone()));
     let clock = clock.clone();
-    let wall: Wall = Arc::new(move || clock.load(Ordering::SeqCst));
+    let wall: WallClock = Arc::new(move || clock.load(Ordering::SeqCst));
     (
         accepted.clone(),
         Enrolment::new(

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use muster_core::names::NodeName;
 use muster_proto::{
     transport::{
-        ClientTls, Expect, TlsState, common_services, connect_tls, new_key_and_csr, ping, serve_tls,
+        ClientTls, ExpectedPeer, TlsState, common_services, connect_tls, new_key_and_csr, ping, serve_tls,
     },
     v1::{
         CollectRequest, CreateTokenRequest, EnrolRequest, collect_event::Event,
@@ -80,7 +80,7 @@ async fn a_host_joins_and_is_out_with_the_withdrawal() {
     let trust = issued.trust.unwrap();
     assert_eq!(trust, world.ca.trust().unwrap());
     let own = TlsState::new(&trust.ca_pem, &issued.certificate_pem, &key).unwrap();
-    let tls = ClientTls::new(&own, Expect::Master { cluster: world.cluster });
+    let tls = ClientTls::new(&own, ExpectedPeer::Master { cluster: world.cluster });
     let member = connect_tls(address, &tls).await.unwrap();
     ping(&member).await.unwrap();
     let fingerprint = world.enrolment.list()[0].signed.as_ref().unwrap().fingerprint;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::nodes::{NodeClient, SetAttempt};
 
-pub(crate) struct Compared {
+pub(crate) struct SetComparison {
     pub(crate) answer: v1::DiffHookSetsResponse,
     /// Those among them that were being brought a set while they were asked: what was found of them need not last.
     pub(crate) unsettled: BTreeSet<String>,
@@ -36,7 +36,7 @@ pub(crate) async fn compare(
     sets: &Arc<HookSets>,
     cluster: &Cluster,
     only: Option<&BTreeSet<NodeName>>,
-) -> Compared {
+) -> SetComparison {
     let nodes = asked_nodes(cluster, only);
     let before = sets.record();
     let moments = |record: &HookSetRecord| -> Vec<Moment> {
@@ -60,7 +60,7 @@ pub(crate) async fn compare(
             ..asked
         }
     });
-    Compared {
+    SetComparison {
         unsettled: unsettled.map(|(node, _)| node.name.to_string()).collect(),
         answer: v1::DiffHookSetsResponse {
             digest: after.cluster.map(|digest| digest.to_string()),

@@ -20,7 +20,7 @@ mod sync;
 mod watch;
 
 pub(crate) use assignments::{HookSetRecord, HookSets};
-pub(crate) use diff::{Compared, compare, diff};
+pub(crate) use diff::{SetComparison, compare, diff};
 pub(crate) use reconciler::{before_hooks, keep};
-pub(crate) use sync::{SyncFailure, Wish, sync};
+pub(crate) use sync::{SyncFailure, SyncRequest, sync};
 pub(crate) use watch::{Changes, keep_on_change};

@@ -16,7 +16,9 @@ use tonic::Code;
 use uuid::Uuid;
 
 use super::assignments::HookSets;
-use crate::nodes::{BeforeHooks, Brought, CallError, NodeClient, SetAsk, SetAttempt, SetOffer};
+use crate::nodes::{
+    BeforeHooks, CallError, NodeClient, SetAttempt, SetOffer, SetSyncOptions, SetSyncOutcome,
+};
 
 /// How often it is looked whether a node has what it should; that costs nothing.
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
@@ -32,7 +34,7 @@ const BUSY_PAUSE: Duration = Duration::from_secs(10);
 const USER: &str = "muster-masterd";
 
 /// Why a node did not take a set.
-fn refusal(brought: &Result<Brought, CallError>) -> Option<String> {
+fn refusal(brought: &Result<SetSyncOutcome, CallError>) -> Option<String> {
     match brought {
         Ok(brought) => brought.refused.clone(),
         // It refused this master, and not the set.
@@ -62,8 +64,8 @@ pub(super) async fn bring(
     client: &NodeClient,
     turn: &OwnedMutexGuard<()>,
     offer: &SetOffer,
-    ask: &SetAsk,
-) -> Result<Brought, CallError> {
+    ask: &SetSyncOptions,
+) -> Result<SetSyncOutcome, CallError> {
     let _permit = sets.bringing.acquire().await.expect("nobody closes it");
     let brought = client.bring_set(turn, offer, ask).await;
     match &brought {
@@ -179,14 +181,14 @@ async fn bring_wanted(sets: &Arc<HookSets>, client: &NodeClient, turn: OwnedMute
         }
         Err(error) => return tracing::error!(%error, "the cluster's hook set was not read"),
     };
-    let ask = SetAsk { full: false, policy: cluster.hooks.clone(), env: sync_env(&cluster, USER) };
+    let ask = SetSyncOptions { full: false, policy: cluster.hooks.clone(), env: sync_env(&cluster, USER) };
     let brought = bring(sets, client, &turn, &offer, &ask).await;
     let (node, set) = (client.name(), wanted.short());
     match brought {
-        Ok(Brought { refused: Some(reason), .. }) => {
+        Ok(SetSyncOutcome { refused: Some(reason), .. }) => {
             tracing::warn!(%node, set, reason, "the node does not take the hook set")
         }
-        Ok(Brought { switched: true, files, bytes, .. }) => {
+        Ok(SetSyncOutcome { switched: true, files, bytes, .. }) => {
             tracing::info!(%node, set, files, bytes, "the node was brought the cluster's hook set");
         }
         Ok(_) => tracing::debug!(%node, set, "the node has the cluster's hook set"),

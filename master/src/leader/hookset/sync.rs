@@ -23,13 +23,13 @@ use super::{
     reconciler,
     source::{SourceError, read_source},
 };
-use crate::nodes::{Brought, CallError, NodeClient, SetAsk, SetOffer};
+use crate::nodes::{CallError, NodeClient, SetOffer, SetSyncOptions, SetSyncOutcome};
 
 /// Reading and checking the directory: 64 MiB at most, but perhaps from another host.
 const READ_LIMIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
-pub(crate) struct Wish {
+pub(crate) struct SyncRequest {
     /// None for all.
     pub(crate) nodes: Option<BTreeSet<NodeName>>,
     /// All files are sent.
@@ -131,7 +131,7 @@ type EventSender = mpsc::Sender<v1::sync_hook_set_event::Event>;
 /// When no node has got it by this, but perhaps the one on the master's own host.
 pub(crate) async fn sync(
     sets: &Arc<HookSets>,
-    wish: &Wish,
+    wish: &SyncRequest,
     events: &EventSender,
 ) -> Result<v1::HookSetDone, SyncFailure> {
     let Ok(turn) = Arc::clone(&sets.turn).try_lock_owned() else {
@@ -154,7 +154,7 @@ type Turn = Arc<OwnedMutexGuard<()>>;
 
 async fn sync_in_turn(
     sets: &Arc<HookSets>,
-    wish: &Wish,
+    wish: &SyncRequest,
     events: &EventSender,
     turn: &Turn,
 ) -> Result<v1::HookSetDone, SyncFailure> {
@@ -186,7 +186,11 @@ async fn sync_in_turn(
         return Ok(v1::HookSetDone::default());
     }
     let _spreading = sets.spread();
-    let ask = SetAsk { full: wish.full, policy: cluster.hooks.clone(), env: sync_env(&cluster, &wish.user) };
+    let ask = SetSyncOptions {
+        full: wish.full,
+        policy: cluster.hooks.clone(),
+        env: sync_env(&cluster, &wish.user),
+    };
     let record = sets.record().after(offer.digest, &cluster, wish.nodes.as_ref());
     let mut done = v1::HookSetDone { nodes: u32::try_from(targets.len()).unwrap_or(u32::MAX), behind: 0 };
     let own_node = sets.handle.nodes.local();
@@ -228,7 +232,7 @@ async fn send_files(offer: &SetOffer, events: &EventSender) -> Result<(), SyncFa
     Ok(())
 }
 
-fn targets(cluster: &Cluster, wish: &Wish) -> Result<BTreeSet<NodeName>, SyncFailure> {
+fn targets(cluster: &Cluster, wish: &SyncRequest) -> Result<BTreeSet<NodeName>, SyncFailure> {
     let Some(named) = &wish.nodes else {
         let online = cluster.nodes.values().filter(|node| !node.offline);
         return Ok(online.map(|node| node.name.clone()).collect());
@@ -289,13 +293,13 @@ fn findings(set: &HookSet, store: &muster_host::HookStore, version: HooksVersion
 async fn own_node_first(
     sets: &Arc<HookSets>,
     offer: &SetOffer,
-    ask: &SetAsk,
+    ask: &SetSyncOptions,
     record: HookSetRecord,
-) -> Result<Brought, SyncFailure> {
+) -> Result<SetSyncOutcome, SyncFailure> {
     let local = sets.handle.nodes.local();
     let turn = local.set_turn().await;
     match local.bring_set(&turn, offer, ask).await {
-        Ok(Brought { refused: Some(reason), .. }) => Err(SyncFailure::Refused(reason)),
+        Ok(SetSyncOutcome { refused: Some(reason), .. }) => Err(SyncFailure::Refused(reason)),
         Ok(brought) => {
             write_record(sets, record).await?;
             reconciler::remember(&local, offer.digest, None);
@@ -315,8 +319,8 @@ async fn bring(
     sets: &Arc<HookSets>,
     name: &NodeName,
     offer: &SetOffer,
-    ask: &SetAsk,
-) -> (NodeName, Result<Brought, CallError>) {
+    ask: &SetSyncOptions,
+) -> (NodeName, Result<SetSyncOutcome, CallError>) {
     let brought = async {
         let client: NodeClient = sets.handle.nodes.node(name)?;
         reconciler::bring(sets, &client, &client.set_turn().await, offer, ask).await
@@ -324,7 +328,7 @@ async fn bring(
     (name.clone(), brought.await)
 }
 
-fn node_event(name: &NodeName, brought: &Result<Brought, CallError>) -> v1::HookSetNode {
+fn node_event(name: &NodeName, brought: &Result<SetSyncOutcome, CallError>) -> v1::HookSetNode {
     let node = v1::HookSetNode { node: name.to_string(), ..v1::HookSetNode::default() };
     match brought {
         Ok(brought) => v1::HookSetNode {

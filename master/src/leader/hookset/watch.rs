@@ -14,7 +14,7 @@ use tokio::{sync::mpsc, time::sleep};
 
 use super::{
     assignments::HookSets,
-    sync::{SyncFailure, Wish, sync},
+    sync::{SyncFailure, SyncRequest, sync},
 };
 
 /// How often the directory is looked at; a change counts when it has stood for as long.
@@ -128,7 +128,7 @@ async fn has_cluster(sets: &HookSets) {
 async fn synced(sets: &Arc<HookSets>) -> Result<(), SyncFailure> {
     let (told, nobody) = mpsc::channel(1);
     drop(nobody);
-    let wish = Wish {
+    let wish = SyncRequest {
         nodes: None,
         full: false,
         only_new: true,

@@ -191,7 +191,7 @@ async fn the_watch_and_the_facts_come_back_with_the_daemon() {
     // A new epoch: everybody is greeted again.
     let greeted = node.calls().iter().filter(|call| *call == "hello").count();
     let office =
-        super::super::Office { cluster: Some(cluster_uuid()), epoch: 4, serial: 9, ..Default::default() };
+        super::super::Leadership { cluster: Some(cluster_uuid()), epoch: 4, serial: 9, ..Default::default() };
     registry.set_office(office);
     node.called("hello", greeted + 1).await;
     registry.clear();

@@ -12,7 +12,7 @@ use muster_core::{
 use muster_proto::{transport::Keepalive, v1};
 use uuid::Uuid;
 
-use super::super::{Limits, NodeRegistry, Office, RunHooks, Settings};
+use super::super::{Leadership, Limits, NodeRegistry, RunHooks, Settings};
 use crate::driver::view::View;
 
 /// No wait of a test takes longer; a test that gets here has failed.
@@ -85,7 +85,7 @@ pub(super) fn registry(socket: &Path, limits: Limits) -> NodeRegistry {
         view: Arc::new(view()),
         host_told: Arc::new(|_, _| {}),
     });
-    registry.set_office(Office {
+    registry.set_office(Leadership {
         cluster: Some(CLUSTER.parse().unwrap()),
         epoch: 3,
         serial: 7,

@@ -16,10 +16,10 @@ use muster_proto::{
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::driver::hook_progress::HookNews;
+use crate::driver::hook_progress::HookUpdate;
 
 use super::{
-    super::{CallError, Limits, Office, OnNews, OnProgress, Progress, RunHooks},
+    super::{CallError, Leadership, Limits, OnHookUpdate, OnProgress, Progress, RunHooks},
     fixture::{answered, facts, name, not_reached, outcomes, patient, pre, registry, short, within},
     proxy::Proxy,
     server::TestNode,
@@ -33,10 +33,10 @@ async fn results_travel_script_by_script_and_every_call_has_its_context() {
     let _serving = node.serve(&socket);
     let registry = registry(&socket, Limits::default());
     let told = Arc::new(Mutex::new(Vec::new()));
-    let on_news: OnNews = {
+    let on_news: OnHookUpdate = {
         let (told, node) = (told.clone(), node.clone());
         Arc::new(move |news| {
-            let HookNews::Ended(script) = news else { return };
+            let HookUpdate::Ended(script) = news else { return };
             told.lock().unwrap().push(script.name.clone());
             // The run goes on only after its first script was heard of.
             if script.name == "10-a" {
@@ -193,7 +193,7 @@ async fn a_refusal_of_this_masters_own_earlier_epoch_names_no_newer_master() {
     let _serving = node.serve(&socket);
     let registry = registry(&socket, Limits::default());
     let own = 9;
-    registry.set_office(Office { cluster: Some(Uuid::nil()), epoch: own, ..Office::default() });
+    registry.set_office(Leadership { cluster: Some(Uuid::nil()), epoch: own, ..Leadership::default() });
     for (seen, expected) in [(own, None), (own - 1, None), (own + 1, Some(own + 1))] {
         node.refuse("*", over(seen));
         let answer = within(registry.local().hello(true)).await;
@@ -242,10 +242,10 @@ async fn a_lost_connection_is_made_again_and_the_run_joined_by_its_call_id() {
     let proxy = Arc::new(Proxy::new(&through, &socket));
     let registry = registry(&through, patient());
     let told = Arc::new(Mutex::new(Vec::new()));
-    let on_news: OnNews = {
+    let on_news: OnHookUpdate = {
         let (told, proxy) = (told.clone(), proxy.clone());
         Arc::new(move |news| {
-            let HookNews::Ended(script) = news else { return };
+            let HookUpdate::Ended(script) = news else { return };
             told.lock().unwrap().push(script.name.clone());
             if script.name == "10-a" {
                 proxy.cut();
@@ -306,8 +306,8 @@ async fn r3_scripts_reported_before_a_loss_are_kept() {
     let serving = node.serve(&socket);
     let registry = registry(&socket, short());
     let (heard, mut hearing) = tokio::sync::mpsc::unbounded_channel();
-    let on_news: OnNews = Arc::new(move |news| {
-        if let HookNews::Ended(script) = news {
+    let on_news: OnHookUpdate = Arc::new(move |news| {
+        if let HookUpdate::Ended(script) = news {
             heard.send(script.name.clone()).unwrap();
         }
     });

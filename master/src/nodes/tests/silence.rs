@@ -10,10 +10,10 @@ use muster_proto::transport::Keepalive;
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use uuid::Uuid;
 
-use crate::driver::hook_progress::HookNews;
+use crate::driver::hook_progress::HookUpdate;
 
 use super::{
-    super::{CallError, Limits, OnNews},
+    super::{CallError, Limits, OnHookUpdate},
     fixture::{answered, name, not_reached, outcomes, patient, pre, registry, short, within},
     proxy::Proxy,
     server::TestNode,
@@ -91,10 +91,10 @@ async fn r3_frozen_in_the_middle_of_a_script_is_given_up_with_the_real_limits() 
     let _serving = node.serve(&socket);
     let proxy = Arc::new(Proxy::new(&through, &socket));
     let registry = registry(&through, Limits::default());
-    let on_news: OnNews = {
+    let on_news: OnHookUpdate = {
         let proxy = proxy.clone();
         Arc::new(move |news| {
-            if let HookNews::Ended(_) = news {
+            if let HookUpdate::Ended(_) = news {
                 proxy.freeze();
             }
         })

@@ -18,8 +18,8 @@ impl RecordWriter for Written {
 }
 
 /// The keys of a cluster, as a master that starts finds them.
-pub(crate) fn keeper(cluster: Uuid, now_ms: u64) -> KeyKeeper {
-    let keeper = KeyKeeper::new(Arc::new(Written));
+pub(crate) fn keeper(cluster: Uuid, now_ms: u64) -> KeyManager {
+    let keeper = KeyManager::new(Arc::new(Written));
     keeper.hold(Some(ClusterKeys::create(cluster, now_ms).unwrap())).unwrap();
     keeper
 }

@@ -4,7 +4,7 @@ use muster_core::lint::Finding;
 use muster_proto::v1;
 
 use super::Findings;
-use crate::nodes::inactive_scripts::IdleScripts;
+use crate::nodes::inactive_scripts::InactiveScripts;
 
 /// Why an entry of a hook directory does not run, and what to do, unless it is plain that it is not meant to.
 fn skipped_unawares(entry: &v1::SkippedEntry) -> Option<&'static str> {
@@ -61,7 +61,7 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
         }
     }
     carriage_return_findings(hooks, list, findings);
-    if let Some(idle) = IdleScripts::find(list, &hooks.unused) {
+    if let Some(idle) = InactiveScripts::find(list, &hooks.unused) {
         // A guard that everybody takes for granted.
         match idle.has_guards {
             true => findings.error("node", node, "ENODEHOOKS", idle.text),

@@ -31,7 +31,7 @@ use super::{
         versions::{candidate_findings, version_findings},
     },
 };
-use crate::leader::{cluster_handle::ClusterHandle, hookset, state::Term};
+use crate::leader::{cluster_handle::ClusterHandle, hookset, state::LeaderState};
 
 /// Clocks that differ by more are a finding, in milliseconds.
 const SKEW_MS_MAX: u64 = 5_000;
@@ -71,7 +71,7 @@ impl Findings {
 ///
 /// # Errors
 /// When there is no cluster here, or it is destroyed meanwhile.
-pub(crate) async fn verify(term: &Term) -> Result<v1::VerifyResponse, Status> {
+pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Status> {
     let before = term.handle.cluster()?;
     let busy = Busy::begin(&term.handle.view);
     let online: Vec<_> = before.nodes.values().filter(|node| !node.offline).collect();
@@ -115,7 +115,7 @@ pub(crate) async fn verify(term: &Term) -> Result<v1::VerifyResponse, Status> {
     })
 }
 
-fn cluster_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
+fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
     for (id, cleanup) in &cluster.cleanups {
         if let Some(error) = &cleanup.last_error {
             let (what, tries) = (&cleanup.what, counted(cleanup.attempts, "time"));
@@ -155,7 +155,7 @@ fn cluster_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
 }
 
 /// What a cluster of this size could have and has not.
-fn advice(term: &Term, cluster: &Cluster) -> Option<String> {
+fn advice(term: &LeaderState, cluster: &Cluster) -> Option<String> {
     let (candidates, nodes) = (term.candidate.copies().len(), cluster.nodes.len());
     (candidates < CANDIDATES_MIN && nodes >= CANDIDATES_MIN).then(|| {
         format!(
@@ -167,7 +167,7 @@ fn advice(term: &Term, cluster: &Cluster) -> Option<String> {
 }
 
 /// Keys that somebody may have who must not, and those that come to an end.
-fn key_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
+fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
     let (days, keys) = (term.authority.days_left(wall_clock_ms()).unwrap_or(0), &term.authority);
     let again = "gnt-cluster renew-certs --new-ca";
     if days < CA_DAYS_MIN {
@@ -196,7 +196,7 @@ fn key_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
     }
 }
 
-fn node_findings(term: &Term, cluster: &Cluster, node: &Node, busy: &Busy, findings: &mut Findings) {
+fn node_findings(term: &LeaderState, cluster: &Cluster, node: &Node, busy: &Busy, findings: &mut Findings) {
     let name = &node.name;
     if let (Some(_), Some(why)) = (term.handle.nodes.newer_epoch(name), term.handle.nodes.not_reached(name)) {
         return findings.error("node", name, "ENODEEPOCH", why);
@@ -346,8 +346,8 @@ fn file_findings(
 
 /// Nodes that do not use the set that they should; one that is not reached is a finding already, and of one that was being
 /// brought a set nothing can be said.
-fn hook_set_findings(cluster: &Cluster, sets: &hookset::Compared, findings: &mut Findings) {
-    let hookset::Compared { answer: sets, unsettled } = sets;
+fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison, findings: &mut Findings) {
+    let hookset::SetComparison { answer: sets, unsettled } = sets;
     if let Some(problem) = &sets.problem {
         let text =
             format!("the master can't bring the cluster's hook set to a node: {problem}; run gnt-hooks sync");
@@ -472,7 +472,7 @@ mod tests {
         let set = v1::NodeHookSet { node: "node2".to_owned(), used, wanted, ..v1::NodeHookSet::default() };
         let answer = v1::DiffHookSetsResponse { nodes: vec![set], ..v1::DiffHookSetsResponse::default() };
         let mut findings = Findings::default();
-        let compared = hookset::Compared { answer, unsettled: BTreeSet::new() };
+        let compared = hookset::SetComparison { answer, unsettled: BTreeSet::new() };
         hook_set_findings(&cluster, &compared, &mut findings);
         let text = "node2 ENODEHOOKSET: uses the hook set 010101010101, and should use 020202020202";
         assert_eq!(texts(findings), [text]);

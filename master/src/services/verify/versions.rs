@@ -5,7 +5,7 @@ use muster_host::{VERSION, is_older_release};
 use muster_proto::{convert::releases::daemon_releases, v1};
 
 use super::Findings;
-use crate::leader::state::Term;
+use crate::leader::state::LeaderState;
 
 /// A copy of the configuration that lacks more changes than this does not keep up.
 const COPY_BEHIND_MAX: u64 = 1_000;
@@ -25,7 +25,7 @@ pub(super) fn version_findings(
 }
 
 /// Names the copies of the configuration that would be missing if the master's host were lost.
-pub(super) fn candidate_findings(term: &Term, cluster: &Cluster, findings: &mut Findings) {
+pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
     let copies = term.candidate.copies();
     for node in cluster.nodes.values().filter(|node| node.master_candidate && !node.offline) {
         if !copies.contains_key(node.name.as_str()) {
@@ -54,7 +54,7 @@ pub(super) fn candidate_findings(term: &Term, cluster: &Cluster, findings: &mut 
     }
 }
 
-fn is_outdated(term: &Term, cluster: &Cluster, node: &str) -> bool {
+fn is_outdated(term: &LeaderState, cluster: &Cluster, node: &str) -> bool {
     let name = cluster.nodes.keys().find(|name| name.as_str() == node);
     let state = name.and_then(|name| term.handle.nodes.state(name));
     state.is_some_and(|(state, _)| {

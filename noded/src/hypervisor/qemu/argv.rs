@@ -27,7 +27,7 @@ pub(crate) struct Machine<'a> {
     pub(crate) boot: Option<&'a Boot>,
     pub(crate) files: &'a GuestFiles,
     pub(crate) sockets: Sockets,
-    pub(crate) begin: Begin,
+    pub(crate) begin: StartMode,
 }
 
 /// How its network card is connected.
@@ -51,7 +51,7 @@ pub(crate) struct Sockets {
 
 /// What a guest does first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Begin {
+pub(crate) enum StartMode {
     Running,
     /// It waits until it is told to.
     Paused,
@@ -100,9 +100,9 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<String> {
         boot(&mut line, kernel);
     }
     match machine.begin {
-        Begin::Running => {}
-        Begin::Paused => line.0.push("-S".to_owned()),
-        Begin::Incoming => {
+        StartMode::Running => {}
+        StartMode::Paused => line.0.push("-S".to_owned()),
+        StartMode::Incoming => {
             line.0.push("-S".to_owned());
             line.option("-incoming", "defer");
         }
@@ -212,7 +212,7 @@ mod tests {
             boot: Some(&boot),
             files: &files,
             sockets: SOCKETS,
-            begin: Begin::Running,
+            begin: StartMode::Running,
         };
         let guest = "00000000-0000-0000-0000-000000000007";
         let expected = format!(
@@ -258,7 +258,8 @@ mod tests {
         assert_eq!(golden(&machine), expected);
         // The same machine, so that it can take another's state: it only begins otherwise.
         let last = "-sandbox on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
-        for (begin, options) in [(Begin::Paused, "-S\n"), (Begin::Incoming, "-S\n-incoming defer\n")] {
+        for (begin, options) in [(StartMode::Paused, "-S\n"), (StartMode::Incoming, "-S\n-incoming defer\n")]
+        {
             let line = golden(&Machine { begin, ..machine.clone() });
             assert_eq!(line, expected.replace(last, &format!("{options}{last}")));
         }
@@ -279,7 +280,7 @@ mod tests {
             boot: None,
             files: &files,
             sockets: SOCKETS,
-            begin: Begin::Incoming,
+            begin: StartMode::Incoming,
         };
         let line = golden(&machine);
         for part in [

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::{
     super::{Boot, GuestSpec, HypervisorError},
     PROGRAM, Qemu, SOCKET_PATH_BYTES_MAX,
-    argv::{self, Begin, Machine, Nic, Sockets},
+    argv::{self, Machine, Nic, Sockets, StartMode},
     file_error,
     files::GuestFiles,
     probe::{self, Accel},
@@ -31,7 +31,7 @@ impl Qemu {
     pub(super) async fn launch(
         &self,
         spec: &GuestSpec,
-        begin: Begin,
+        begin: StartMode,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let instance = spec.guest.uuid;
@@ -67,7 +67,7 @@ impl Qemu {
     fn execute(
         &self,
         spec: &GuestSpec,
-        begin: Begin,
+        begin: StartMode,
         files: &GuestFiles,
     ) -> Result<(Record, Process), HypervisorError> {
         let guest = &spec.guest;

@@ -5,9 +5,9 @@ mod files;
 mod graph;
 mod guest;
 mod launch;
+mod live_migration;
 mod migration;
 mod mirror;
-mod moving;
 mod probe;
 mod record;
 mod snapshot;
@@ -29,14 +29,14 @@ use tokio::{
 use uuid::Uuid;
 
 use self::{
-    argv::Begin,
+    argv::StartMode,
     files::GuestFiles,
     guest::{Guest, State},
     record::{Ended, Record},
 };
 use super::{
-    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, Mirrors, Moves, RunState,
-    all::Places,
+    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors,
+    RunState, all::HypervisorPaths,
 };
 use crate::{
     cancel::Cancel,
@@ -88,11 +88,11 @@ impl Qemu {
     /// Finds the guests that run, and those that ended while no daemon was there. `changed` is called at each change of
     /// a guest's state.
     pub(super) async fn open(
-        places: &Places,
+        places: &HypervisorPaths,
         disks: DiskStores,
         changed: Arc<dyn Fn() + Send + Sync>,
     ) -> Result<Self, HypervisorError> {
-        let Places { run, certificates, users, .. } = places.clone();
+        let HypervisorPaths { run, certificates, users, .. } = places.clone();
         let state = places.state.join("qemu");
         for folder in [&state, &run] {
             fs::create_dir_all(folder).map_err(|source| file_error("make", folder, source))?;
@@ -256,7 +256,7 @@ impl Qemu {
             guest.ended().await;
         };
         let seconds = QUIT_LIMIT.as_secs();
-        timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::StillThere { instance, seconds })
+        timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
     }
 
     /// Makes a guest start anew, by a clean shutdown if it follows within the limit.
@@ -289,7 +289,7 @@ impl Qemu {
     async fn launch_or_none(
         &self,
         spec: &GuestSpec,
-        begin: Begin,
+        begin: StartMode,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let launched = self.launch(spec, begin, cancel).await;
@@ -373,7 +373,7 @@ impl Hypervisor for Qemu {
     }
 
     fn start(&self, spec: &GuestSpec, cancel: &Cancel) -> Result<(), HypervisorError> {
-        let begin = if spec.paused { Begin::Paused } else { Begin::Running };
+        let begin = if spec.paused { StartMode::Paused } else { StartMode::Running };
         self.runtime.block_on(async {
             if let Some(guest) = self.guest(spec.guest.uuid) {
                 if self.still_runs(&guest, cancel).await? && Self::is_current_generation(&guest, spec).await?
@@ -390,7 +390,7 @@ impl Hypervisor for Qemu {
         let guest = self.guest(instance).ok_or(HypervisorError::NotRunning(instance))?;
         self.runtime.block_on(async {
             tokio::select! {
-                resumed = moving::resume(&guest) => resumed,
+                resumed = live_migration::resume(&guest) => resumed,
                 () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
             }
         })
@@ -455,7 +455,7 @@ impl Hypervisor for Qemu {
         Some(self)
     }
 
-    fn moves(&self) -> Result<&dyn Moves, HypervisorError> {
+    fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Ok(self)
     }
 

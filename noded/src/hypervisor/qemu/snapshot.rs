@@ -21,7 +21,7 @@ use super::{
     guest::Guest,
 };
 use crate::{
-    progress::{Progress, Tell, copied},
+    progress::{Progress, ProgressFn, copied},
     qmp::{Qmp, objects},
 };
 
@@ -50,7 +50,7 @@ impl Qemu {
         &self,
         guest: &Guest,
         disks: &[(Uuid, Uuid)],
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         clear(guest, &client).await?;
@@ -94,12 +94,12 @@ impl Qemu {
 }
 
 /// Waits until all copies are made.
-async fn wait(guest: &Guest, client: &Qmp, tell: Tell<'_>) -> Result<(), HypervisorError> {
+async fn wait(guest: &Guest, client: &Qmp, tell: ProgressFn<'_>) -> Result<(), HypervisorError> {
     let begun = Instant::now();
     let mut told: Option<Instant> = None;
     loop {
         let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
-        let now = Copying::parse(&jobs);
+        let now = CopyProgress::parse(&jobs);
         if let Some(words) = now.failed {
             return Err(HypervisorError::Control { instance: guest.record.instance, words });
         }
@@ -117,16 +117,16 @@ async fn wait(guest: &Guest, client: &Qmp, tell: Tell<'_>) -> Result<(), Hypervi
 
 /// How far the jobs are.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Copying {
+struct CopyProgress {
     done: u64,
     total: u64,
     is_done: bool,
     failed: Option<String>,
 }
 
-impl Copying {
+impl CopyProgress {
     fn parse(jobs: &Value) -> Self {
-        let mut copying = Copying { done: 0, total: 0, is_done: true, failed: None };
+        let mut copying = CopyProgress { done: 0, total: 0, is_done: true, failed: None };
         for job in items(jobs).filter(|job| job["id"].as_str().is_some_and(|id| id.starts_with(JOB))) {
             let number = |name: &str| job[name].as_u64().unwrap_or_default();
             copying.done += number("current-progress");
@@ -217,15 +217,15 @@ mod tests {
     #[test]
     fn all_jobs_are_awaited_and_a_failure_is_told() {
         let job = |id: &str, status: &str, done: u64| json!({ "id": id, "status": status, "current-progress": done, "total-progress": 9 });
-        let going = Copying::parse(&json!([
+        let going = CopyProgress::parse(&json!([
             job("snap-job0", "concluded", 9),
             job("snap-job1", "running", 2),
             job("other", "ready", 9)
         ]));
-        assert_eq!(going, Copying { done: 11, total: 18, is_done: false, failed: None });
+        assert_eq!(going, CopyProgress { done: 11, total: 18, is_done: false, failed: None });
         let mut failed = job("snap-job0", "concluded", 4);
         failed["error"] = json!("No space left on device");
-        let failed = Copying::parse(&json!([failed])).failed.unwrap();
+        let failed = CopyProgress::parse(&json!([failed])).failed.unwrap();
         assert!(failed.ends_with("No space left on device"), "{failed}");
     }
 }

@@ -75,16 +75,16 @@ async fn a_master_is_known_by_its_key_or_by_a_ca() {
         let fixture = Fixture::start_as(&Identity::master(CLUSTER, NODE), start).await;
         let own = fixture.member(&operator());
         let connect = async |expect| connect_tls(fixture.address, &ClientTls::new(&own, expect)).await;
-        let reason = tls_reason(connect(Expect::Master { cluster: CLUSTER }).await);
+        let reason = tls_reason(connect(ExpectedPeer::Master { cluster: CLUSTER }).await);
         assert!(reason.contains(part), "{reason}");
-        connect(Expect::Key { key: fixture.server.key_fingerprint() }).await.unwrap();
-        let reason = tls_reason(connect(Expect::Key { key: own.key_fingerprint() }).await);
+        connect(ExpectedPeer::Key { key: fixture.server.key_fingerprint() }).await.unwrap();
+        let reason = tls_reason(connect(ExpectedPeer::Key { key: own.key_fingerprint() }).await);
         assert!(reason.contains("another master daemon answers"), "{reason}");
         fixture.stop().await;
     }
     let fixture = Fixture::start_as(&Identity::master(CLUSTER, NODE), now()).await;
     let strange = state(&Ca::create(Uuid::from_u128(0xc2), now()).unwrap(), &operator(), now());
-    let tls = ClientTls::new(&strange, Expect::Master { cluster: CLUSTER });
+    let tls = ClientTls::new(&strange, ExpectedPeer::Master { cluster: CLUSTER });
     let reason = tls_reason(connect_tls(fixture.address, &tls).await);
     assert!(reason.starts_with("certificate by an unknown CA"), "{reason}");
     // Of several CAs that are believed one is enough.
@@ -92,7 +92,9 @@ async fn a_master_is_known_by_its_key_or_by_a_ca() {
         format!("{}{}", Ca::create(CLUSTER, now()).unwrap().certificate_pem(), fixture.ca.certificate_pem());
     let (certificate, key) = material(&fixture.ca, &operator(), now());
     let own = TlsState::new(&both, &certificate, &key).unwrap();
-    connect_tls(fixture.address, &ClientTls::new(&own, Expect::Master { cluster: CLUSTER })).await.unwrap();
+    connect_tls(fixture.address, &ClientTls::new(&own, ExpectedPeer::Master { cluster: CLUSTER }))
+        .await
+        .unwrap();
     fixture.stop().await;
 }
 
@@ -103,9 +105,12 @@ async fn servers_with_a_wrong_certificate_are_refused_by_name() {
     let pins = Pins::new([fixture.server.fingerprint()]);
     let other = Pins::new([own.fingerprint()]);
     for (expect, part) in [
-        (Expect::Node { node: NODE, accepted: other }, "no longer, accepted"),
-        (Expect::Node { node: OTHER_NODE, accepted: pins }, "not node 00000000-0000-0000-0000-0000000000a2"),
-        (Expect::Master { cluster: CLUSTER }, "not a master of cluster"),
+        (ExpectedPeer::Node { node: NODE, accepted: other }, "no longer, accepted"),
+        (
+            ExpectedPeer::Node { node: OTHER_NODE, accepted: pins },
+            "not node 00000000-0000-0000-0000-0000000000a2",
+        ),
+        (ExpectedPeer::Master { cluster: CLUSTER }, "not a master of cluster"),
     ] {
         let reason = tls_reason(connect_tls(fixture.address, &ClientTls::new(&own, expect)).await);
         assert!(reason.contains(part), "{reason}");

@@ -53,7 +53,7 @@ async fn a_renewed_certificate_is_used_from_the_next_connection_on() {
     let fixture = Fixture::start().await;
     let own = fixture.member(&operator());
     let pins = Pins::new([fixture.server.fingerprint()]);
-    let tls = ClientTls::new(&own, Expect::Node { node: NODE, accepted: pins.clone() });
+    let tls = ClientTls::new(&own, ExpectedPeer::Node { node: NODE, accepted: pins.clone() });
     let channel = connect_tls(fixture.address, &tls).await.unwrap();
 
     let (certificate, key) = material(&fixture.ca, &Identity::node(CLUSTER, NODE), now());
@@ -231,7 +231,7 @@ async fn a_stranger_takes_the_place_of_the_oldest() {
     }
     // Those with a certificate have room.
     let own = fixture.member(&operator());
-    let tls = ClientTls::new(&own, Expect::Master { cluster: CLUSTER });
+    let tls = ClientTls::new(&own, ExpectedPeer::Master { cluster: CLUSTER });
     check(&connect_tls(fixture.address, &tls).await.unwrap()).await.unwrap();
     drop(open);
     fixture.stop().await;

@@ -84,11 +84,13 @@ async fn a_server_with_a_data_certificate_is_nobody() {
         }
     });
     let own = state(&ca, &operator(), now());
-    let node = Expect::Node { node: NODE, accepted: Pins::new([own.fingerprint()]) };
+    let node = ExpectedPeer::Node { node: NODE, accepted: Pins::new([own.fingerprint()]) };
     let enrolment = ClientTls::enrolment(ca.digest());
-    for tls in
-        [ClientTls::new(&own, node), ClientTls::new(&own, Expect::Master { cluster: CLUSTER }), enrolment]
-    {
+    for tls in [
+        ClientTls::new(&own, node),
+        ClientTls::new(&own, ExpectedPeer::Master { cluster: CLUSTER }),
+        enrolment,
+    ] {
         let reason = tls_reason(connect_tls(address, &tls).await);
         assert!(reason.contains("subject alternative name is not a URI"), "{reason}");
     }

@@ -8,7 +8,7 @@ use muster_core::{
     hooks::{Class, HookPhase, HookResult, NodeAnswer},
     ops::GLOBAL_PREFIX,
 };
-use muster_node::{Begin, Call, CallId, CallState, Journal, JournalError, OnLost, RequestDigest};
+use muster_node::{BeginOutcome, Call, CallId, CallState, Journal, JournalError, OnLost, RequestDigest};
 
 use super::{Fate, Orphan, Run, SimNode, Work, is_hooks};
 use crate::{
@@ -52,31 +52,33 @@ impl SimNode {
         let global_post_absent = asked.global.is_some() && count(HookPhase::Post, GLOBAL_PREFIX) == 0;
         let begun = match journal.find(&id, Some(&call.digest)) {
             Err(error) => Err(error),
-            Ok(Some(known)) if !context.mutated(Mutation::KeepsNoJournal) => Ok(Begin::Repeated(known)),
+            Ok(Some(known)) if !context.mutated(Mutation::KeepsNoJournal) => {
+                Ok(BeginOutcome::Repeated(known))
+            }
             Ok(_) if scripts == 0 => {
                 let nothing = HookResult { global_post_absent, ..HookResult::default() };
-                Ok(Begin::Repeated(CallState::Answered(encode(&nothing))))
+                Ok(BeginOutcome::Repeated(CallState::Answered(encode(&nothing))))
             }
-            Ok(Some(_)) => Ok(Begin::New),
+            Ok(Some(_)) => Ok(BeginOutcome::New),
             Ok(None) => journal.begin(&call, context.now()),
         };
         let place = (asked.id.job, asked.id.step.to_string(), self.id);
         match begun {
             Err(error) => self.refuse(caller, &error, context),
-            Ok(Begin::Repeated(CallState::Answered(text))) => {
+            Ok(BeginOutcome::Repeated(CallState::Answered(text))) => {
                 let result: HookResult = serde_json::from_str(&text).expect("answers are journaled whole");
                 context.witness.said.insert(place, said(&asked, &result));
                 self.reply(caller, Answer::Hooks(NodeAnswer::Answered(result)), context);
             }
-            Ok(Begin::Repeated(CallState::Begun)) => self.join(wire, caller),
-            Ok(Begin::Repeated(CallState::Lost)) => {
+            Ok(BeginOutcome::Repeated(CallState::Begun)) => self.join(wire, caller),
+            Ok(BeginOutcome::Repeated(CallState::Lost)) => {
                 context.witness.said.insert(place, Said::Lost);
                 self.reply(caller, Answer::Hooks(NodeAnswer::Lost), context);
             }
-            Ok(Begin::Repeated(CallState::Withdrawn)) => {
+            Ok(BeginOutcome::Repeated(CallState::Withdrawn)) => {
                 self.reply(caller, Answer::Refused("the call is withdrawn".to_owned()), context);
             }
-            Ok(Begin::New) => {
+            Ok(BeginOutcome::New) => {
                 self.script_begins(wire, &asked, context);
                 let faults_on = context.faults_on;
                 let (mut result, takes_ms) = scripts::fate(&mut context.random, scripts, faults_on);
@@ -129,23 +131,23 @@ impl SimNode {
         let journal = self.calls.as_mut().expect("the daemon is up");
         let mut begun = journal.begin(&call, context.now());
         if context.mutated(Mutation::KeepsNoJournal) && begun.is_ok() {
-            begun = Ok(Begin::New);
+            begun = Ok(BeginOutcome::New);
         }
         match begun {
             Err(error) => self.refuse(caller, &error, context),
-            Ok(Begin::Repeated(CallState::Answered(text))) => {
+            Ok(BeginOutcome::Repeated(CallState::Answered(text))) => {
                 let answer: CallAnswer = serde_json::from_str(&text).expect("answers are journaled whole");
                 self.reply(caller, Answer::Call(answer), context);
             }
-            Ok(Begin::Repeated(CallState::Begun)) => self.join(wire, caller),
-            Ok(Begin::Repeated(CallState::Lost)) => {
+            Ok(BeginOutcome::Repeated(CallState::Begun)) => self.join(wire, caller),
+            Ok(BeginOutcome::Repeated(CallState::Lost)) => {
                 let why = "the node daemon does not know how the call ended".to_owned();
                 self.reply(caller, Answer::Call(CallAnswer::Failed(why)), context);
             }
-            Ok(Begin::Repeated(CallState::Withdrawn)) => {
+            Ok(BeginOutcome::Repeated(CallState::Withdrawn)) => {
                 self.reply(caller, Answer::Refused("the call is withdrawn".to_owned()), context);
             }
-            Ok(Begin::New) => {
+            Ok(BeginOutcome::New) => {
                 let fate = match context.random.below(1000) {
                     0..15 if context.faults_on => Fate::FailsBefore,
                     15..30 if context.faults_on => Fate::FailsAfter,

@@ -12,7 +12,7 @@ use super::{Change, instances::shutdown_timeout, placement};
 use crate::{
     answer::Refusal,
     rapi::{
-        Ask, instances,
+        ApiRequest, instances,
         params::{Params, integer, split_list},
     },
 };
@@ -52,7 +52,11 @@ pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Opera
     Ok(Operation::DiskGrow(DiskGrow { instance: name.to_owned(), disk, by_mib }))
 }
 
-pub(super) async fn recreate(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn recreate(
+    ask: &ApiRequest,
+    name: &str,
+    params: &mut Params,
+) -> Result<Operation, Refusal> {
     let disks: Vec<String> = take_disks(params)?.into_iter().collect();
     let on = |nodes| {
         Operation::DisksRecreate(DisksRecreate { instance: name.to_owned(), disks: disks.clone(), nodes })
@@ -87,7 +91,7 @@ const MODES: [(&str, Mode); 4] = [
     ("replace_auto", Mode::Auto),
 ];
 
-pub(super) async fn replace(ask: &Ask, name: &str, params: &mut Params) -> Result<Change, Refusal> {
+pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Change, Refusal> {
     // The old replicas are always kept until the new ones are complete; the result is the same.
     params.without_effect(&["early_release", "ignore_ipolicy"])?;
     let (node, is_allocated) = (params.text("remote_node")?, placement::is_requested(params)?);

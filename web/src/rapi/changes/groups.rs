@@ -8,7 +8,7 @@ use serde_json::json;
 use super::Change;
 use crate::{
     answer::Refusal,
-    rapi::{Ask, cluster, groups, params::Params},
+    rapi::{ApiRequest, cluster, groups, params::Params},
 };
 
 pub(super) fn add(params: &mut Params) -> Result<Operation, Refusal> {
@@ -37,7 +37,7 @@ pub(super) fn assign_nodes(name: &str, params: &mut Params) -> Result<Operation,
     Ok(Operation::GroupAssignNodes(GroupAssignNodes { group: name.to_owned(), nodes }))
 }
 
-pub(super) async fn modify(ask: &Ask, name: &str, params: &mut Params) -> Result<Change, Refusal> {
+pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Change, Refusal> {
     let current = groups::all(ask, &[name]).await?.pop().ok_or_else(Refusal::not_found)?;
     let wanted = params.text("alloc_policy")?;
     params.only_unchanged(&current)?;

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     answer::Refusal,
     rapi::{
-        Ask, cluster, instances,
+        ApiRequest, cluster, instances,
         params::{Params, integer},
     },
 };
@@ -122,7 +122,7 @@ pub(super) fn take_unsupported(params: &mut Params) -> Result<(), Refusal> {
     params.only_flag("instance_communication", false, "Muster has no instance communication network")
 }
 
-pub(super) async fn modify(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // A job that this one depends on may still have to create it.
     let present = instances::find(ask, name).await?.unwrap_or_default();
     params.alias("beparams", "custom_beparams");

@@ -9,7 +9,7 @@ use muster_proto::v1::{
 use super::{Change, JobOptions, placement};
 use crate::{
     answer::Refusal,
-    rapi::{Ask, instances, params::Params},
+    rapi::{ApiRequest, instances, params::Params},
 };
 
 /// Ganeti's default for every shutdown timeout, in seconds; Muster's is the same.
@@ -88,7 +88,7 @@ pub(super) fn take_migration_mode(params: &mut Params) -> Result<(), Refusal> {
     params.without_effect(&["ignore_ipolicy", "allow_runtime_changes"])
 }
 
-pub(super) async fn migrate(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn migrate(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     take_migration_mode(params)?;
     params.without_effect(&["ignore_hvversions"])?;
     params.only_flag("cleanup", false, NO_CLEANUP)?;
@@ -109,7 +109,11 @@ pub(super) async fn migrate(ask: &Ask, name: &str, params: &mut Params) -> Resul
     target.resolve(ask, name, failover).await
 }
 
-pub(super) async fn failover(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn failover(
+    ask: &ApiRequest,
+    name: &str,
+    params: &mut Params,
+) -> Result<Operation, Refusal> {
     params.without_effect(&["ignore_ipolicy"])?;
     params.only_flag("cleanup", false, NO_CLEANUP)?;
     let (ignore_consistency, shutdown_timeout_s) =
@@ -145,7 +149,7 @@ impl Target {
 
     async fn resolve(
         &self,
-        ask: &Ask,
+        ask: &ApiRequest,
         name: &str,
         operation: impl Fn(Option<String>) -> Operation,
     ) -> Result<Operation, Refusal> {
@@ -164,7 +168,7 @@ impl Target {
 
 /// Plans a shutdown if the instance is up, the reinstallation, and a start.
 pub(super) async fn reinstall(
-    ask: &Ask,
+    ask: &ApiRequest,
     name: &str,
     params: &mut Params,
     options: &JobOptions,

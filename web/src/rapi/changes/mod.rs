@@ -11,10 +11,10 @@ mod placement;
 mod submit;
 
 use self::submit::{Change, JobOptions};
-use super::{Ask, cluster, params::Params, tags};
+use super::{ApiRequest, cluster, params::Params, tags};
 use crate::answer::{Answer, Refusal};
 
-pub(super) async fn answer(ask: &Ask, path: &[&str], mut params: Params) -> Answer {
+pub(super) async fn answer(ask: &ApiRequest, path: &[&str], mut params: Params) -> Answer {
     let options = JobOptions::parse(&mut params)?;
     let change = parse(ask, path, &mut params, &options).await?;
     params.finish()?;
@@ -22,7 +22,7 @@ pub(super) async fn answer(ask: &Ask, path: &[&str], mut params: Params) -> Answ
 }
 
 async fn parse(
-    ask: &Ask,
+    ask: &ApiRequest,
     path: &[&str],
     params: &mut Params,
     options: &JobOptions,
@@ -69,7 +69,7 @@ async fn parse(
 }
 
 /// Accepts only the values that the cluster has already.
-async fn modify_cluster(ask: &Ask, params: &mut Params) -> Result<Change, Refusal> {
+async fn modify_cluster(ask: &ApiRequest, params: &mut Params) -> Result<Change, Refusal> {
     params.without_effect(&["force"])?;
     params.only_unchanged(&cluster::info(ask).await?)?;
     Ok(Change::None)

@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     answer::Refusal,
-    rapi::{Ask, cluster, groups, nodes, params::Params},
+    rapi::{ApiRequest, cluster, groups, nodes, params::Params},
 };
 
-pub(super) async fn add(ask: &Ask, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operation, Refusal> {
     let wanted = parse(params, &cluster::get(ask).await?)?;
     let group = match params.text("group_name")? {
         Some(name) => Some(group_named(ask, &name).await?),
@@ -38,7 +38,7 @@ pub(super) async fn add(ask: &Ask, params: &mut Params) -> Result<Operation, Ref
     }
 }
 
-async fn group_named(ask: &Ask, name: &str) -> Result<String, Refusal> {
+async fn group_named(ask: &ApiRequest, name: &str) -> Result<String, Refusal> {
     match groups::list(ask, &[name]).await {
         Err(refusal) if refusal.status != StatusCode::NOT_FOUND => Err(refusal),
         found => found
@@ -141,7 +141,7 @@ fn nic(params: &mut Params, cluster: &ClusterInfo) -> Result<Nic, Refusal> {
 }
 
 /// Chooses the nodes that the request does not name, by their free memory.
-async fn place(ask: &Ask, wanted: InstanceAdd, group: Option<String>) -> Result<Operation, Refusal> {
+async fn place(ask: &ApiRequest, wanted: InstanceAdd, group: Option<String>) -> Result<Operation, Refusal> {
     let is_mirrored = DiskTemplate::parse(&wanted.disk_template).is_some_and(DiskTemplate::has_copies);
     let needs_secondary = is_mirrored && wanted.secondary.is_none();
     if !wanted.primary.is_empty() && !needs_secondary {

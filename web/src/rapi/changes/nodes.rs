@@ -6,7 +6,7 @@ use super::{Change, instances::take_migration_mode, placement};
 use crate::{
     answer::Refusal,
     rapi::{
-        Ask, nodes,
+        ApiRequest, nodes,
         params::{Params, WHOLE_BODY},
     },
 };
@@ -38,7 +38,11 @@ fn take_overrides(params: &mut Params) -> Result<(), Refusal> {
     params.without_effect(&["force", "auto-promote"])
 }
 
-pub(super) async fn set_role(ask: &Ask, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+pub(super) async fn set_role(
+    ask: &ApiRequest,
+    name: &str,
+    params: &mut Params,
+) -> Result<Operation, Refusal> {
     take_overrides(params)?;
     let roles = [
         ("drained", (false, true, None)),
@@ -60,7 +64,7 @@ pub(super) async fn set_role(ask: &Ask, name: &str, params: &mut Params) -> Resu
 }
 
 /// Flags are passed on even if the node has them now: a queued job may still change them.
-pub(super) async fn modify(ask: &Ask, name: &str, params: &mut Params) -> Result<Change, Refusal> {
+pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Change, Refusal> {
     take_overrides(params)?;
     let node = nodes::one(ask, name).await?;
     let offline = params.flag("offline")?;

@@ -8,7 +8,7 @@ use muster_proto::v1::{self, ExplainRequest, InstanceInfo, NodeInfo, operation::
 
 use crate::{
     answer::Refusal,
-    rapi::{Ask, groups, nodes, params::Params},
+    rapi::{ApiRequest, groups, nodes, params::Params},
 };
 
 /// Nodes of one group that are tried. What rules out the best of a group, such as a missing network, rules out the others too.
@@ -31,7 +31,7 @@ pub(super) fn free_mib(node: &NodeInfo) -> u64 {
 
 /// Returns the most promising of the answering nodes that `is_wanted` accepts, best first.
 pub(super) async fn ranked(
-    ask: &Ask,
+    ask: &ApiRequest,
     is_wanted: impl Fn(&NodeInfo) -> bool,
 ) -> Result<Vec<NodeInfo>, Refusal> {
     let policies: BTreeMap<String, String> =
@@ -55,7 +55,7 @@ pub(super) async fn ranked(
 
 /// Returns the ranked nodes of the group of an instance's primary node, except `excluded`.
 pub(super) async fn in_group_of(
-    ask: &Ask,
+    ask: &ApiRequest,
     instance: &InstanceInfo,
     excluded: &[String],
 ) -> Result<Vec<NodeInfo>, Refusal> {
@@ -65,7 +65,7 @@ pub(super) async fn in_group_of(
 
 /// Chooses a node that the instance does not use yet, and returns `operation` for it.
 pub(super) async fn on_other_node(
-    ask: &Ask,
+    ask: &ApiRequest,
     instance: &InstanceInfo,
     operation: impl Fn(String) -> Operation,
 ) -> Result<Operation, Refusal> {
@@ -95,7 +95,7 @@ pub(super) fn pairs(primaries: &[NodeInfo], secondaries: &[NodeInfo]) -> Vec<(St
 
 /// Returns the first candidate that passes the master's checks. If none does, returns the first, whose job will say why not.
 pub(super) async fn first_allowed(
-    ask: &Ask,
+    ask: &ApiRequest,
     candidates: Vec<Operation>,
 ) -> Result<Option<Operation>, Refusal> {
     for candidate in candidates.iter().take(TRIES_MAX) {
@@ -107,7 +107,7 @@ pub(super) async fn first_allowed(
 }
 
 /// Runs an operation's check on the master, without a job and without hooks.
-pub(super) async fn is_allowed(ask: &Ask, operation: &Operation) -> Result<bool, Refusal> {
+pub(super) async fn is_allowed(ask: &ApiRequest, operation: &Operation) -> Result<bool, Refusal> {
     let explain = |master: muster_client::Master| {
         let operation = Some(v1::Operation { operation: Some(operation.clone()) });
         async move { master.queries().explain(ExplainRequest { operation, ..ExplainRequest::default() }).await }

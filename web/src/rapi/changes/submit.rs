@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::{
     answer::{Answer, Refusal},
     rapi::{
-        Ask,
+        ApiRequest,
         params::{Params, integer},
     },
 };
@@ -61,7 +61,7 @@ impl JobOptions {
     }
 
     /// Submits the jobs of a change, and answers with the ID of the one to wait for.
-    pub(super) async fn submit(self, ask: &Ask, change: Change) -> Answer {
+    pub(super) async fn submit(self, ask: &ApiRequest, change: Change) -> Answer {
         let id = match change {
             Change::None => return Ok(Value::Null),
             Change::DryRun(operation) => Self { dry_run: true, ..self }.submit_one(ask, operation).await?,
@@ -71,7 +71,7 @@ impl JobOptions {
         Ok(json!(id))
     }
 
-    async fn submit_one(&self, ask: &Ask, operation: Operation) -> Result<u64, Refusal> {
+    async fn submit_one(&self, ask: &ApiRequest, operation: Operation) -> Result<u64, Refusal> {
         let request = SubmitRequest {
             operation: Some(v1::Operation { operation: Some(operation) }),
             reason: self.reason.clone(),
@@ -85,7 +85,7 @@ impl JobOptions {
 
     async fn submit_sequence(
         mut self,
-        ask: &Ask,
+        ask: &ApiRequest,
         checks: Vec<Operation>,
         jobs: Vec<Operation>,
     ) -> Result<u64, Refusal> {

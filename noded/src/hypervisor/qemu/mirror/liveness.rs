@@ -12,7 +12,7 @@ use super::{
     super::guest::Guest,
     job::{self, Job, Names},
 };
-use crate::{nbd_greeting::greeting, qmp::Qmp};
+use crate::{nbd_handshake::greeting, qmp::Qmp};
 
 /// How long the greeting alone is awaited.
 const GREETING_WAIT: Duration = Duration::from_millis(500);

@@ -36,8 +36,8 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
-    nbd_greeting::greets,
-    progress::{Tell, copied},
+    nbd_handshake::greets,
+    progress::{ProgressFn, copied},
     qmp::{Event, Qmp},
 };
 
@@ -343,7 +343,7 @@ impl Qemu {
         guest: &Guest,
         client: &Qmp,
         target: &MirrorTarget,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let begun = Instant::now();
         let mut told: Option<Instant> = None;
@@ -377,7 +377,7 @@ impl Qemu {
         &self,
         guest: &Guest,
         target: &MirrorTarget,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         self.begin_all(guest, &client, target).await?;
@@ -435,7 +435,7 @@ impl Mirrors for Qemu {
         &self,
         instance: Uuid,
         target: &MirrorTarget,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         if target.sync == Sync::Unproven {

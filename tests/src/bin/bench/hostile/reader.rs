@@ -8,7 +8,8 @@ use http_body_util::StreamBody;
 use muster_devcluster::Layout;
 use muster_proto::{
     transport::{
-        CONNECTIONS_MAX, ClientTls, Expect, LIST_ITEMS_MAX, METHODS, Role, STREAMS_MAX, TlsState, connect_tls,
+        CONNECTIONS_MAX, ClientTls, ExpectedPeer, LIST_ITEMS_MAX, METHODS, Role, STREAMS_MAX, TlsState,
+        connect_tls,
     },
     v1,
 };
@@ -74,7 +75,7 @@ pub(crate) async fn be_reader(layout: &Layout) -> Result<(), Failure> {
 pub(super) async fn to_master(client: &Client, own: &TlsState) -> Result<(SocketAddr, ClientTls), Failure> {
     let mut address = client.address("node1").await?;
     address.set_port(1810);
-    Ok((address, ClientTls::new(own, Expect::Master { cluster: client.cluster().await? })))
+    Ok((address, ClientTls::new(own, ExpectedPeer::Master { cluster: client.cluster().await? })))
 }
 
 async fn do_harm(channel: Channel, harm: Harm) {

@@ -21,13 +21,13 @@ use crate::types::digest;
 const VERSION: u32 = 2;
 
 #[derive(Debug)]
-pub(crate) struct Witness {
+pub(crate) struct WriteCounter {
     path: PathBuf,
     /// Made at the first write; without it writes are not noted.
     file: Option<File>,
 }
 
-impl Witness {
+impl WriteCounter {
     /// The note beside a log's file.
     pub(crate) fn of(log: &Path) -> Self {
         Self { path: log.with_extension("witness"), file: None }
@@ -85,11 +85,11 @@ mod tests {
     fn the_last_note_counts_and_a_spoilt_one_does_not() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log.db");
-        let mut witness = Witness::of(&log);
+        let mut witness = WriteCounter::of(&log);
         assert_eq!(witness.noted(), Ok(None));
         for writes in [7, 123_456, 8, u64::MAX] {
             witness.note(writes);
-            assert_eq!(Witness::of(&log).noted(), Ok(Some(writes)));
+            assert_eq!(WriteCounter::of(&log).noted(), Ok(Some(writes)));
         }
         let path = folder.path().join("log.witness");
         let text = fs::read_to_string(&path).unwrap();

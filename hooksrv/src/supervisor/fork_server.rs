@@ -1,8 +1,8 @@
-//! Starts keepers quickly: a process of the daemon's program, with one thread and little memory, forks each of them. It ends with
-//! the daemon; the keepers go on.
+//! Starts supervisors quickly: a process of the daemon's program, with one thread and little memory, forks each of them. It ends with
+//! the daemon; the supervisors go on.
 //!
 //! An order is one message on a socket: the run's directory, and with it two descriptors, the request and what wakes the
-//! daemon. The answer is a descriptor of the keeper's process.
+//! daemon. The answer is a descriptor of the supervisor's process.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -24,16 +24,16 @@ use rustix::net::{
 };
 use rustix::process::{PidfdFlags, pidfd_open};
 
-use super::program::run_keeper;
-use super::request::KeeperProgram;
+use super::program::run_supervisor;
+use super::request::SupervisorProgram;
 
 /// A fork takes less than a thousandth of this.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// A keeper that has ended is fetched within this.
+/// A supervisor that has ended is fetched within this.
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Room for the longest path.
 const ORDER_BYTES_MAX: usize = 4096;
-/// The argument that makes a starter: blanks, over which each keeper writes its run's directory, so that one sees in a list of
+/// The argument that makes a starter: blanks, over which each supervisor writes its run's directory, so that one sees in a list of
 /// processes what it is for.
 pub(super) const PLACE_FOR_DIRECTORY: &str = match std::str::from_utf8(&[b' '; 300]) {
     Ok(blanks) => blanks,
@@ -42,21 +42,21 @@ pub(super) const PLACE_FOR_DIRECTORY: &str = match std::str::from_utf8(&[b' '; 3
 
 /// The daemon's side.
 #[derive(Debug)]
-pub(super) struct Starter {
-    program: KeeperProgram,
+pub(super) struct ForkServer {
+    program: SupervisorProgram,
     /// None until the first run, or when the process was killed.
     socket: Mutex<Option<OwnedFd>>,
 }
 
-impl Starter {
-    pub(super) fn new(program: KeeperProgram) -> Self {
-        Starter { program, socket: Mutex::default() }
+impl ForkServer {
+    pub(super) fn new(program: SupervisorProgram) -> Self {
+        ForkServer { program, socket: Mutex::default() }
     }
 
-    /// Starts a keeper; its process. Blocks.
+    /// Starts a supervisor; its process. Blocks.
     ///
     /// # Errors
-    /// When that fails; a keeper may be there all the same.
+    /// When that fails; a supervisor may be there all the same.
     pub(super) fn start(&self, dir: &Path, request: &File, wake: &File) -> io::Result<OwnedFd> {
         let mut socket = lock(&self.socket);
         let order = |socket: &OwnedFd| {
@@ -103,16 +103,16 @@ pub(super) fn serve(process: PreparedProcess) -> ExitCode {
         match fork() {
             Ok(Fork::Child) => {
                 let dir = PathBuf::from(OsString::from_vec(dir));
-                return match become_keeper(&dir, request, wake) {
-                    Ok(()) => run_keeper(process, &dir),
-                    // Nobody has the run: the daemon says that its keeper has ended.
+                return match become_supervisor(&dir, request, wake) {
+                    Ok(()) => run_supervisor(process, &dir),
+                    // Nobody has the run: the daemon says that its supervisor has ended.
                     Err(_) => ExitCode::FAILURE,
                 };
             }
             Ok(Fork::Parent(pid)) => {
-                let keeper = pidfd_open(pid, PidfdFlags::empty());
-                let keeper: Vec<BorrowedFd<'_>> = keeper.iter().map(AsFd::as_fd).collect();
-                if send(io::stdin().as_fd(), b"keeper", &keeper).is_err() {
+                let supervisor = pidfd_open(pid, PidfdFlags::empty());
+                let supervisor: Vec<BorrowedFd<'_>> = supervisor.iter().map(AsFd::as_fd).collect();
+                if send(io::stdin().as_fd(), b"keeper", &supervisor).is_err() {
                     return ExitCode::SUCCESS;
                 }
             }
@@ -126,7 +126,7 @@ pub(super) fn serve(process: PreparedProcess) -> ExitCode {
 }
 
 /// What a new program would have found: a session of its own, the request as its standard input, its name.
-fn become_keeper(dir: &Path, request: OwnedFd, wake: OwnedFd) -> io::Result<()> {
+fn become_supervisor(dir: &Path, request: OwnedFd, wake: OwnedFd) -> io::Result<()> {
     rustix::process::setsid()?;
     rustix::stdio::dup2_stdin(request)?;
     rustix::stdio::dup2_stdout(wake)?;

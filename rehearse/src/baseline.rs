@@ -30,7 +30,7 @@ use crate::{
 
 /// Whose rights the rehearsal has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rights {
+pub(crate) enum Privileges {
     /// Those of the machine's root.
     Root,
     /// Those of a user, who is root in a user namespace with nobody else in it.
@@ -38,19 +38,19 @@ pub(crate) enum Rights {
 }
 
 #[derive(Debug)]
-pub(crate) struct Ground {
-    pub(crate) rights: Rights,
+pub(crate) struct Baseline {
+    pub(crate) rights: Privileges,
     pub(crate) parts: Vec<Part>,
     /// The root of the whole, to look things up from.
     root: File,
 }
 
-impl Ground {
+impl Baseline {
     /// Puts the machine together from its parts, with the layer at [`BASE`] over it.
     ///
     /// # Errors
     /// When the kernel can't lay layers over each other.
-    pub(crate) fn new(rights: Rights, parts: Vec<Part>) -> Result<Self, Failure> {
+    pub(crate) fn new(rights: Privileges, parts: Vec<Part>) -> Result<Self, Failure> {
         let base = Layer::new(Path::new(BASE), &parts);
         for (index, part) in parts.iter().enumerate() {
             let dir = base.part(index);
@@ -61,7 +61,7 @@ impl Ground {
             part.unless_gone(mount_overlay(rights, &[&dir, &part.lower], None, &below(GROUND, &part.at)))?;
         }
         let root = OpenOptions::new().read(true).custom_flags(libc::O_PATH).open(GROUND);
-        Ok(Ground { rights, parts, root: root.doing("open the copy of the machine")? })
+        Ok(Baseline { rights, parts, root: root.doing("open the copy of the machine")? })
     }
 
     /// The layers of a part, from the highest, under one that a run adds.
@@ -124,7 +124,7 @@ pub(crate) fn below(top: &str, path: &Path) -> PathBuf {
 
 /// Lays layers over each other, the highest first; `writes` are the directories for what is changed and for the kernel's use.
 pub(crate) fn mount_overlay(
-    rights: Rights,
+    rights: Privileges,
     layers: &[&Path],
     writes: Option<(&Path, &Path)>,
     at: &Path,
@@ -136,8 +136,8 @@ pub(crate) fn mount_overlay(
     }
     options.extend_from_slice(match rights {
         // Whole files and directories: what is changed is read from the layer.
-        Rights::Root => b",redirect_dir=off,metacopy=off,index=off",
-        Rights::User => b",userxattr",
+        Privileges::Root => b",redirect_dir=off,metacopy=off,index=off",
+        Privileges::User => b",userxattr",
     });
     let options = CString::new(options).map_err(io::Error::other).doing("name the layers")?;
     mount("overlay", at, "overlay", MountFlags::empty(), &*options)

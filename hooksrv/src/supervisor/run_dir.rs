@@ -19,7 +19,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// Why a run could not be kept.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum KeeperError {
+pub enum SupervisorError {
     /// A file or directory of a run.
     #[error(transparent)]
     File(#[from] FileError),
@@ -33,8 +33,8 @@ pub enum KeeperError {
     /// A newer release wrote it.
     #[error(transparent)]
     Newer(#[from] NewerFormat),
-    /// The keeper's process could not be started.
-    #[error("could not start a keeper by {}", .program.display())]
+    /// The supervisor's process could not be started.
+    #[error("could not start a supervisor by {}", .program.display())]
     Start {
         program: PathBuf,
         #[source]
@@ -62,7 +62,7 @@ pub(super) enum RunOwner {
     Nothing,
     /// Nobody, and this process has it now.
     Free(LockedReport),
-    Keeper(OwnedFd),
+    Supervisor(OwnedFd),
 }
 
 impl RunDir {
@@ -79,19 +79,19 @@ impl RunDir {
     }
 
     /// Makes the report of a run that is to begin.
-    pub(super) fn make_report(&self) -> Result<(), KeeperError> {
+    pub(super) fn make_report(&self) -> Result<(), SupervisorError> {
         let path = self.report_path();
         let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         Ok(made.map(drop).map_err(failed("create", &path))?)
     }
 
-    /// Removes the report: the run was answered or given up, and a keeper that comes to it later runs nothing.
-    pub(super) fn remove_report(&self) -> Result<(), KeeperError> {
+    /// Removes the report: the run was answered or given up, and a supervisor that comes to it later runs nothing.
+    pub(super) fn remove_report(&self) -> Result<(), SupervisorError> {
         Ok(remove_file(&self.report_path())?)
     }
 
-    /// The report for a run's keeper; `None` if another has the run or had it, or it was given up.
-    pub(super) fn take(&self) -> Result<Option<LockedReport>, KeeperError> {
+    /// The report for a run's supervisor; `None` if another has the run or had it, or it was given up.
+    pub(super) fn take(&self) -> Result<Option<LockedReport>, SupervisorError> {
         let path = self.report_path();
         let file = match open(&path) {
             Ok(file) => file,
@@ -106,7 +106,7 @@ impl RunDir {
     }
 
     /// Looks who has the run, and takes it if nobody does. Blocks for an instant.
-    pub(super) fn look(&self) -> Result<RunOwner, KeeperError> {
+    pub(super) fn look(&self) -> Result<RunOwner, SupervisorError> {
         let path = self.report_path();
         let file = match open(&path) {
             Ok(file) => file,
@@ -118,12 +118,12 @@ impl RunDir {
             if try_lock(&file).map_err(failed("lock", &path))? {
                 return Ok(RunOwner::Free(LockedReport(file)));
             }
-            if let Some(keeper) = holder(&file).map_err(failed("look at", &path))? {
-                return Ok(RunOwner::Keeper(keeper));
+            if let Some(supervisor) = holder(&file).map_err(failed("look at", &path))? {
+                return Ok(RunOwner::Supervisor(supervisor));
             }
             std::thread::sleep(LOOK_AGAIN);
         }
-        Err(KeeperError::Owner { path })
+        Err(SupervisorError::Owner { path })
     }
 }
 

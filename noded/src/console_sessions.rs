@@ -10,26 +10,26 @@ use uuid::Uuid;
 
 /// The consoles that are in use.
 #[derive(Debug, Default)]
-pub(crate) struct ConsoleSeats(Mutex<BTreeSet<Uuid>>);
+pub(crate) struct ConsoleSessions(Mutex<BTreeSet<Uuid>>);
 
 /// A user's place at a console; free again when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Seat {
-    seats: Arc<ConsoleSeats>,
+pub(crate) struct ConsoleSession {
+    seats: Arc<ConsoleSessions>,
     instance: Uuid,
 }
 
-impl ConsoleSeats {
+impl ConsoleSessions {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<Uuid>> {
         lock(&self.0)
     }
 
-    pub(crate) fn take(self: &Arc<Self>, instance: Uuid) -> Option<Seat> {
-        self.lock().insert(instance).then(|| Seat { seats: Arc::clone(self), instance })
+    pub(crate) fn take(self: &Arc<Self>, instance: Uuid) -> Option<ConsoleSession> {
+        self.lock().insert(instance).then(|| ConsoleSession { seats: Arc::clone(self), instance })
     }
 }
 
-impl Drop for Seat {
+impl Drop for ConsoleSession {
     fn drop(&mut self) {
         self.seats.lock().remove(&self.instance);
     }

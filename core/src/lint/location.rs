@@ -1,8 +1,8 @@
 //! The directory that an entry is in, and what is wrong with a file there.
 
 use super::{
-    CONTENT_BYTES_MAX, File, Finding, IsThere, Rule, access_findings, carriage_return_line, first_line,
-    variables,
+    CONTENT_BYTES_MAX, File, Finding, InterpreterCheck, Rule, access_findings, carriage_return_line,
+    first_line, variables,
 };
 use crate::{
     hooks::{
@@ -24,7 +24,7 @@ enum RunFor<'a> {
 
 /// A directory that is used.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Location<'a> {
     pub(super) reference: &'a Reference,
     run_for: RunFor<'a>,
 }
@@ -42,13 +42,13 @@ fn right_name(name: &[u8]) -> String {
     if trimmed.is_empty() { "10-script".to_owned() } else { trimmed.to_owned() }
 }
 
-impl<'a> Place<'a> {
+impl<'a> Location<'a> {
     /// `None` for a directory in which nothing is ever run.
     pub(super) fn find(reference: &'a Reference, directory: &str) -> Option<Self> {
         let operation = reference.of_directory(directory);
         let operation = operation.map(|(operation, phase)| RunFor::Operation(operation, phase));
         let run_for = operation.or_else(|| reference.point(directory).map(RunFor::Point))?;
-        Some(Place { reference, run_for })
+        Some(Location { reference, run_for })
     }
 
     /// Whether only the master runs what is there.
@@ -123,7 +123,7 @@ impl<'a> Place<'a> {
         }
     }
 
-    pub(super) fn file(&self, name: &[u8], file: &File, is_there: IsThere<'_>) -> Vec<Finding> {
+    pub(super) fn file(&self, name: &[u8], file: &File, is_there: InterpreterCheck<'_>) -> Vec<Finding> {
         let content = file.content.as_deref();
         let is_program =
             content.is_some_and(|bytes| bytes.starts_with(b"#!") || bytes.starts_with(b"\x7fELF"));
@@ -163,7 +163,7 @@ impl<'a> Place<'a> {
         found
     }
 
-    fn content(&self, content: &[u8], is_there: IsThere<'_>) -> Vec<Finding> {
+    fn content(&self, content: &[u8], is_there: InterpreterCheck<'_>) -> Vec<Finding> {
         if content.starts_with(b"\x7fELF") {
             return Vec::new();
         }

@@ -1,4 +1,4 @@
-//! How a daemon follows a keeper: reads its report as it grows, tells it to end, sees its death.
+//! How a daemon follows a supervisor: reads its report as it grows, tells it to end, sees its death.
 
 use std::fs::File;
 use std::io;
@@ -14,25 +14,25 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::report::{Record, ReportReader};
-use super::run_dir::{KeeperError, RunDir};
+use super::run_dir::{RunDir, SupervisorError};
 
-/// The signal that asks a keeper to end its run and to report that.
+/// The signal that asks a supervisor to end its run and to report that.
 pub(super) const END_RUN: Signal = Signal::USR1;
-/// A keeper that was told to end its run has reported that after 2 s of grace and 5 s of KILL at most.
+/// A supervisor that was told to end its run has reported that after 2 s of grace and 5 s of KILL at most.
 const END_RUN_MAX: Duration = Duration::from_millis(7_500);
 /// Only a process stuck in the kernel outlives KILL so long.
 const KILL_MAX: Duration = Duration::from_secs(5);
-/// How often the report of an earlier daemon's keeper is read, which wakes nobody.
+/// How often the report of an earlier daemon's supervisor is read, which wakes nobody.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A run's keeper. One that this daemon started wakes it when there is something to tell.
+/// A run's supervisor. One that this daemon started wakes it when there is something to tell.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct Supervisor {
     pub(super) process: OwnedFd,
     pub(super) wake: Option<pipe::Receiver>,
 }
 
-impl Keeper {
+impl Supervisor {
     pub(super) async fn exited(&self) -> io::Result<()> {
         exited(self.process.as_fd()).await
     }
@@ -42,13 +42,13 @@ impl Keeper {
         let _may_be_gone = rustix::process::pidfd_send_signal(&self.process, signal);
     }
 
-    /// Kills the keeper and waits for its end; false if it outlives that.
+    /// Kills the supervisor and waits for its end; false if it outlives that.
     pub(super) async fn kill(&self) -> bool {
         self.signal(Signal::KILL);
         matches!(tokio::time::timeout(KILL_MAX, self.exited()).await, Ok(Ok(())))
     }
 
-    /// Asks the keeper to end its run, and kills it if it does not; false if it outlives that.
+    /// Asks the supervisor to end its run, and kills it if it does not; false if it outlives that.
     pub(super) async fn end(&self) -> bool {
         self.signal(END_RUN);
         match tokio::time::timeout(END_RUN_MAX, self.exited()).await {
@@ -71,7 +71,7 @@ pub(super) struct RunReport {
 
 impl RunReport {
     /// Reads all of a report, by the handle that holds its lock.
-    pub(super) fn read(run_dir: &RunDir, report: &File) -> Result<Self, KeeperError> {
+    pub(super) fn read(run_dir: &RunDir, report: &File) -> Result<Self, SupervisorError> {
         let mut told = RunReport::default();
         told.add(ReportReader::of(run_dir, report).read()?, &mut |_| {});
         Ok(told)
@@ -107,23 +107,23 @@ impl RunReport {
 /// How far the end of a run was brought about.
 enum Stage {
     Runs,
-    /// The keeper was told; it is killed at this time.
+    /// The supervisor was told; it is killed at this time.
     Told(Instant),
     /// It was killed; it is given up at this time.
     Killed(Instant),
 }
 
-/// Follows a run to the keeper's last record or its death; `told` is what it told until then.
+/// Follows a run to the supervisor's last record or its death; `told` is what it told until then.
 ///
 /// # Errors
-/// When the report can't be read, which says nothing of the keeper's life.
+/// When the report can't be read, which says nothing of the supervisor's life.
 pub(super) async fn follow(
     run_dir: &RunDir,
-    keeper: &mut Keeper,
+    supervisor: &mut Supervisor,
     cancel: &CancellationToken,
     told: &mut RunReport,
     mut tell: impl FnMut(&ScriptResult),
-) -> Result<(), KeeperError> {
+) -> Result<(), SupervisorError> {
     let mut reader = ReportReader::open(run_dir)?;
     let mut stage = Stage::Runs;
     let mut is_gone = false;
@@ -139,17 +139,17 @@ pub(super) async fn follow(
         };
         tokio::select! {
             // What it wrote before its end is read once more.
-            () = news(keeper, &mut is_gone) => {}
+            () = news(supervisor, &mut is_gone) => {}
             () = cancel.cancelled(), if deadline.is_none() => {
-                keeper.signal(END_RUN);
+                supervisor.signal(END_RUN);
                 stage = Stage::Told(Instant::now() + END_RUN_MAX);
             }
             () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
                 if matches!(stage, Stage::Killed(_)) {
                     is_gone = true;
                 } else {
-                    tracing::error!(directory = %run_dir.dir().display(), "a keeper did not end its run and is killed");
-                    keeper.signal(Signal::KILL);
+                    tracing::error!(directory = %run_dir.dir().display(), "a supervisor did not end its run and is killed");
+                    supervisor.signal(Signal::KILL);
                     stage = Stage::Killed(Instant::now() + KILL_MAX);
                 }
             }
@@ -157,10 +157,10 @@ pub(super) async fn follow(
     }
 }
 
-/// Waits until there may be something new in the report, or the keeper is gone.
-async fn news(keeper: &mut Keeper, is_gone: &mut bool) {
-    let exited = exited(keeper.process.as_fd());
-    let Some(wake) = &mut keeper.wake else {
+/// Waits until there may be something new in the report, or the supervisor is gone.
+async fn news(supervisor: &mut Supervisor, is_gone: &mut bool) {
+    let exited = exited(supervisor.process.as_fd());
+    let Some(wake) = &mut supervisor.wake else {
         *is_gone = tokio::time::timeout(READ_INTERVAL, exited).await.is_ok();
         return;
     };

@@ -1,4 +1,4 @@
-//! Keepers whose program is the unit tests' own, and what can be shown without one.
+//! Supervisors whose program is the unit tests' own, and what can be shown without one.
 
 use std::fs;
 use std::io::Write;
@@ -8,29 +8,29 @@ use std::sync::Arc;
 
 use muster_core::hooks::{HookPhase, HookPolicy, ScriptOutcome};
 use muster_host::{Process, prepare_process};
-use muster_node::{Begin, Call, CallId, CallItem, FileStore, Journal, OnLost, RequestDigest};
+use muster_node::{BeginOutcome, Call, CallId, CallItem, FileStore, Journal, OnLost, RequestDigest};
 use tokio_util::sync::CancellationToken;
 
-use super::program::{Reporter, run_keeper};
+use super::program::{Reporter, run_supervisor};
 use super::report::{Record, ReportReader, ReportWriter};
-use super::request::{KeeperRequest, VERSION};
+use super::request::{SupervisorRequest, VERSION};
 use super::run_dir::{RunDir, RunOwner};
-use super::{HookCalls, HookKeepers, KeeperError, KeeperProgram};
+use super::{HookCalls, HookSupervisors, SupervisorError, SupervisorProgram};
 use crate::directory_name::DirectoryName;
 use crate::run::{HookRequest, HookRunner, RunPart, RunnerConfig};
 
-/// Starts the keepers of tests that have no daemon's program at hand: this program again, with one test to be run.
-pub(crate) fn own_test_keeper() -> KeeperProgram {
+/// Starts the supervisors of tests that have no daemon's program at hand: this program again, with one test to be run.
+pub(crate) fn own_test_supervisor() -> SupervisorProgram {
     let arguments =
-        ["--exact", "keeper::tests::this_program_is_a_keeper_where_it_is_asked_to_be", "--nocapture"];
-    KeeperProgram {
+        ["--exact", "supervisor::tests::this_program_is_a_supervisor_where_it_is_asked_to_be", "--nocapture"];
+    SupervisorProgram {
         path: std::env::current_exe().unwrap(),
         arguments: arguments.into_iter().map(Into::into).collect(),
     }
 }
 
 #[test]
-fn this_program_is_a_keeper_where_it_is_asked_to_be() {
+fn this_program_is_a_supervisor_where_it_is_asked_to_be() {
     // A directory as the last argument is what makes it one; the test runner takes it for the name of another test.
     let last = std::env::args_os().next_back().unwrap();
     let run_dir = RunDir::new(last.into());
@@ -38,7 +38,7 @@ fn this_program_is_a_keeper_where_it_is_asked_to_be() {
         assert!(!run_dir.report_path().exists());
         return;
     }
-    run_keeper(prepare_process(), run_dir.dir());
+    run_supervisor(prepare_process(), run_dir.dir());
 }
 
 struct Run {
@@ -54,7 +54,7 @@ impl Run {
         RunDir::new(self.root.path().join("runs/17.pre.1"))
     }
 
-    /// Makes the run's directory as a daemon does before it starts the keeper.
+    /// Makes the run's directory as a daemon does before it starts the supervisor.
     fn make(&self) -> RunDir {
         let run_dir = self.run_dir();
         fs::create_dir_all(run_dir.dir()).unwrap();
@@ -85,39 +85,39 @@ impl Run {
         fs::read_to_string(self.root.path().join("ran")).unwrap_or_default().lines().count()
     }
 
-    /// Starts a keeper as a daemon does.
-    async fn keeper(&self) -> Process {
+    /// Starts a supervisor as a daemon does.
+    async fn supervisor(&self) -> Process {
         let wake = fs::File::options().write(true).open("/dev/null").unwrap();
         self.request().await.start(&self.run_dir(), &wake).unwrap()
     }
 
     /// The registry of the daemon that starts now.
     async fn open(&self) -> HookCalls {
-        let keepers = HookKeepers::new(Arc::new(self.runner()), own_test_keeper());
-        keepers.open_calls(&self.root.path().join("calls")).await.unwrap()
+        let supervisors = HookSupervisors::new(Arc::new(self.runner()), own_test_supervisor());
+        supervisors.open_calls(&self.root.path().join("calls")).await.unwrap()
     }
 
-    /// Journals the call as a daemon does before it starts the keeper.
+    /// Journals the call as a daemon does before it starts the supervisor.
     fn journal(&self) {
         let store = FileStore::open(&self.root.path().join("calls")).unwrap();
         let id = CallId::parse("17/pre/1").unwrap();
         let output_dir = Some(self.runner().output_dir(&id));
         let call = Call { id, digest: RequestDigest::of(b"x"), job: 17, output_dir, on_lost: OnLost::Tell };
-        assert_eq!(Journal::open(store).unwrap().begin(&call, 1).unwrap(), Begin::New);
+        assert_eq!(Journal::open(store).unwrap().begin(&call, 1).unwrap(), BeginOutcome::New);
     }
 
-    async fn request(&self) -> KeeperRequest {
+    async fn request(&self) -> SupervisorRequest {
         let runner = self.runner();
         let directory = DirectoryName::new("node-add", HookPhase::Pre).unwrap();
         let env = muster_core::hooks::Env::new().set("SECRET", "s");
         let request = HookRequest::new(directory, env, HookPolicy::default());
-        KeeperRequest {
+        SupervisorRequest {
             version: VERSION,
             call: CallId::parse("17/pre/1").unwrap(),
             plan: runner.plan(&request).await,
             request,
-            config: runner.config_for_keeper(),
-            program: own_test_keeper(),
+            config: runner.config_for_supervisor(),
+            program: own_test_supervisor(),
             is_rest: false,
         }
     }
@@ -176,20 +176,20 @@ fn a_report_of_another_version_is_not_guessed_at() {
     fs::write(run_dir.report_path(), "{\"begun\":{\"version\":99}}\n").unwrap();
     let error = ReportReader::open(&run_dir).unwrap().read().unwrap_err();
     assert!(
-        matches!(error, KeeperError::Newer(muster_host::NewerFormat { found: 99, known: VERSION, .. })),
+        matches!(error, SupervisorError::Newer(muster_host::NewerFormat { found: 99, known: VERSION, .. })),
         "{error:?}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keeper_that_comes_after_its_call_was_given_up_runs_nothing() {
+async fn a_supervisor_that_comes_after_its_call_was_given_up_runs_nothing() {
     let run = Run::new();
     run.script();
     run.journal();
-    // The earlier daemon died when it had started the keeper, which has not come to the lock yet.
+    // The earlier daemon died when it had started the supervisor, which has not come to the lock yet.
     run.make();
     let calls = run.open().await;
-    run.keeper().await.exited().await.unwrap();
+    run.supervisor().await.exited().await.unwrap();
     assert_eq!(calls.ask(&CallId::parse("17/pre/1").unwrap()).await.unwrap().end().await, CallItem::Lost);
     assert_eq!(run.ran(), 0);
 }
@@ -203,13 +203,13 @@ async fn a_call_that_was_journaled_and_never_started_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keeper_whose_start_no_daemon_saw_is_found_by_its_lock() {
+async fn a_supervisor_whose_start_no_daemon_saw_is_found_by_its_lock() {
     let run = Run::new();
     run.script();
     run.journal();
     run.make();
-    for keeper in [run.keeper().await, run.keeper().await] {
-        keeper.exited().await.unwrap();
+    for supervisor in [run.supervisor().await, run.supervisor().await] {
+        supervisor.exited().await.unwrap();
     }
     assert_eq!(run.ran(), 1, "the second one finds that another has the run or had it");
     let end = run.open().await.ask(&CallId::parse("17/pre/1").unwrap()).await.unwrap().end().await;
@@ -224,11 +224,11 @@ fn fill_disk(run_dir: &RunDir) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keeper_that_can_not_report_runs_nothing() {
+async fn a_supervisor_that_can_not_report_runs_nothing() {
     let run = Run::new();
     run.script();
     fill_disk(&run.make());
-    run.keeper().await.exited().await.unwrap();
+    run.supervisor().await.exited().await.unwrap();
     assert_eq!(run.ran(), 0);
 }
 

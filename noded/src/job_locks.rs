@@ -12,15 +12,15 @@ use muster_host::lock;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// The turn of a call; the next one's begins when this is dropped.
-pub(crate) type Turn = OwnedMutexGuard<()>;
+pub(crate) type JobLock = OwnedMutexGuard<()>;
 
 /// The queues of all jobs that have calls here; one is forgotten with its last call.
 #[derive(Debug, Default)]
-pub(crate) struct Turns(Mutex<HashMap<u64, Weak<AsyncMutex<()>>>>);
+pub(crate) struct JobLocks(Mutex<HashMap<u64, Weak<AsyncMutex<()>>>>);
 
-impl Turns {
+impl JobLocks {
     /// Waits for the job's earlier calls, in the order in which they came.
-    pub(crate) async fn wait(&self, job: u64) -> Turn {
+    pub(crate) async fn wait(&self, job: u64) -> JobLock {
         let queue = self.queue(job);
         queue.lock_owned().await
     }
@@ -43,7 +43,7 @@ mod tests {
 
     #[tokio::test]
     async fn calls_of_a_job_take_turns_and_other_jobs_do_not_wait() {
-        let turns = Arc::new(Turns::default());
+        let turns = Arc::new(JobLocks::default());
         let first = turns.wait(1).await;
         drop(turns.wait(2).await);
         let second = tokio::spawn({

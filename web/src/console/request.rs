@@ -14,14 +14,14 @@ use muster_proto::{
 use crate::answer::Refusal;
 
 #[derive(Clone)]
-pub(crate) struct Visit {
+pub(crate) struct PageRequest {
     pub(crate) master: Master,
     pub(crate) role: Role,
     /// Names and values: those of the address, or of a form that was sent.
     pub(crate) values: Vec<(String, String)>,
 }
 
-impl Visit {
+impl PageRequest {
     /// The last value of a name; empty for none.
     pub(crate) fn value(&self, name: &str) -> &str {
         let known = self.values.iter().rev().find(|(known, _)| known == name);

@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::{
-    super::{Destination, GuestSpec, HypervisorError, Moves},
+    super::{Destination, GuestSpec, HypervisorError, LiveMigration},
     Qemu,
-    argv::Begin,
+    argv::StartMode,
     ask, file_error,
     files::GuestFiles,
     graph,
@@ -32,7 +32,7 @@ use super::{
 use crate::{
     cancel::Cancel,
     program_log::tail,
-    progress::{Progress, Tell, copied},
+    progress::{Progress, ProgressFn, copied},
     qmp::{
         Qmp,
         objects::{self, End},
@@ -181,7 +181,7 @@ impl Qemu {
         // Before there is a process: a later daemon must not take it for a guest that computes.
         write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
             .map_err(|source| file_error("write", &files.incoming, source))?;
-        self.launch_or_none(spec, Begin::Incoming, cancel).await?;
+        self.launch_or_none(spec, StartMode::Incoming, cancel).await?;
         let guest = self.guest(spec.guest.uuid).ok_or(HypervisorError::NotRunning(spec.guest.uuid))?;
         let listening = self.listen(&guest, peer, listen).await;
         if listening.is_err() {
@@ -237,7 +237,7 @@ impl Qemu {
         &self,
         guest: &Guest,
         to: &Destination,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
@@ -314,7 +314,7 @@ async fn mirrored(guest: &Guest, client: &Qmp, to: &Destination) -> Result<usize
 }
 
 /// Waits until all but the last of a guest was sent.
-async fn follow(guest: &Guest, client: &Qmp, tell: Tell<'_>) -> Result<(), HypervisorError> {
+async fn follow(guest: &Guest, client: &Qmp, tell: ProgressFn<'_>) -> Result<(), HypervisorError> {
     let begun = Instant::now();
     let (mut sent_before, mut heard, mut told) = (0, begun, None::<Instant>);
     loop {
@@ -450,7 +450,7 @@ fn port(migration: &Value) -> Option<u16> {
     port.as_str()?.parse().ok().filter(|port| *port != 0)
 }
 
-impl Moves for Qemu {
+impl LiveMigration for Qemu {
     fn receive(
         &self,
         spec: &GuestSpec,
@@ -466,7 +466,7 @@ impl Moves for Qemu {
         &self,
         instance: Uuid,
         to: &Destination,
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let guest = self.guest_up(instance)?;
@@ -499,7 +499,7 @@ impl Moves for Qemu {
         &self,
         instance: Uuid,
         disks: &[(Uuid, Uuid)],
-        tell: Tell<'_>,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let guest = self.guest_up(instance)?;

@@ -1,4 +1,4 @@
-//! Runs that outlive the daemon under their keepers: joined, answered, canceled, and lost only when the keeper is gone too.
+//! Runs that outlive the daemon under their supervisors: joined, answered, canceled, and lost only when the supervisor is gone too.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -6,13 +6,14 @@ use std::path::Path;
 use std::process::Stdio;
 
 use muster_core::hooks::{HookResult, ScriptOutcome};
-use muster_hooksrv::KeeperProgram;
+use muster_hooksrv::SupervisorProgram;
 use muster_node::{CallId, CallItem};
 use rustix::process::Signal;
 
 use crate::calls::{Node, items, started};
 use crate::support::{
-    block_on, given_directory, is_alive, keepers, kill, own_process, pids_in, probe, signal, stdout, wait_for,
+    block_on, given_directory, is_alive, kill, own_process, pids_in, probe, signal, stdout, supervisors,
+    wait_for,
 };
 
 const ID: &str = "17/pre/1";
@@ -49,7 +50,7 @@ fn killed_daemon(test: &str, root: &Path) -> Vec<i32> {
     daemon.kill().unwrap();
     daemon.wait().unwrap();
     assert!(pids.iter().all(|pid| is_alive(*pid)), "a script survives its daemon");
-    assert_eq!(keepers(root).len(), 1, "and so does its keeper");
+    assert_eq!(supervisors(root).len(), 1, "and so does its supervisor");
     pids
 }
 
@@ -74,7 +75,7 @@ fn is_whole(answer: &HookResult) {
 
 #[test]
 fn a_run_outlives_its_daemon_and_is_joined_in_the_next_one() {
-    const TEST: &str = "keeper::a_run_outlives_its_daemon_and_is_joined_in_the_next_one";
+    const TEST: &str = "supervisor::a_run_outlives_its_daemon_and_is_joined_in_the_next_one";
     if let Some(root) = given_directory() {
         return daemon(&root);
     }
@@ -98,20 +99,21 @@ fn a_run_outlives_its_daemon_and_is_joined_in_the_next_one() {
         assert_eq!(starts(root.path()), (1, 1));
         let again = Node::start(root.path()).await.run(ID, 17, "x").await.unwrap();
         assert_eq!(items(again).await, (vec![], Some(answer)));
-        wait_for("the end of the keeper", || keepers(root.path()).is_empty());
+        wait_for("the end of the supervisor", || supervisors(root.path()).is_empty());
     });
 }
 
 #[test]
-fn a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_keeper_saw_it() {
-    const TEST: &str = "keeper::a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_keeper_saw_it";
+fn a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_supervisor_saw_it() {
+    const TEST: &str =
+        "supervisor::a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_supervisor_saw_it";
     if let Some(root) = given_directory() {
         return daemon(&root);
     }
     let root = tempfile::tempdir().unwrap();
     killed_daemon(TEST, root.path());
     open_gate(root.path());
-    wait_for("the end of the keeper", || keepers(root.path()).is_empty());
+    wait_for("the end of the supervisor", || supervisors(root.path()).is_empty());
     block_on(async {
         let node = Node::start(root.path()).await;
         let (events, answer) = items(node.run(ID, 17, "x").await.unwrap()).await;
@@ -133,7 +135,7 @@ fn a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_keeper_saw_it()
 
 #[test]
 fn x8_a_cancel_after_a_restart_ends_the_whole_group() {
-    const TEST: &str = "keeper::x8_a_cancel_after_a_restart_ends_the_whole_group";
+    const TEST: &str = "supervisor::x8_a_cancel_after_a_restart_ends_the_whole_group";
     if let Some(root) = given_directory() {
         return daemon(&root);
     }
@@ -151,33 +153,33 @@ fn x8_a_cancel_after_a_restart_ends_the_whole_group() {
 }
 
 #[test]
-fn a_keeper_that_ends_nothing_is_killed_and_its_scripts_are_ended() {
-    const TEST: &str = "keeper::a_keeper_that_ends_nothing_is_killed_and_its_scripts_are_ended";
+fn a_supervisor_that_ends_nothing_is_killed_and_its_scripts_are_ended() {
+    const TEST: &str = "supervisor::a_supervisor_that_ends_nothing_is_killed_and_its_scripts_are_ended";
     if let Some(root) = given_directory() {
         return daemon(&root);
     }
     let root = tempfile::tempdir().unwrap();
     let pids = killed_daemon(TEST, root.path());
-    signal(keepers(root.path())[0], Signal::STOP);
+    signal(supervisors(root.path())[0], Signal::STOP);
     block_on(async {
         let node = Node::start(root.path()).await;
         let stream = node.run(ID, 17, "x").await.unwrap();
         assert_eq!(node.calls.end_job(17).await, 1);
         assert_eq!(items(stream).await.1, None, "lost: nobody knows how far it was");
         assert!(!pids.iter().any(|pid| is_alive(*pid)));
-        assert!(keepers(root.path()).is_empty());
+        assert!(supervisors(root.path()).is_empty());
     });
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_keepers_script_is_ended_before_its_call_is_said_to_be_lost() {
+async fn a_killed_supervisors_script_is_ended_before_its_call_is_said_to_be_lost() {
     let root = tempfile::tempdir().unwrap();
     put_scripts(root.path());
     let node = Node::start(root.path()).await;
     let mut stream = node.run(ID, 17, "x").await.unwrap();
     let pids = started(node.file("pids"), 2).await;
     assert!(matches!(stream.next().await, Some(CallItem::Event(_))), "told while the second script runs");
-    kill(keepers(root.path())[0]);
+    kill(supervisors(root.path())[0]);
     assert_eq!(stream.end().await, CallItem::Lost);
     assert!(!pids.iter().any(|pid| is_alive(*pid)));
     let again = node.run(ID, 17, "x").await.unwrap();
@@ -192,7 +194,7 @@ async fn a_machine_that_goes_down_ends_scripts_and_answers_nothing() {
     let node = Node::start(root.path()).await;
     let stream = node.run(ID, 17, "x").await.unwrap();
     let pids = started(node.file("pids"), 2).await;
-    signal(keepers(root.path())[0], Signal::TERM);
+    signal(supervisors(root.path())[0], Signal::TERM);
     assert_eq!(stream.end().await, CallItem::Lost, "nobody decided that it should fail");
     assert!(!pids.iter().any(|pid| is_alive(*pid)));
 }
@@ -229,7 +231,7 @@ async fn x8_what_a_script_started_ends_with_it_and_what_earlier_ones_left_does_n
     assert!(!own.iter().any(|pid| is_alive(*pid)), "{own:?}");
     assert!(left.iter().all(|pid| is_alive(*pid)), "{left:?}");
     left.iter().for_each(|pid| kill(*pid));
-    wait_for("the end of the keepers", || keepers(root.path()).is_empty());
+    wait_for("the end of the supervisors", || supervisors(root.path()).is_empty());
 }
 
 /// The processes that have this parent, dead ones too.
@@ -245,16 +247,16 @@ fn children(parent: i32) -> Vec<i32> {
 }
 
 #[test]
-fn nothing_is_left_of_keepers_that_have_ended_nor_of_who_starts_them() {
-    const TEST: &str = "keeper::nothing_is_left_of_keepers_that_have_ended_nor_of_who_starts_them";
+fn nothing_is_left_of_supervisors_that_have_ended_nor_of_who_starts_them() {
+    const TEST: &str = "supervisor::nothing_is_left_of_supervisors_that_have_ended_nor_of_who_starts_them";
     crate::support::in_own_process(TEST, &[], |root| {
         let own = std::process::id().try_into().unwrap();
         block_on(async {
             let node = Node::start(root).await;
             node.script("10-x", "true");
             assert!(items(node.run(ID, 17, "x").await.unwrap()).await.1.is_some());
-            let [starter] = children(own)[..] else { panic!("one process starts keepers") };
-            wait_for("the keeper's end", || children(starter).is_empty());
+            let [starter] = children(own)[..] else { panic!("one process starts supervisors") };
+            wait_for("the supervisor's end", || children(starter).is_empty());
             drop(node);
             wait_for("the end of who started it", || children(own).is_empty());
         });
@@ -262,20 +264,20 @@ fn nothing_is_left_of_keepers_that_have_ended_nor_of_who_starts_them() {
 }
 
 #[tokio::test]
-async fn r3_a_keeper_that_can_not_be_started_is_a_failure_and_not_a_loss() {
+async fn r3_a_supervisor_that_can_not_be_started_is_a_failure_and_not_a_loss() {
     let root = tempfile::tempdir().unwrap();
     put_scripts(root.path());
     for program in ["/nonexistent/muster-hooksrv", "/bin/false"] {
-        let node = Node::start_with(root.path(), KeeperProgram::new(program.into())).await;
+        let node = Node::start_with(root.path(), SupervisorProgram::new(program.into())).await;
         let id = format!("{}/pre/1", program.len());
         let answer = items(node.run(&id, 17, "x").await.unwrap()).await.1.expect("an answer");
-        assert!(answer.failure.as_ref().unwrap().contains("keeper"), "{answer:?}");
+        assert!(answer.failure.as_ref().unwrap().contains("supervisor"), "{answer:?}");
     }
     assert!(!root.path().join("first").exists());
 }
 
 #[tokio::test]
-async fn x6_a_script_inherits_nothing_of_its_keeper() {
+async fn x6_a_script_inherits_nothing_of_its_supervisor() {
     let root = tempfile::tempdir().unwrap();
     let node = Node::start(root.path()).await;
     symlink(probe(), root.path().join("hooks/node-add-pre.d/10-probe")).unwrap();

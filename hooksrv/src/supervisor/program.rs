@@ -1,4 +1,4 @@
-//! The keeper's process: runs one plan, reports, ends.
+//! The supervisor's process: runs one plan, reports, ends.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -16,19 +16,23 @@ use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::follow::END_RUN;
-use super::report::{Record, ReportWriter};
-use super::request::{ARGUMENT, KeeperRequest, VERSION};
-use super::run_dir::{KeeperError, RunDir};
-use super::starter::{PLACE_FOR_DIRECTORY, serve};
-use crate::run::{HookRunner, RunPart};
-use crate::script::RunWatch;
+use super::{
+    follow::END_RUN,
+    fork_server::{PLACE_FOR_DIRECTORY, serve},
+    report::{Record, ReportWriter},
+    request::{ARGUMENT, SupervisorRequest, VERSION},
+    run_dir::{RunDir, SupervisorError},
+};
+use crate::{
+    run::{HookRunner, RunPart},
+    script::RunWatch,
+};
 
 /// How the process is called where processes are listed; else it would have the name of the link it was started by.
 const PROCESS_NAME: &str = "hook-keeper";
 
-/// Runs a keeper, or the process that forks them, where the arguments (without the program's own name) ask for one.
-pub fn keeper_main(
+/// Runs a supervisor, or the process that forks them, where the arguments (without the program's own name) ask for one.
+pub fn supervisor_main(
     process: PreparedProcess,
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Option<ExitCode> {
@@ -39,22 +43,22 @@ pub fn keeper_main(
     let (Some(dir), None) = (arguments.next(), arguments.next()) else {
         return None;
     };
-    // Standard error is the daemon's, and so is the log. Keepers that are forked have it from the process that forks them.
+    // Standard error is the daemon's, and so is the log. Supervisors that are forked have it from the process that forks them.
     let _without_log = init_logging(LogFormat::default(), None);
     if dir == PLACE_FOR_DIRECTORY {
         return Some(serve(process));
     }
-    Some(run_keeper(process, Path::new(&dir)))
+    Some(run_supervisor(process, Path::new(&dir)))
 }
 
-/// Runs the keeper of a directory to its end.
-pub(super) fn run_keeper(process: PreparedProcess, dir: &Path) -> ExitCode {
+/// Runs the supervisor of a directory to its end.
+pub(super) fn run_supervisor(process: PreparedProcess, dir: &Path) -> ExitCode {
     let _only_a_name = std::fs::write("/proc/self/comm", PROCESS_NAME);
     match keep(process, &RunDir::new(dir.to_owned())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let why = error_chain(&*error);
-            let _nobody_reads = writeln!(io::stderr(), "the keeper of {}: {why}", dir.display());
+            let _nobody_reads = writeln!(io::stderr(), "the supervisor of {}: {why}", dir.display());
             ExitCode::FAILURE
         }
     }
@@ -67,12 +71,12 @@ fn keep(process: PreparedProcess, run_dir: &RunDir) -> Result<(), Failure> {
     let _entered = runtime.enter();
     // First: from now on a signal ends the process in an orderly way.
     let orders = Orders::listen()?;
-    let mut request = KeeperRequest::read()?;
+    let mut request = SupervisorRequest::read()?;
     let report = if request.is_rest {
         die_with_parent()?;
         File::options().append(true).open(run_dir.report_path())?
     } else {
-        run_dir.take()?.ok_or("another keeper has this run, or it was given up before it began")?.0
+        run_dir.take()?.ok_or("another supervisor has this run, or it was given up before it began")?.0
     };
     adopt_orphans()?;
     request.plan.hold_set()?;
@@ -81,17 +85,17 @@ fn keep(process: PreparedProcess, run_dir: &RunDir) -> Result<(), Failure> {
     runtime.block_on(run(process, run_dir, request, ReportWriter::new(run_dir, report, wake)?, orders))
 }
 
-/// The keeper before this one has the lock of the run and hears the orders: without it nobody knows of this process.
+/// The supervisor before this one has the lock of the run and hears the orders: without it nobody knows of this process.
 fn die_with_parent() -> Result<(), Failure> {
     let parent = getppid();
     set_parent_process_death_signal(Some(Signal::TERM))?;
-    if getppid() == parent { Ok(()) } else { Err("the keeper before this one is gone".into()) }
+    if getppid() == parent { Ok(()) } else { Err("the supervisor before this one is gone".into()) }
 }
 
 async fn run(
     process: PreparedProcess,
     run_dir: &RunDir,
-    mut request: KeeperRequest,
+    mut request: SupervisorRequest,
     mut report: ReportWriter,
     orders: Orders,
 ) -> Result<(), Failure> {
@@ -104,7 +108,7 @@ async fn run(
     let plan = std::mem::take(&mut request.plan);
     let part = runner.run(plan, &request.call, &request.request, &watch, cancel).await;
     if broken_off.is_cancelled() {
-        return Err("the run was broken off by a signal to its keeper".into());
+        return Err("the run was broken off by a signal to its supervisor".into());
     }
     let (mut writer, failure) = watch.into_parts();
     let result = match part {
@@ -122,7 +126,7 @@ async fn run(
     Ok(())
 }
 
-/// Waits for the keeper of the rest of the run, and tells it what this one is told.
+/// Waits for the supervisor of the rest of the run, and tells it what this one is told.
 async fn wait_for(next: Process, orders: &Orders) -> io::Result<()> {
     tokio::select! {
         exited = next.exited() => return exited,
@@ -133,7 +137,7 @@ async fn wait_for(next: Process, orders: &Orders) -> io::Result<()> {
     next.exited().await
 }
 
-/// What signals tell a keeper.
+/// What signals tell a supervisor.
 struct Orders {
     /// To end the run.
     cancel: CancellationToken,
@@ -191,7 +195,7 @@ impl Reporter {
         }
     }
 
-    fn give_up(&self, report: &mut Reporting, error: &KeeperError) {
+    fn give_up(&self, report: &mut Reporting, error: &SupervisorError) {
         let why = format!("the run was ended because its results could not be kept: {}", error_chain(error));
         tracing::error!("{why}");
         report.failure.get_or_insert(why);

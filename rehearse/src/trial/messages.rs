@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     rehearse::{
-        Answer, Content, Difference, Entry, Excuse, Finding, Outside, Problem, Remark, ScriptId, Subject,
+        Answer, Content, Difference, Entry, Finding, IgnoreReason, Outside, Problem, Remark, ScriptId,
+        Subject,
     },
     text::visible_line,
 };
@@ -170,9 +171,9 @@ fn detail(
     rehearsal: &mut ScratchMachine,
 ) -> Result<Vec<String>, RehearsalError> {
     let why = match difference.excuse {
-        Some(Excuse::LineOrder) => " (the same lines in another order)",
-        Some(Excuse::LinesAgain) => " (adds its lines again)",
-        Some(Excuse::OtherEachRun) => " (is another at each run)",
+        Some(IgnoreReason::LineOrder) => " (the same lines in another order)",
+        Some(IgnoreReason::LinesAgain) => " (adds its lines again)",
+        Some(IgnoreReason::OtherEachRun) => " (is another at each run)",
         None => "",
     };
     let Ends { one: at_one, other: at_other } = ends;

@@ -12,16 +12,16 @@ use tokio::{
 use super::HookSets;
 
 /// Held by a session and by the threads that work for it: its caller may go away in the middle.
-pub(crate) struct Turn {
+pub(crate) struct SetLock {
     sets: Arc<HookSets>,
     /// What is tried; its files stay until the next one ends, should it come again.
     tried: Digest,
     held: Option<OwnedMutexGuard<()>>,
 }
 
-impl Turn {
+impl SetLock {
     pub(crate) fn new(sets: Arc<HookSets>, tried: Digest, held: OwnedMutexGuard<()>) -> Self {
-        Turn { sets, tried, held: Some(held) }
+        SetLock { sets, tried, held: Some(held) }
     }
 
     /// Removes what is no longer needed, then lets the next one have the turn.
@@ -42,7 +42,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for SetLock {
     /// Nobody waits for the end: the caller went away, or this daemon stops.
     fn drop(&mut self) {
         drop(self.ending(true));

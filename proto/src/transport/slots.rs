@@ -15,7 +15,7 @@ const MEMBER_PLACES: usize = 16;
 
 /// A number of places. Clones share them.
 #[derive(Debug, Clone)]
-pub(super) struct Places {
+pub(super) struct Slots {
     max: usize,
     table: Arc<Mutex<Table>>,
 }
@@ -52,13 +52,13 @@ impl Source {
     }
 }
 
-impl Places {
+impl Slots {
     pub(super) fn new(max: usize) -> Self {
         Self { max, table: Arc::default() }
     }
 
     /// A place for a connection, which is to end when `closing` is cancelled: somebody else has its place then.
-    pub(super) fn take(&self, source: Source, closing: CancellationToken) -> Place {
+    pub(super) fn take(&self, source: Source, closing: CancellationToken) -> Slot {
         let mut table = lock(&self.table);
         let number = table.next;
         table.next += 1;
@@ -66,7 +66,7 @@ impl Places {
         if table.taken.len() > self.max {
             table.free_one(number);
         }
-        Place { places: self.clone(), number }
+        Slot { places: self.clone(), number }
     }
 }
 
@@ -92,12 +92,12 @@ impl Table {
 
 /// Is free again when it is dropped.
 #[derive(Debug)]
-pub(super) struct Place {
-    places: Places,
+pub(super) struct Slot {
+    places: Slots,
     number: u64,
 }
 
-impl Place {
+impl Slot {
     /// Something came by the connection.
     pub(super) fn speaks(&self) {
         if let Some(taken) = lock(&self.places.table).taken.get_mut(&self.number) {
@@ -106,7 +106,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         lock(&self.places.table).taken.remove(&self.number);
     }
@@ -117,9 +117,9 @@ mod tests {
     use super::*;
 
     /// A connection, and whether it has its place yet.
-    struct Guest(Place, CancellationToken);
+    struct Guest(Slot, CancellationToken);
 
-    fn enter(places: &Places, address: &str, is_member: bool) -> Guest {
+    fn enter(places: &Slots, address: &str, is_member: bool) -> Guest {
         let closing = CancellationToken::new();
         let source = Source::new(address.parse().unwrap(), is_member);
         Guest(places.take(source, closing.clone()), closing)
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn who_has_the_most_gives_way_with_the_oldest_silent_one() {
-        let places = Places::new(4);
+        let places = Slots::new(4);
         let mut guests: Vec<Guest> = ["192.0.2.1", "192.0.2.9", "192.0.2.9", "192.0.2.9"]
             .map(|from| enter(&places, from, false))
             .into();
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_network_of_one_ipv6_host_counts_as_one() {
-        let places = Places::new(3);
+        let places = Slots::new(3);
         let from = ["2001:db8::1", "2001:db8:0:1::1", "2001:db8:0:1::2", "192.0.2.1"];
         let guests = from.map(|from| enter(&places, from, false));
         assert_eq!(staying(&guests), [true, false, true, true]);
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn members_keep_some_places_and_take_no_more_than_others() {
-        let places = Places::new(MEMBER_PLACES + 2);
+        let places = Slots::new(MEMBER_PLACES + 2);
         let members: Vec<Guest> = (0..MEMBER_PLACES).map(|_| enter(&places, "192.0.2.1", true)).collect();
         let strangers: Vec<Guest> =
             (2..12).map(|host| enter(&places, &format!("192.0.2.{host}"), false)).collect();

@@ -1,4 +1,4 @@
-//! What a keeper tells of its run: records, one a line, in one file that only grows. A line without its end does not count.
+//! What a supervisor tells of its run: records, one a line, in one file that only grows. A line without its end does not count.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::request::VERSION;
-use super::run_dir::{KeeperError, RunDir};
+use super::run_dir::{RunDir, SupervisorError};
 
 /// A record of the report.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(super) enum Record {
     Begun {
         version: u32,
     },
-    /// A script's process, so that what is left of it can be ended should the keeper die.
+    /// A script's process, so that what is left of it can be ended should the supervisor die.
     Started(ProcessId),
     Ended(ScriptResult),
     /// The run has ended; with the results before it this is the whole answer.
@@ -31,12 +31,12 @@ pub(super) enum Record {
     },
 }
 
-/// The keeper's end.
+/// The supervisor's end.
 #[derive(Debug)]
 pub(super) struct ReportWriter {
     path: PathBuf,
     file: File,
-    /// Where the daemon that started the keeper is woken.
+    /// Where the daemon that started the supervisor is woken.
     wake: File,
     /// Length of the whole records.
     whole_bytes: u64,
@@ -44,7 +44,7 @@ pub(super) struct ReportWriter {
 
 impl ReportWriter {
     /// A writer that goes on where the report ends.
-    pub(super) fn new(run_dir: &RunDir, file: File, wake: File) -> Result<Self, KeeperError> {
+    pub(super) fn new(run_dir: &RunDir, file: File, wake: File) -> Result<Self, SupervisorError> {
         let path = run_dir.report_path();
         let whole_bytes = file.metadata().map_err(failed("read", &path))?.len();
         Ok(ReportWriter { path, file, wake, whole_bytes })
@@ -56,9 +56,9 @@ impl ReportWriter {
     }
 
     /// Adds a record, and wakes the daemon where that is a result. After an error the report is as it was before.
-    pub(super) fn write(&mut self, record: &Record) -> Result<(), KeeperError> {
+    pub(super) fn write(&mut self, record: &Record) -> Result<(), SupervisorError> {
         let mut line = serde_json::to_vec(record)
-            .map_err(|source| KeeperError::Record { path: self.path.clone(), source })?;
+            .map_err(|source| SupervisorError::Record { path: self.path.clone(), source })?;
         line.push(b'\n');
         if let Err(error) = self.file.write_all(&line) {
             // Else the next record would continue the broken line.
@@ -88,7 +88,7 @@ pub(super) struct ReportReader<F> {
 }
 
 impl ReportReader<File> {
-    pub(super) fn open(run_dir: &RunDir) -> Result<Self, KeeperError> {
+    pub(super) fn open(run_dir: &RunDir) -> Result<Self, SupervisorError> {
         let path = run_dir.report_path();
         let file = File::open(&path).map_err(failed("open", &path))?;
         Ok(ReportReader { path, file, begun: Vec::new() })
@@ -102,7 +102,7 @@ impl<F: Read> ReportReader<F> {
     }
 
     /// The records that were written since the last time.
-    pub(super) fn read(&mut self) -> Result<Vec<Record>, KeeperError> {
+    pub(super) fn read(&mut self) -> Result<Vec<Record>, SupervisorError> {
         self.file.read_to_end(&mut self.begun).map_err(failed("read", &self.path))?;
         let whole = self.begun.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         let lines: Vec<u8> = self.begun.drain(..whole).collect();
@@ -111,8 +111,8 @@ impl<F: Read> ReportReader<F> {
         records.collect()
     }
 
-    fn record(&self, line: &[u8]) -> Result<Record, KeeperError> {
-        let damaged = |source| KeeperError::Record { path: self.path.clone(), source };
+    fn record(&self, line: &[u8]) -> Result<Record, SupervisorError> {
+        let damaged = |source| SupervisorError::Record { path: self.path.clone(), source };
         let record: Value = serde_json::from_slice(line).map_err(damaged)?;
         // The first record has the version, which is read before anything else.
         if let Some(version) = record.pointer("/begun/version") {

@@ -1,4 +1,4 @@
-//! What a keeper is asked to do, and how it is started with that.
+//! What a supervisor is asked to do, and how it is started with that.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
@@ -12,28 +12,28 @@ use muster_node::CallId;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::{Deserialize, Serialize};
 
-use super::run_dir::{KeeperError, RunDir};
+use super::run_dir::{RunDir, SupervisorError};
 use crate::run::{HookRequest, Plan, RunnerConfig};
 
 /// Format of the request and the report.
 pub(super) const VERSION: u32 = 1;
-/// The argument that makes a daemon's program a keeper.
+/// The argument that makes a daemon's program a supervisor.
 pub(super) const ARGUMENT: &str = "hook-keeper";
 /// The program of this process, also where an upgrade has replaced its file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 
-/// How a keeper is started: a program, and arguments before the directory.
+/// How a supervisor is started: a program, and arguments before the directory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct KeeperProgram {
+pub struct SupervisorProgram {
     pub path: PathBuf,
-    /// What makes it a keeper.
+    /// What makes it a supervisor.
     pub arguments: Vec<OsString>,
 }
 
-impl KeeperProgram {
-    /// A program that calls [`super::keeper_main`].
+impl SupervisorProgram {
+    /// A program that calls [`super::supervisor_main`].
     pub fn new(path: PathBuf) -> Self {
-        KeeperProgram { path, arguments: vec![ARGUMENT.into()] }
+        SupervisorProgram { path, arguments: vec![ARGUMENT.into()] }
     }
 
     /// The program of this process.
@@ -61,27 +61,27 @@ impl KeeperProgram {
     }
 }
 
-/// What a keeper is to do; its standard input. It holds the scripts' environment and so is never in a file of the disk.
+/// What a supervisor is to do; its standard input. It holds the scripts' environment and so is never in a file of the disk.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct KeeperRequest {
+pub(super) struct SupervisorRequest {
     pub(super) version: u32,
     pub(super) call: CallId,
     pub(super) plan: Plan,
     pub(super) request: HookRequest,
     pub(super) config: RunnerConfig,
-    /// By which a keeper starts another one for the rest of its run.
-    pub(super) program: KeeperProgram,
-    /// It has the rest of a run whose keeper has the lock and waits.
+    /// By which a supervisor starts another one for the rest of its run.
+    pub(super) program: SupervisorProgram,
+    /// It has the rest of a run whose supervisor has the lock and waits.
     pub(super) is_rest: bool,
 }
 
-impl KeeperRequest {
+impl SupervisorRequest {
     /// Reads the request of this process.
     pub(super) fn read() -> io::Result<Self> {
         let mut text = Vec::new();
         io::stdin().lock().read_to_end(&mut text)?;
         let format = JsonFormat { version: VERSION };
-        format.check("the hook keeper's request", &text).map_err(io::Error::other)?;
+        format.check("the hook supervisor's request", &text).map_err(io::Error::other)?;
         Ok(serde_json::from_slice(&text)?)
     }
 
@@ -93,9 +93,9 @@ impl KeeperRequest {
         Ok(file)
     }
 
-    /// Starts a keeper with this request as a new program; what wakes the daemon is its standard output.
-    pub(super) fn start(&self, run_dir: &RunDir, wake: &File) -> Result<Process, KeeperError> {
+    /// Starts a supervisor with this request as a new program; what wakes the daemon is its standard output.
+    pub(super) fn start(&self, run_dir: &RunDir, wake: &File) -> Result<Process, SupervisorError> {
         let started = self.file().and_then(|file| self.program.spawn(run_dir.dir().as_os_str(), &file, wake));
-        started.map_err(|source| KeeperError::Start { program: self.program.path.clone(), source })
+        started.map_err(|source| SupervisorError::Start { program: self.program.path.clone(), source })
     }
 }

@@ -1,4 +1,4 @@
-//! The daemon's side: starts keepers, finds those of an earlier daemon, ends what they left.
+//! The daemon's side: starts supervisors, finds those of an earlier daemon, ends what they left.
 
 use std::fs::File;
 use std::path::Path;
@@ -10,32 +10,36 @@ use muster_host::{ProcessId, await_without_argument, end_remains, error_chain};
 use muster_node::{CallContext, CallError, CallId, CallRegistry, LostCall, Work, blocking};
 use tokio::net::unix::pipe;
 
-use super::follow::{self, Keeper, RunReport};
-use super::request::{KeeperProgram, KeeperRequest, VERSION};
-use super::run_dir::{KeeperError, LockedReport, RunDir, RunOwner};
-use super::starter::Starter;
-use crate::output::CallOutput;
-use crate::run::{HookRequest, HookRunner, Plan};
+use super::{
+    follow::{self, RunReport, Supervisor},
+    fork_server::ForkServer,
+    request::{SupervisorProgram, SupervisorRequest, VERSION},
+    run_dir::{LockedReport, RunDir, RunOwner, SupervisorError},
+};
+use crate::{
+    output::CallOutput,
+    run::{HookRequest, HookRunner, Plan},
+};
 
-/// A keeper that reported the end of its run has nothing to do any more.
+/// A supervisor that reported the end of its run has nothing to do any more.
 const EXIT_MAX: Duration = Duration::from_secs(30);
 
 /// The calls of hook runs.
 pub type HookCalls = CallRegistry<ScriptResult, HookResult>;
 
-/// The keepers of a node's hook runs.
+/// The supervisors of a node's hook runs.
 #[derive(Debug)]
-pub struct HookKeepers {
+pub struct HookSupervisors {
     runner: Arc<HookRunner>,
-    program: KeeperProgram,
-    starter: Starter,
+    program: SupervisorProgram,
+    starter: ForkServer,
 }
 
-impl HookKeepers {
-    /// Keepers that run what the runner plans.
-    pub fn new(runner: Arc<HookRunner>, program: KeeperProgram) -> Arc<Self> {
-        let starter = Starter::new(program.clone());
-        Arc::new(HookKeepers { runner, program, starter })
+impl HookSupervisors {
+    /// Supervisors that run what the runner plans.
+    pub fn new(runner: Arc<HookRunner>, program: SupervisorProgram) -> Arc<Self> {
+        let starter = ForkServer::new(program.clone());
+        Arc::new(HookSupervisors { runner, program, starter })
     }
 
     pub fn runner(&self) -> &Arc<HookRunner> {
@@ -51,28 +55,28 @@ impl HookKeepers {
         CallRegistry::open_with(journal, async |lost| self.resume(lost).await).await
     }
 
-    /// The work of a new call: starts its keeper and follows it.
+    /// The work of a new call: starts its supervisor and follows it.
     pub(crate) fn work(self: &Arc<Self>, plan: Plan, request: HookRequest) -> Work<ScriptResult, HookResult> {
-        let keepers = Arc::clone(self);
+        let supervisors = Arc::clone(self);
         Box::new(move |context| {
             Box::pin(async move {
-                // The keeper holds the plan's set as well, but only once it has begun.
+                // The supervisor holds the plan's set as well, but only once it has begun.
                 let _in_use = plan.in_use();
                 let id = context.id().clone();
-                let request = KeeperRequest {
+                let request = SupervisorRequest {
                     version: VERSION,
                     call: id.clone(),
                     plan,
                     request,
-                    config: keepers.runner.config_for_keeper(),
-                    program: keepers.program.clone(),
+                    config: supervisors.runner.config_for_supervisor(),
+                    program: supervisors.program.clone(),
                     is_rest: false,
                 };
-                let started = blocking(move || keepers.start(&request)).await;
+                let started = blocking(move || supervisors.start(&request)).await;
                 match started.map_err(|error| error_chain(&error)) {
-                    Ok(Ok((keeper, output))) => {
+                    Ok(Ok((supervisor, output))) => {
                         let run = KeptRun { id, run_dir: RunDir::new(output.path().to_owned()) };
-                        run.follow(keeper, &context, output).await
+                        run.follow(supervisor, &context, output).await
                     }
                     // Nothing ran: that is an answer (R3).
                     Ok(Err(error)) => Some(failure(error_chain(&error))),
@@ -82,11 +86,11 @@ impl HookKeepers {
         })
     }
 
-    /// Makes a run's directory and starts its keeper. Blocks.
+    /// Makes a run's directory and starts its supervisor. Blocks.
     ///
     /// # Errors
     /// Nothing runs then.
-    fn start(&self, request: &KeeperRequest) -> Result<(Keeper, CallOutput), KeeperError> {
+    fn start(&self, request: &SupervisorRequest) -> Result<(Supervisor, CallOutput), SupervisorError> {
         let output = self.runner.create_output(&request.call)?;
         let run_dir = RunDir::new(output.path().to_owned());
         run_dir.make_report()?;
@@ -94,23 +98,23 @@ impl HookKeepers {
             let (sender, receiver) = pipe::pipe()?;
             let wake = File::from(sender.into_nonblocking_fd()?);
             let process = self.starter.start(run_dir.dir(), &request.file()?, &wake)?;
-            Ok(Keeper { process, wake: Some(receiver) })
+            Ok(Supervisor { process, wake: Some(receiver) })
         };
         match start() {
-            Ok(keeper) => Ok((keeper, output)),
+            Ok(supervisor) => Ok((supervisor, output)),
             Err(source) => match run_dir.look()? {
                 // It came all the same.
-                RunOwner::Keeper(process) => Ok((Keeper { process, wake: None }, output)),
+                RunOwner::Supervisor(process) => Ok((Supervisor { process, wake: None }, output)),
                 // Under the report's lock: one that comes later runs nothing.
                 RunOwner::Free(_) | RunOwner::Nothing => {
                     run_dir.remove_report()?;
-                    Err(KeeperError::Start { program: self.program.path.clone(), source })
+                    Err(SupervisorError::Start { program: self.program.path.clone(), source })
                 }
             },
         }
     }
 
-    /// A lost call's work, if its keeper has run it to the end or still does; else what is left of it is ended.
+    /// A lost call's work, if its supervisor has run it to the end or still does; else what is left of it is ended.
     async fn resume(
         self: &Arc<Self>,
         lost: LostCall,
@@ -119,8 +123,8 @@ impl HookKeepers {
         let run = KeptRun { id: lost.id, run_dir: RunDir::new(dir) };
         let run_dir = run.run_dir.clone();
         let owner = blocking(move || run_dir.look()).await?;
-        let keeper = match owner.map_err(|error| CallError::Lost(error.into()))? {
-            RunOwner::Keeper(process) => Keeper { process, wake: None },
+        let supervisor = match owner.map_err(|error| CallError::Lost(error.into()))? {
+            RunOwner::Supervisor(process) => Supervisor { process, wake: None },
             RunOwner::Nothing => {
                 blocking(move || run.end_scripts(None)).await?;
                 return Ok(None);
@@ -128,15 +132,17 @@ impl HookKeepers {
             RunOwner::Free(report) => return blocking(move || run.result_or_remains(&report)).await,
         };
         if lost.job.is_none() {
-            run.end(keeper).await?;
+            run.end(supervisor).await?;
             return Ok(None);
         }
         let output = self.runner.spare_output(&run.id);
-        Ok(Some(Box::new(move |context| Box::pin(async move { run.follow(keeper, &context, output).await }))))
+        Ok(Some(Box::new(move |context| {
+            Box::pin(async move { run.follow(supervisor, &context, output).await })
+        })))
     }
 }
 
-/// A run with a keeper.
+/// A run with a supervisor.
 #[derive(Debug, Clone)]
 struct KeptRun {
     id: CallId,
@@ -147,13 +153,14 @@ impl KeptRun {
     /// Follows the run to its end; none if that is unknown, and nothing of the run is left then.
     async fn follow(
         self,
-        mut keeper: Keeper,
+        mut supervisor: Supervisor,
         context: &CallContext<ScriptResult>,
         output: CallOutput,
     ) -> Option<HookResult> {
         let tell = |script: &ScriptResult| context.keep(script.clone());
         let mut told = RunReport::default();
-        let followed = follow::follow(&self.run_dir, &mut keeper, context.cancel(), &mut told, tell).await;
+        let followed =
+            follow::follow(&self.run_dir, &mut supervisor, context.cancel(), &mut told, tell).await;
         if let Err(error) = followed {
             tracing::error!(call = %self.id, error = error_chain(&error), "a run can't be followed and is ended");
             // That a script was started can't be ruled out.
@@ -162,28 +169,28 @@ impl KeptRun {
         let ended = context.ended().clone();
         let result = match told.into_result() {
             Ok(result) => Some(result),
-            Err(told) => self.end_lost(&keeper, *told).await,
+            Err(told) => self.end_lost(&supervisor, *told).await,
         };
         // Not waited for: the answer is on its way meanwhile.
         tokio::spawn(async move {
             ended.cancelled().await;
-            if !matches!(tokio::time::timeout(EXIT_MAX, keeper.exited()).await, Ok(Ok(()))) {
-                keeper.kill().await;
+            if !matches!(tokio::time::timeout(EXIT_MAX, supervisor.exited()).await, Ok(Ok(()))) {
+                supervisor.kill().await;
             }
-            drop(keeper);
+            drop(supervisor);
             self.forget(output).await;
         });
         result
     }
 
-    /// Ends what a keeper left that reported no end.
-    async fn end_lost(&self, keeper: &Keeper, told: RunReport) -> Option<HookResult> {
-        if !keeper.kill().await {
-            tracing::error!(call = %self.id, "a keeper outlives KILL");
+    /// Ends what a supervisor left that reported no end.
+    async fn end_lost(&self, supervisor: &Supervisor, told: RunReport) -> Option<HookResult> {
+        if !supervisor.kill().await {
+            tracing::error!(call = %self.id, "a supervisor outlives KILL");
         }
         if !told.begun {
             let why =
-                "the run's keeper ended before the first script; the log of this node's daemon says why";
+                "the run's supervisor ended before the first script; the log of this node's daemon says why";
             return Some(failure(why.to_owned()));
         }
         let run = self.clone();
@@ -205,9 +212,9 @@ impl KeptRun {
     }
 
     /// Ends a run that nobody waits for.
-    async fn end(self, keeper: Keeper) -> Result<(), CallError> {
-        if !keeper.end().await {
-            tracing::error!(call = %self.id, "a keeper outlives KILL");
+    async fn end(self, supervisor: Supervisor) -> Result<(), CallError> {
+        if !supervisor.end().await {
+            tracing::error!(call = %self.id, "a supervisor outlives KILL");
         }
         blocking(move || {
             self.end_scripts(None);
@@ -216,7 +223,7 @@ impl KeptRun {
         .await
     }
 
-    /// The work of a run that its keeper has finished; else ends what is left of it. Blocks.
+    /// The work of a run that its supervisor has finished; else ends what is left of it. Blocks.
     fn result_or_remains(self, report: &LockedReport) -> Option<Work<ScriptResult, HookResult>> {
         let told = RunReport::read(&self.run_dir, &report.0).unwrap_or_else(|error| {
             tracing::error!(call = %self.id, error = error_chain(&error), "the report of a run can't be read");
@@ -237,7 +244,7 @@ impl KeptRun {
                 })
             })),
             Err(told) => {
-                // First, and under its lock: a keeper that was started and comes to it later runs nothing.
+                // First, and under its lock: a supervisor that was started and comes to it later runs nothing.
                 self.remove_report();
                 self.end_scripts(told.process);
                 None
@@ -245,7 +252,7 @@ impl KeptRun {
         }
     }
 
-    /// Ends the scripts that a dead keeper left. Blocks.
+    /// Ends the scripts that a dead supervisor left. Blocks.
     fn end_scripts(&self, process: Option<ProcessId>) {
         if !await_without_argument(self.run_dir.dir().as_os_str()) {
             tracing::error!(call = %self.id, "a process of a lost run is not yet a script nor gone");
