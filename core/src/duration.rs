@@ -30,7 +30,7 @@ pub fn parse_ms(text: &str) -> Result<u64, DurationError> {
         if run == "M" {
             return Err(DurationError::Ambiguous);
         }
-        // The library lacks these units of HOOKS.md X8.
+        // The library lacks these units of hook rule X8.
         normalized += match run.to_lowercase().as_str() {
             "micro" | "micros" => "us",
             "millisecond" | "milliseconds" => "ms",

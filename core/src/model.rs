@@ -104,7 +104,7 @@ pub struct Node {
     pub secondary_ip: IpAddr,
     /// The node daemon's TCP port.
     pub port: u16,
-    /// Outside every set, not contacted (HOOKS.md R6).
+    /// Outside every set, not contacted (hook rule R6).
     pub offline: bool,
     /// Gets no new instances.
     pub drained: bool,

@@ -1,4 +1,4 @@
-//! A hook run as a call: scanned once, journaled if anything runs, its results told script by script (HOOKS.md R3).
+//! A hook run as a call: scanned once, journaled if anything runs, its results told script by script (hook rule R3).
 
 use std::sync::Arc;
 

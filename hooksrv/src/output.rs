@@ -1,4 +1,4 @@
-//! Output of scripts: whole in files on this node, bounded copies for the master (HOOKS.md X4).
+//! Output of scripts: whole in files on this node, bounded copies for the master (hook rule X4).
 //!
 //! `ROOT/CALL/NN.stdout` and `NN.stderr`: a directory a call, NN the script's place in its run. No name from outside
 //! becomes part of a path.

@@ -1,4 +1,4 @@
-//! Runs a hook directory: its scripts one after another, each result told as it is made (HOOKS.md D1, D5, R2, R3).
+//! Runs a hook directory: its scripts one after another, each result told as it is made (hook rules D1, D5, R2, R3).
 
 mod only;
 

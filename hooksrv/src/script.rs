@@ -1,4 +1,4 @@
-//! Runs one script to its end, whatever end that is (HOOKS.md X1 to X9).
+//! Runs one script to its end, whatever end that is (hook rules X1 to X9).
 
 use std::ffi::{CString, OsString};
 use std::io;

@@ -114,7 +114,7 @@ pub struct Config {
     pub hooks_source: Option<PathBuf>,
     /// Whether that is done by itself when something in it has changed.
     pub hooks_on_change: bool,
-    /// For how long the node keeps the output of scripts, if not for the default time (HOOKS.md X4).
+    /// For how long the node keeps the output of scripts, if not for the default time (hook rule X4).
     pub hook_output_days: Option<NonZeroU32>,
     /// How much of it the node keeps, if not the default amount.
     pub hook_output_mib: Option<NonZeroU32>,

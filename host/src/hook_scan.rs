@@ -1,4 +1,4 @@
-//! Reads a hook directory and decides what of it runs (HOOKS.md D2 to D7).
+//! Reads a hook directory and decides what of it runs (hook rules D2 to D7).
 //!
 //! Reading collects facts; [`decide`] is a pure function of them.
 

@@ -40,6 +40,8 @@ mod tests {
         line.trim_end_matches("kB").trim().parse().unwrap()
     }
 
+    /// By itself, the allocator keeps free memory that lies between live allocations, so each peak would add
+    /// to the last.
     #[test]
     fn what_is_free_goes_back_though_something_behind_it_is_in_use() {
         const BLOCKS: usize = 20_000;

@@ -1,4 +1,4 @@
-//! Processes that a program starts beside its main one, in whatever session, and the end of all of them (HOOKS.md X7, X8).
+//! Processes that a program starts beside its main one, in whatever session, and the end of all of them (hook rules X7, X8).
 //!
 //! They are found by their session and by their parents. A process whose parent has ended gets another one: the nearest above
 //! that adopts (see [`adopt_orphans`]). So a process that adopts, and runs one program at a time, knows whose each orphan is.
@@ -15,7 +15,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, getpid};
 use serde::{Deserialize, Serialize};
 
-/// Between TERM and KILL (HOOKS.md X8).
+/// Between TERM and KILL (hook rule X8).
 pub const GRACE: Duration = Duration::from_secs(2);
 /// Longest wait for the end after KILL: only a process stuck in the kernel takes longer than an instant.
 const KILL_WAIT_MAX: Duration = Duration::from_secs(5);

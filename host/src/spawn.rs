@@ -2,7 +2,7 @@
 //!
 //! The only unsafe code of this crate. A fork would copy the page tables of the whole daemon; the standard library
 //! takes the quick way only where no session is asked for. So the C library is called here, with everything that
-//! HOOKS.md X2, X3, X4 and X6 ask for done by it: session, signals, directory, descriptors. The umask is inherited
+//! hook rules X2, X3, X4 and X6 ask for done by it: session, signals, directory, descriptors. The umask is inherited
 //! from the daemon, see [`prepare_process`].
 
 use std::ffi::{CStr, CString};
@@ -19,7 +19,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// A program that is being written is waited for this often and long: one put there a moment ago counts (HOOKS.md D6).
+/// A program that is being written is waited for this often and long: one put there a moment ago counts (hook rule D6).
 const BUSY_RETRIES_MAX: u32 = 10;
 const BUSY_RETRY: Duration = Duration::from_millis(100);
 
@@ -27,7 +27,7 @@ const BUSY_RETRY: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy)]
 pub struct PreparedProcess(());
 
-/// Sets this process's umask to 077; to be called once, when a daemon starts (HOOKS.md X6).
+/// Sets this process's umask to 077; to be called once, when a daemon starts (hook rule X6).
 ///
 /// `posix_spawn` can't set a umask, so scripts inherit the daemon's. It suits the daemon as well: all its files and
 /// its socket are private from the moment they exist.

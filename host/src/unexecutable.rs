@@ -1,4 +1,4 @@
-//! Says in words why a script could not be executed, and names its interpreter (HOOKS.md X9).
+//! Says in words why a script could not be executed, and names its interpreter (hook rule X9).
 
 use std::fs::File;
 use std::io::{self, Read};

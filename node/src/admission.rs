@@ -13,7 +13,7 @@ pub(crate) struct NodeAdmission(pub(crate) Arc<Agent>);
 impl Admission for NodeAdmission {
     /// Of masters the one is let in that holds the key which this node obeys; who signed its certificate says nothing. Each
     /// call then checks the epoch, and answers a master of the past by FAILED_PRECONDITION: a refusal here would look as if
-    /// the node was not reached, which denies nothing (HOOKS.md R3).
+    /// the node was not reached, which denies nothing (hook rule R3).
     fn admit(&self, certificate: &Certificate) -> Result<Role, NotAdmitted> {
         let Some(member) = self.0.membership() else {
             return Err("this node is not in a cluster".into());

@@ -234,7 +234,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Takes or refuses a call (HOOKS.md R3). To be held until what the call does has begun.
+    /// Takes or refuses a call (hook rule R3). To be held until what the call does has begun.
     ///
     /// # Errors
     /// FAILED_PRECONDITION by the rule of [`crate::check`]; INTERNAL when the disk fails; UNAVAILABLE when this daemon was

@@ -392,6 +392,8 @@ mod tests {
         put(&protected, &file(&dir.join("real/beside"), "new")).unwrap();
     }
 
+    /// The configurations of all daemons count, even those that don't exist yet: writing `masterd.toml` would
+    /// give control of `hooks_source`.
     #[test]
     fn what_the_configurations_name_is_protected() {
         let (_folder, dir) = folder();

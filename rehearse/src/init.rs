@@ -76,7 +76,7 @@ fn enter() -> Result<(), Failure> {
     chdir("/").doing("enter a copy of the machine")
 }
 
-/// The whole environment of a script (HOOKS.md X5).
+/// The whole environment of a script (hook rule X5).
 fn environment(script: &Script) -> std::io::Result<Vec<CString>> {
     let variables = script.env.iter().map(|(name, value)| format!("{VARIABLE_PREFIX}{name}={value}"));
     let all = [format!("PATH={SCRIPT_PATH}")].into_iter().chain(variables);

@@ -22,7 +22,7 @@ const MESSAGE_BYTES_MAX: u32 = 64 << 20;
 /// A script with all that its run depends on.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Script {
-    /// Where it is in the copy of the machine; also its first argument (HOOKS.md X1).
+    /// Where it is in the copy of the machine; also its first argument (hook rule X1).
     pub path: PathBuf,
     pub env: Env,
     pub host_name: String,

@@ -30,7 +30,7 @@ use crate::{
 
 /// Most files of a run, each of which takes a kilobyte of memory even when it is empty.
 const WRITTEN_FILES_MAX: u64 = 200_000;
-/// Of each output that comes back, at each end (HOOKS.md X4).
+/// Of each output that comes back, at each end (hook rule X4).
 const OUTPUT_BYTES_MAX: u64 = 32 * 1024;
 
 /// Runs a script over a state of the machine; the run's contents have numbers of their own.

@@ -151,7 +151,7 @@ pub(crate) fn await_child(limit: Duration) {
     unsafe { libc::sigtimedwait(&raw const signal, ptr::null_mut(), &raw const time) };
 }
 
-/// Signals as a new program expects them (HOOKS.md X6). This process has changed no others.
+/// Signals as a new program expects them (hook rule X6). This process has changed no others.
 pub(crate) fn reset_signals() {
     let mut none = MaybeUninit::<libc::sigset_t>::zeroed();
     // SAFETY: the set is initialised before it is used, and the default needs no handler.

@@ -144,7 +144,7 @@ fn matrix(reports: &[NodeReport]) -> String {
             names.push(&script.name);
         }
     }
-    // The order in which any node would run them (HOOKS.md D5).
+    // The order in which any node would run them (hook rule D5).
     names.sort_unstable();
     let remarks: Vec<String> = reports.iter().map(remark).collect();
     let with_remarks = remarks.iter().any(|remark| !remark.is_empty());

@@ -66,7 +66,7 @@ pub fn level(level: LogLevel) -> &'static str {
     }
 }
 
-/// Why an entry of a hook directory is not run (HOOKS.md D3).
+/// Why an entry of a hook directory is not run (hook rule D3).
 pub fn skip_reason(reason: SkipReason) -> &'static str {
     use muster_core::hooks::SkipReason as Known;
     match reason {

@@ -55,7 +55,7 @@ impl Engine {
     }
 
     /// The nodes that run the operation's own directory; one marked offline since the sets were computed is left out
-    /// (HOOKS.md R6).
+    /// (hook rule R6).
     pub(super) fn own_nodes(&self, prepared: &Prepared, phase: HookPhase) -> Vec<NodeName> {
         if prepared.hook_prefix.is_none() {
             return Vec::new();
@@ -230,7 +230,7 @@ pub(super) fn script_entry(class: Class, text: String) -> LogEntry {
 }
 
 /// How a job ends that has done its work: what it had to leave out is an error. Post scripts change nothing, but for a
-/// verification, of which they are a part (HOOKS.md R7). A node out of reach is a warning there too.
+/// verification, of which they are a part (hook rule R7). A node out of reach is a warning there too.
 fn post_outcome(job: &super::Job, rules: &Rules, local: &NodeName, reports: &[NodeReport]) -> Outcome {
     if !job.left_out.is_empty() {
         let message = format!("{}; everything else is done", job.left_out.join("; "));

@@ -104,7 +104,7 @@ impl ErrorKind {
 pub struct JobError {
     pub kind: ErrorKind,
     pub message: String,
-    /// Everything that denied (HOOKS.md R1).
+    /// Everything that denied (hook rule R1).
     pub objections: Vec<Objection>,
 }
 

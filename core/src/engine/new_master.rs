@@ -1,7 +1,7 @@
 //! Jobs that began under another master go on under this one.
 //!
-//! What scripts see stays as it was (HOOKS.md E4). What the old master's own node was asked for, this one's is asked now: the
-//! global directories, and the guard that must run on the master (HOOKS.md R5).
+//! What scripts see stays as it was (hook rule E4). What the old master's own node was asked for, this one's is asked now: the
+//! global directories, and the guard that must run on the master (hook rule R5).
 //!
 //! A node repeats its first answer under a call's id, and refuses to be asked something else under it. So the old master's node,
 //! where it is still in the set, is asked what it was asked before; and the new one's has its part in the operation first, and
@@ -80,7 +80,7 @@ impl Engine {
         self.job_mut(id).masters = vec![self.local.clone()];
     }
 
-    /// Not all pre scripts were heard: this master's node is asked in place of the old one's, and has to answer (HOOKS.md R5).
+    /// Not all pre scripts were heard: this master's node is asked in place of the old one's, and has to answer (hook rule R5).
     /// The others give the answers that they gave before. Nothing was done yet, so an operation that the change of master forbids
     /// is refused.
     pub(super) fn ask_on_new_master(&mut self, id: u64, now: Now) {

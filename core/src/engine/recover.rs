@@ -7,7 +7,7 @@ use crate::{hooks::HookPhase, model::Cluster, names::NodeName, ops::Op};
 
 impl Engine {
     /// Rebuilds the engine. The calls that were going are sent again under the same ids: nodes answer those with the
-    /// first answer, or join the run (HOOKS.md R8). Where no master ran for too long since `alive_ms`, jobs that had not begun
+    /// first answer, or join the run (hook rule R8). Where no master ran for too long since `alive_ms`, jobs that had not begun
     /// their steps end as interrupted: what was asked for then may be wrong by now. `finished` are the jobs that were put away.
     pub fn recover(
         local: NodeName,

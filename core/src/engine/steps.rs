@@ -256,7 +256,7 @@ impl Engine {
     }
 
     /// Begins the next cleanup, or the post phase after the last. One on a node marked offline stays recorded for later
-    /// (HOOKS.md R6).
+    /// (hook rule R6).
     pub(super) fn run_cleanup(&mut self, id: u64, from: usize, now: Now) {
         match self.next_cleanup(id, from, |call| !call.follows_post_hooks() && !self.offline(call)) {
             Some(index) => self.execute_cleanup(id, index, now),

@@ -1,4 +1,4 @@
-//! The environment of hook scripts (HOOKS.md E1-E5): built once, kept with the job.
+//! The environment of hook scripts (hook rules E1-E5): built once, kept with the job.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,9 +10,9 @@ pub const PHASE_PRE: &str = "PRE";
 pub const PHASE_POST: &str = "POST";
 /// The phase's value of `HOOKS_PHASE` after an operation that was denied or failed.
 pub const PHASE_FAILED: &str = "FAILED";
-/// `PATH` of every script (HOOKS.md X5).
+/// `PATH` of every script (hook rule X5).
 pub const SCRIPT_PATH: &str = "/sbin:/bin:/usr/sbin:/usr/bin";
-/// What stands before every variable's name (HOOKS.md E1).
+/// What stands before every variable's name (hook rule E1).
 pub const VARIABLE_PREFIX: &str = "GANETI_";
 /// Longest environment string, name and value and the sign between, in bytes; the kernel's bound is 128 KiB.
 const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
@@ -34,7 +34,7 @@ pub enum HookPhase {
 }
 
 impl HookPhase {
-    /// The directory of a prefix: `node-add` gives `node-add-pre.d` (HOOKS.md D1).
+    /// The directory of a prefix: `node-add` gives `node-add-pre.d` (hook rule D1).
     pub fn directory(self, prefix: &str) -> String {
         match self {
             HookPhase::Pre => format!("{prefix}-pre.d"),
@@ -73,7 +73,7 @@ pub enum EnvError {
         /// Length of all strings.
         bytes: usize,
     },
-    /// NUL can't stand in an environment string (HOOKS.md E3).
+    /// NUL can't stand in an environment string (hook rule E3).
     #[error("the value of GANETI_{name} holds a NUL byte")]
     Nul {
         /// The variable, without its prefix.
@@ -99,7 +99,7 @@ impl Env {
         self
     }
 
-    /// Sets a flag of HOOKS.md E2: `True` or absent.
+    /// Sets a flag of hook rule E2: `True` or absent.
     #[must_use]
     pub fn flag(self, name: &str, given: bool) -> Self {
         if given { self.set(name, "True") } else { self }

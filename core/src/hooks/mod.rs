@@ -1,6 +1,6 @@
 //! The hook rules as pure functions: what a result means, who is asked, with which environment.
 //!
-//! The numbers (`R1`, `E4`, ...) are those of HOOKS.md.
+//! The numbers (`R1`, `E4`, ...) are those of `docs/hooks/rules.md`.
 
 mod env;
 mod output_limit;

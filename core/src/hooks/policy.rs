@@ -12,7 +12,7 @@ use super::{
 /// The shortest budget of a phase: the grace of a script that is ended is part of it.
 pub const BUDGET_MS_MIN: u64 = 3_000;
 
-/// How exit codes are read (HOOKS.md R1, R9).
+/// How exit codes are read (hook rules R1, R9).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExitCodes {
@@ -23,7 +23,7 @@ pub enum ExitCodes {
     Graded,
 }
 
-/// What follows the first error in a directory (HOOKS.md R2, R9).
+/// What follows the first error in a directory (hook rules R2, R9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnError {
@@ -33,7 +33,7 @@ pub enum OnError {
     Stop,
 }
 
-/// What a node that can't be reached means in pre (HOOKS.md R3, R10).
+/// What a node that can't be reached means in pre (hook rules R3, R10).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnUnreachable {
@@ -43,7 +43,7 @@ pub enum OnUnreachable {
     Deny,
 }
 
-/// What a script over its limit means in pre (HOOKS.md R4, R10).
+/// What a script over its limit means in pre (hook rules R4, R10).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnTimeout {
@@ -161,13 +161,13 @@ impl HookPolicy {
         }
     }
 
-    /// The limits of scripts in one directory (HOOKS.md X8).
+    /// The limits of scripts in one directory (hook rule X8).
     pub fn limit_bounds(&self, directory: &str) -> LimitBounds {
         let HookPolicy { warn_ms, kill_ms, timeout_max_ms: max_ms, .. } = self.of(directory);
         LimitBounds { warn_ms, kill_ms, max_ms }
     }
 
-    /// What follows the first error, defaults filled in (HOOKS.md R2, R9).
+    /// What follows the first error, defaults filled in (hook rules R2, R9).
     pub fn on_error(&self) -> OnError {
         self.on_error.unwrap_or(match self.exit_codes {
             ExitCodes::Strict => OnError::Continue,
@@ -175,7 +175,7 @@ impl HookPolicy {
         })
     }
 
-    /// The class of a result (HOOKS.md R1, R4, R9, R10).
+    /// The class of a result (hook rules R1, R4, R9, R10).
     pub fn class(&self, outcome: &ScriptOutcome) -> Class {
         match outcome {
             ScriptOutcome::Passed => Class::Success,
@@ -198,7 +198,7 @@ impl HookPolicy {
         }
     }
 
-    /// What must be said of an outcome beside its class (HOOKS.md R9).
+    /// What must be said of an outcome beside its class (hook rule R9).
     pub fn remark(&self, outcome: &ScriptOutcome) -> Option<String> {
         match (self.exit_codes, outcome) {
             (ExitCodes::Graded, ScriptOutcome::Failed { code: code @ 64.. }) => {

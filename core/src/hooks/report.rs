@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::{from_bytes, visible};
 
-/// How one script ended; a closed set (HOOKS.md R1, R4, X4, X8, X9).
+/// How one script ended; a closed set (hook rules R1, R4, X4, X8, X9).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum ScriptOutcome {
@@ -48,7 +48,7 @@ pub enum ScriptOutcome {
     Lost,
 }
 
-/// A bounded copy of one output stream; the whole stays on the node (HOOKS.md X4).
+/// A bounded copy of one output stream; the whole stays on the node (hook rule X4).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Captured {
     /// The first bytes, at most 32 KiB; everything when `cut` is false.
@@ -101,7 +101,7 @@ pub struct ScriptResult {
     pub notes: Vec<String>,
 }
 
-/// Why an entry of a hook directory is not run (HOOKS.md D3).
+/// Why an entry of a hook directory is not run (hook rule D3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SkipReason {
@@ -159,7 +159,7 @@ pub struct HookResult {
     pub global_post_absent: bool,
 }
 
-/// Why a node gave no (whole) answer (HOOKS.md R3).
+/// Why a node gave no (whole) answer (hook rule R3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotReached {
     /// In words, certificate trouble named.

@@ -1,4 +1,4 @@
-//! Which names of directory entries are names of scripts (HOOKS.md D3).
+//! Which names of directory entries are names of scripts (hook rule D3).
 
 use super::SkipReason;
 

@@ -1,4 +1,4 @@
-//! The time limits that a script sets for itself in its first characters (HOOKS.md X8).
+//! The time limits that a script sets for itself in its first characters (hook rule X8).
 
 use crate::duration;
 
@@ -58,7 +58,7 @@ impl Default for LimitBounds {
     }
 }
 
-/// Reads the limits from a script's first bytes (HOOKS.md X8).
+/// Reads the limits from a script's first bytes (hook rule X8).
 pub fn script_limits(head: &[u8], bounds: LimitBounds) -> ScriptLimits {
     let mut own = OwnLimits::default();
     let mut notes = Vec::new();

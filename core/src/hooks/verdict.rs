@@ -1,4 +1,4 @@
-//! Folds what the nodes reported into a verdict (HOOKS.md R1-R10).
+//! Folds what the nodes reported into a verdict (hook rules R1-R10).
 
 use std::collections::BTreeSet;
 
@@ -66,7 +66,7 @@ impl Rules {
     }
 }
 
-/// Folds a pre phase; `master` is the node that has to answer (HOOKS.md R5).
+/// Folds a pre phase; `master` is the node that has to answer (hook rule R5).
 pub fn fold_pre(rules: &Rules, master: &NodeName, reports: &[NodeReport]) -> Verdict {
     let mut verdict = Verdict { objections: Vec::new(), master_unasked: None, warnings: Vec::new() };
     for report in reports {
@@ -118,7 +118,7 @@ fn fold_pre_node(rules: &Rules, master: &NodeName, report: &NodeReport, verdict:
     }
 }
 
-/// Lines of a post phase for the job's log, each with its class (HOOKS.md R7). Of nodes that were `silent` in an earlier phase
+/// Lines of a post phase for the job's log, each with its class (hook rule R7). Of nodes that were `silent` in an earlier phase
 /// nothing is said once more.
 pub fn fold_post(rules: &Rules, silent: &BTreeSet<NodeName>, reports: &[NodeReport]) -> Vec<(Class, String)> {
     let mut lines = Vec::new();

@@ -10,7 +10,7 @@ pub const HOOKS_VERSION_FILE: &str = "ssconf_hooks_version";
 /// A version of the interface; a job keeps the one that it began with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HooksVersion {
-    /// Version 1, the specification of HOOKS.md's table of operations.
+    /// Version 1, the specification of `docs/hooks/rules.md`'s table of operations.
     #[default]
     #[serde(rename = "1")]
     V1,
@@ -36,7 +36,7 @@ impl HooksVersion {
     }
 
     /// Whether scripts of an operation's own directory for a phase are told what only the job knows when its work is done.
-    /// In version 1 the phases differ in nothing but their name (HOOKS.md E4).
+    /// In version 1 the phases differ in nothing but their name (hook rule E4).
     pub fn tells_of_job(self, phase: HookPhase) -> bool {
         match phase {
             HookPhase::Pre => false,

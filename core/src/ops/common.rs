@@ -46,7 +46,7 @@ pub fn cluster_for<'a>(
     }
 }
 
-/// Check, node sets, environment and plan of one operation (HOOKS.md E4, E5, R6).
+/// Check, node sets, environment and plan of one operation (hook rules E4, E5, R6).
 pub(super) fn prepare<O: Operation>(
     op: &O,
     given: CheckInput<'_>,
@@ -116,7 +116,7 @@ fn node_facts(object: ObjectKind, given: CheckInput<'_>) -> Env {
     }
 }
 
-/// Each node once, and those marked offline left out: in post, by what the edits make of it (HOOKS.md E5, R6).
+/// Each node once, and those marked offline left out: in post, by what the edits make of it (hook rules E5, R6).
 fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> HookNodes {
     let offline_before = |name: &NodeName| cluster.nodes.get(name).is_some_and(|node| node.offline);
     let put = |name: &NodeName| {
@@ -193,7 +193,7 @@ pub(super) fn master_primary_secondaries(cluster: &Cluster, instance: &Instance)
     nodes
 }
 
-/// The variables that every instance operation has (HOOKS.md, below the table of operations).
+/// The variables that every instance operation has (`docs/hooks/rules.md`, below the table of operations).
 pub(super) fn instance_env(instance: &Instance) -> Env {
     Env::new()
         .set("INSTANCE_NAME", instance.name.as_str())

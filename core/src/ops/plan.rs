@@ -172,7 +172,7 @@ impl Plan {
     }
 }
 
-/// The nodes whose scripts are asked and told (HOOKS.md, table of operations).
+/// The nodes whose scripts are asked and told (`docs/hooks/rules.md`, table of operations).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookNodes {
     /// Asked before.
@@ -188,7 +188,7 @@ impl HookNodes {
     }
 }
 
-/// Everything computed once, after locks and checks, and kept with the job (HOOKS.md E4).
+/// Everything computed once, after locks and checks, and kept with the job (hook rule E4).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Prepared {
     /// The directory prefix, or `None` for an operation without hooks.
@@ -201,14 +201,14 @@ pub struct Prepared {
     pub policy: HookPolicy,
     /// The value of `MASTER` in post (differs in OP_MASTER_FAILOVER alone).
     pub master_post: NodeName,
-    /// Each node once, offline ones left out (HOOKS.md E5, R6).
+    /// Each node once, offline ones left out (hook rules E5, R6).
     pub nodes: HookNodes,
     pub plan: Plan,
 }
 
 impl Prepared {
     /// A phase's environment, without what each node adds: only HOOKS_PHASE and MASTER differ between the phases, and
-    /// in version 2 post has the state afterwards beside the one before (HOOKS.md E4).
+    /// in version 2 post has the state afterwards beside the one before (hook rule E4).
     pub fn env_in(&self, phase: HookPhase) -> Env {
         let env = self.env.clone().set("HOOKS_PHASE", self.policy.version.phase(phase));
         match phase {

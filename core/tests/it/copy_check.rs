@@ -142,6 +142,8 @@ fn the_copies_of_a_guest_that_is_marked_down_unasked_are_what_their_node_vouches
     assert_eq!(states(&silent, &name), [stale, stale]);
 }
 
+/// `Check` and `Clean` answers share one list of outputs. `Check` is weaker, and must not satisfy a step that
+/// needs `Clean`.
 #[test]
 fn a_copy_that_misses_no_write_is_not_taken_for_the_same() {
     let cluster = examples::in_sync("mail1");

@@ -7,6 +7,8 @@ use muster_core::{
 
 use crate::drive::{Drive, Faults, HookFault, Interrupt, JOB, cases};
 
+/// A node that returns while the job is alive kills nothing at its handshake, so it needs a call when the job
+/// ends.
 #[test]
 fn a_node_that_fell_silent_is_told_of_the_jobs_end() {
     let mut told = 0;

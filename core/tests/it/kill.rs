@@ -164,6 +164,7 @@ impl Killed {
     }
 }
 
+/// The current call of a killed job may be its undo, which a restart must not cancel.
 #[test]
 fn a_restart_goes_on_with_the_undo_of_a_killed_job() {
     let mut killed = Killed::start();
@@ -181,6 +182,7 @@ fn a_restart_goes_on_with_the_undo_of_a_killed_job() {
     assert!(killed.engine.kill_refused(JOB).is_some());
 }
 
+/// A call of a killed job may still run on the node, and could recreate what the repair removes.
 #[test]
 fn a_repair_waits_for_what_the_job_left_going() {
     let mut killed = Killed::start();

@@ -120,6 +120,7 @@ fn a_job_whose_dependency_ends_otherwise_ends_too() {
     assert_eq!(error.message, "job 3, on which this one depends, ended as success (wanted: error)");
 }
 
+/// If `global-pre.d` could deny this operation, a replica that misses writes would stay marked as consistent.
 #[test]
 fn what_is_so_already_is_recorded_without_asking() {
     let mut queue = Queue::new();

@@ -150,7 +150,7 @@ fn m9_after_a_change_of_master_at_every_point_each_job_ends_as_it_would() {
                     }
                     Outcome::Canceled => panic!("{place}: nobody canceled"),
                 }
-                // Whoever is the master when the pre phase ends was heard as such (HOOKS.md R5).
+                // Whoever is the master when the pre phase ends was heard as such (hook rule R5).
                 let Some(master) = drive.asked_as_master() else { continue };
                 let heard = drive
                     .hook_runs

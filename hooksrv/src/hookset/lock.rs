@@ -50,6 +50,7 @@ impl Drop for SetLock {
 }
 
 /// What can't be removed is no reason to say that a set is not in use.
+/// Also runs after a refusal: refused sets would otherwise fill the disk.
 fn prune(sets: &HookSets, tried: Option<Digest>) {
     if let Err(error) = sets.prune(tried) {
         tracing::warn!(error = error_chain(&error), "old hook sets could not be removed");

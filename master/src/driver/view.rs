@@ -239,6 +239,7 @@ mod tests {
 
     use super::*;
 
+    /// Listing all instances would make the handshake too long to be read, from about 105,000 instances on.
     #[test]
     fn every_node_hears_of_the_instances_that_have_moved_and_of_no_others() {
         let view = View::default();

@@ -321,7 +321,7 @@ impl NodeClient {
     }
 
     /// A connection for a call's next try. A node that does not answer is waited for once, and then not again until it has
-    /// answered (HOOKS.md R3).
+    /// answered (hook rule R3).
     pub(super) async fn ready(&self, tries: &mut Attempts) -> Result<Arc<Link>, CallError> {
         let lost = tries.lost.take();
         if std::mem::take(&mut tries.probe) || (lost.is_none() && !self.is_waited_for()) {

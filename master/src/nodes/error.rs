@@ -16,10 +16,10 @@ pub const TRUST_COMMAND: &str = "muster-noded trust-master KEY (gnt-cluster info
 /// Why a call brought no result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// No connection, or it was lost, or no answer in time (HOOKS.md R3).
+    /// No connection, or it was lost, or no answer in time (hook rule R3).
     #[error("{0}")]
     NotReached(String),
-    /// The daemon is there, but speaks another protocol. Unlike silence, this denies an operation (HOOKS.md R3).
+    /// The daemon is there, but speaks another protocol. Unlike silence, this denies an operation (hook rule R3).
     #[error("{0}")]
     Incompatible(String),
     /// The daemon answered with an error.

@@ -138,7 +138,7 @@ impl Collected<'_> {
 }
 
 impl NodeClient {
-    /// Runs a directory; always gives a report (HOOKS.md R3).
+    /// Runs a directory; always gives a report (hook rule R3).
     ///
     /// A daemon that was reached and answers with an error could not run the scripts: its result is a failure.
     pub async fn run_hooks(&self, run: &RunHooks, on_news: Option<&OnHookUpdate>) -> NodeReport {

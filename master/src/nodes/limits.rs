@@ -14,7 +14,7 @@ pub struct Limits {
     pub hello: Duration,
     /// A ping before a call on an idle connection; also a whole probe, its connection included.
     pub probe: Duration,
-    /// A node that was given up says something within this, or is not waited for (HOOKS.md R3).
+    /// A node that was given up says something within this, or is not waited for (hook rule R3).
     pub again: Duration,
     /// A node that answered within this is waited for when it does not answer now, once.
     pub recent: Duration,

@@ -355,7 +355,7 @@ impl NodeRegistry {
     fn update_members(&self, cluster: &Cluster) {
         let mut members = self.members_mut();
         let mut old = std::mem::take(&mut *members);
-        // Offline nodes are not contacted (HOOKS.md R6).
+        // Offline nodes are not contacted (hook rule R6).
         let online = cluster.nodes.values().filter(|node| !node.offline);
         let online = online.map(|node| (&node.name, self.place(node), &node.fingerprints[..]));
         for (name, place, fingerprints) in leaving(cluster).chain(online) {

@@ -39,6 +39,8 @@ async fn turn_within(places: &Semaphore, limit: Duration) -> Result<SemaphorePer
 mod tests {
     use super::*;
 
+    /// The work continues after its caller disconnects. Releasing the slot then would let one caller exceed
+    /// the limit.
     #[tokio::test]
     async fn work_keeps_its_place_when_its_caller_leaves_and_others_wait_for_a_time() {
         static PLACES: Semaphore = Semaphore::const_new(1);

@@ -116,6 +116,8 @@ fn an_id_said_to_be_unknown_never_starts() {
     assert_eq!(node.open().begin(&call, 3).unwrap(), BeginOutcome::Repeated(CallState::Withdrawn));
 }
 
+/// A repeated request executes a lost call again, so withdrawal must cover lost calls as well as unknown
+/// ones.
 #[test]
 fn a_lost_call_that_is_withdrawn_is_not_done_again() {
     let node = Node::new();

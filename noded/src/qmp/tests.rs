@@ -96,6 +96,8 @@ async fn events_reach_their_listeners() {
     assert_eq!((event.name.as_str(), &event.data["id"]), ("JOB_STATUS_CHANGE", &json!("j")));
 }
 
+/// A guest may have taken over its QEMU, which must not be able to fill the daemon's memory with events, or
+/// its log with junk.
 #[tokio::test]
 async fn who_does_not_speak_qmp_is_not_listened_to() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The script's own process: what HOOKS.md X1 to X6 say, and then the script in its place.
+//! The script's own process: what hook rules X1 to X6 say, and then the script in its place.
 
 use std::{
     ffi::CString,

@@ -1,4 +1,4 @@
-//! How a script runs there: as hooks do (HOOKS.md X1 to X9), on a host of the given name.
+//! How a script runs there: as hooks do (hook rules X1 to X9), on a host of the given name.
 
 use std::fs;
 

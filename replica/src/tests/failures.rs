@@ -9,6 +9,7 @@ use crate::{
     types::{LogId, MemberId, SnapshotMeta, Vote, leader_of},
 };
 
+/// A panic ends only its own task, so the daemon would otherwise keep acting as the leader.
 #[tokio::test]
 async fn a_leader_whose_library_panics_has_failed_and_leads_no_more() {
     let group = Group::of(&["a"]).await;
@@ -21,6 +22,7 @@ async fn a_leader_whose_library_panics_has_failed_and_leads_no_more() {
     assert_eq!(state.leads, None);
 }
 
+/// Later commits would be written without the ones that the panic lost.
 #[tokio::test]
 async fn a_store_that_panics_is_not_written_any_more() {
     let group = Group::of(&["a"]).await;

@@ -1,4 +1,4 @@
-//! One run of an operation, and what HOOKS.md says its scripts get.
+//! One run of an operation, and what `docs/hooks/rules.md` says its scripts get.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use muster_proto::v1::script_outcome::Kind;
 use crate::cluster::{Cluster, Output};
 use crate::dumps::Dump;
 
-/// A row of the operations table in HOOKS.md.
+/// A row of the operations table in `docs/hooks/rules.md`.
 pub(super) struct Row {
     pub(super) op_id: &'static str,
     pub(super) op_code: &'static str,
@@ -101,7 +101,7 @@ impl Case<'_> {
         self.check_dumps(&cluster.take_dumps(), job_id, cluster, "node1", "node1");
     }
 
-    /// Compares dumps with what HOOKS.md says.
+    /// Compares dumps with what `docs/hooks/rules.md` says.
     #[track_caller]
     pub(super) fn check_dumps(
         &self,

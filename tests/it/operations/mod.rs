@@ -2,7 +2,7 @@
 //!
 //! For every operation: a script on each kind of node of the pre set denies, and nothing has changed; then it is allowed, and
 //! what the scripts of all nodes were given is compared, whole, with the tables in these files. The tables are typed from the
-//! hook rules (HOOKS.md), not taken from the product.
+//! hook rules (`docs/hooks/rules.md`), not taken from the product.
 
 mod case;
 mod cluster_ops;

@@ -173,7 +173,7 @@ fn e5_a_node_that_is_twice_in_a_set_runs_once() {
 #[test]
 fn e1_the_directory_of_facts_is_there_before_scripts_run() {
     let cluster = cluster_with_web1();
-    // The whole list of HOOKS.md's row on DATA_DIR.
+    // The whole list of `docs/hooks/rules.md`'s row on DATA_DIR.
     let names =
         "cluster_name master_node master_ip node_list node_primary_ips node_secondary_ips instance_list";
     let body = format!(

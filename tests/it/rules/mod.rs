@@ -1,4 +1,4 @@
-//! The hook rules R1-R10 and E1-E5 of HOOKS.md, each shown on real daemons. (D and X are shown where scripts are run, in hooksrv.)
+//! The hook rules R1-R10 and E1-E5 of `docs/hooks/rules.md`, each shown on real daemons. (D and X are shown where scripts are run, in hooksrv.)
 //!
 //! The operation is mostly `instance modify` of a mirrored instance: its set is master, primary and secondary, and it asks nothing
 //! of the nodes themselves, so that what is seen comes from hooks alone.

@@ -138,7 +138,7 @@ fn the_architecture_is_one_page_and_names_every_crate() {
 
 #[test]
 fn the_guide_installs_what_the_units_start() {
-    let guide = read("docs/guide.md");
+    let guide = read("docs/install.md");
     let installed = guide.lines().find(|line| line.starts_with("install -t /usr/sbin ")).unwrap();
     let units = fs::read_dir(top().join("deploy/systemd")).unwrap().map(|unit| unit.unwrap().path());
     for unit in units.filter(|unit| unit.extension().is_some_and(|extension| extension == "service")) {

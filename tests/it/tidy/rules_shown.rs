@@ -2,7 +2,7 @@
 
 use super::files::{nothing_found, sources};
 
-/// Letter and highest number, as in HOOKS.md.
+/// Letter and highest number, as in `docs/hooks/rules.md`.
 const RULES: [(&str, u32); 5] = [("d", 7), ("x", 9), ("r", 10), ("e", 5), ("t", 14)];
 
 #[test]

@@ -7,7 +7,7 @@ pub enum Checker {
     ExclusiveLockHasOneHolder,
     /// A job is committed only after every node of its pre phase allowed it or was not reached.
     CommitFollowsVerdict,
-    /// A job is committed only after the scripts of the master's node were asked, that of the master at the time (HOOKS.md R5).
+    /// A job is committed only after the scripts of the master's node were asked, that of the master at the time (hook rule R5).
     MasterWasAsked,
     /// A job is committed only after all of its steps were carried out.
     CommitFollowsSteps,
@@ -23,7 +23,7 @@ pub enum Checker {
     CallTakesEffectOnce,
     /// A run that is repeated begins after the one before it is gone.
     SecondRunWaitsForFirst,
-    /// A run that is repeated has the environment of the first (HOOKS.md R8).
+    /// A run that is repeated has the environment of the first (hook rule R8).
     RepeatHasSameEnvironment,
     /// Only a committed job changes the configuration; one that did not succeed is none, unless it was killed after it.
     FailureChangesNothing,

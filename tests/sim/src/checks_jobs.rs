@@ -225,7 +225,7 @@ impl Simulation {
             self.context.violate(Checker::MasterWasAsked, what);
         }
         for name in &prepared.nodes.pre {
-            // Not asked again after a restart (HOOKS.md R6).
+            // Not asked again after a restart (hook rule R6).
             if self.tracks.offline_ms.get(name).is_some_and(|offline_ms| Some(*offline_ms) >= begun_ms) {
                 continue;
             }

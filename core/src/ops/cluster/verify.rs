@@ -1,5 +1,5 @@
 //! OP_CLUSTER_VERIFY: the site's own part of a verification. It changes nothing; its scripts come after, on all nodes, and
-//! what they say is its result (HOOKS.md R7).
+//! what they say is its result (hook rule R7).
 
 use serde::{Deserialize, Serialize};
 

@@ -155,7 +155,7 @@ impl Operation for NodeAdd {
     }
 
     fn hooks(&self, given: CheckInput<'_>, node: &Node) -> Hooks {
-        // A host that is added again is pending, and so not among the existing nodes (HOOKS.md R6).
+        // A host that is added again is pending, and so not among the existing nodes (hook rule R6).
         let pre: Vec<NodeName> =
             given.cluster.nodes.keys().filter(|name| **name != self.name).cloned().collect();
         let mut post = pre.clone();

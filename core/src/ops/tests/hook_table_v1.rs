@@ -1,11 +1,11 @@
-//! The rows against HOOKS.md's table of operations, written out by hand here: codes, prefixes, node sets, variables.
+//! The rows against `docs/hooks/rules.md`'s table of operations, written out by hand here: codes, prefixes, node sets, variables.
 
 use std::collections::BTreeSet;
 
 use crate::ops::{CheckInput, JobFacts, ObjectKind, Op, Prepared, ROWS, all_examples};
 use crate::{model::Cluster, names::NodeName};
 
-/// HOOKS.md, "Common, for every operation", without what the phase or the node adds.
+/// `docs/hooks/rules.md`, "Common variables", without what the phase or the node adds.
 const COMMON: &str =
     "HOOKS_VERSION CLUSTER MASTER OP_ID OBJECT_TYPE OP_CODE OP_TARGET HOOKS_PATH JOB_ID JOB_USER JOB_REASON";
 /// What every instance operation gets.

@@ -355,7 +355,7 @@ fn rows_of_instances_that_change_nodes() -> Vec<Row> {
             post: MAIL,
             ..failover
         },
-        // node2 is marked offline: outside every set (HOOKS.md R6).
+        // node2 is marked offline: outside every set (hook rule R6).
         Row {
             example: 2,
             variables: "IGNORE_CONSISTENCY=True;SHUTDOWN_TIMEOUT=120;OLD_PRIMARY=node2;NEW_PRIMARY=node3;\

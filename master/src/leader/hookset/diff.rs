@@ -153,6 +153,7 @@ mod tests {
 
     use super::*;
 
+    /// An empty list of nodes means all nodes, so it must not be passed on when no node answered.
     #[test]
     fn where_no_node_answers_none_is_asked_again() {
         let cluster = examples::offline("node2");

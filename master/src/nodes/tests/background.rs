@@ -139,6 +139,7 @@ async fn a_commit_that_changes_nothing_for_scripts_sends_no_facts() {
     assert_eq!(serial(), 10);
 }
 
+/// Two streams deliver node states, so the order of gathering counts, not the order of arrival.
 #[tokio::test]
 async fn a_state_that_took_long_to_gather_does_not_replace_a_newer_one() {
     let folder = tempfile::tempdir().unwrap();

@@ -5,6 +5,8 @@ use super::{
     server::TestNode,
 };
 
+/// A handshake kills the runs of jobs that it does not list. On a connection in use, a job that started after
+/// the list was built may already have runs there.
 #[tokio::test]
 async fn no_greeting_comes_on_a_connection_that_is_in_use() {
     let folder = tempfile::tempdir().unwrap();

@@ -250,6 +250,8 @@ async fn silent_connections_keep_nobody_out() {
     fixture.stop().await;
 }
 
+/// This happens while the master changes. The error must count as a closed connection, so that the client
+/// retries.
 #[tokio::test]
 async fn a_server_that_ends_right_after_its_settings_has_closed_the_connection() {
     let directory = tempfile::tempdir().unwrap();
@@ -283,6 +285,8 @@ async fn a_certificate_has_its_share_of_connections_and_no_more() {
     fixture.stop().await;
 }
 
+/// With one queue for all work, a reader that uses its whole allowance of connections and calls would stall
+/// every job.
 #[tokio::test]
 async fn a_master_does_not_wait_for_the_calls_of_others() {
     let fixture = Fixture::start().await;

@@ -265,6 +265,8 @@ mod tests {
         assert_eq!(records.get(Uuid::nil()), None);
     }
 
+    /// Two tasks update a mirror's state. One that writes back an older reading must not turn a broken mirror
+    /// into a ready one.
     #[test]
     fn what_one_task_hears_is_not_lost_to_what_another_saw() {
         let folder = tempfile::tempdir().unwrap();
