@@ -421,6 +421,6 @@ pub(crate) fn prepared<O: super::Operation>(
     local: &NodeName,
 ) -> super::Prepared {
     let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
-    super::common::prepare(op, super::CheckInput { cluster, context, local, undone: &[] }, &job)
+    super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[] }, &job)
         .expect("the example is good")
 }

@@ -35,20 +35,21 @@ mod addresses;
 mod backup;
 mod certificate;
 mod cluster;
-mod common;
 mod disk;
 pub mod examples;
 mod full_names;
 mod group;
-mod groups;
+mod guest;
 mod hooks;
 mod instance;
 mod job;
+mod lookup;
 mod mirror;
 mod network;
 mod node;
 mod plan;
 mod plan_parts;
+mod prepare;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -311,8 +312,8 @@ macro_rules! operations {
             ///
             /// # Errors
             /// When the operation can't be begun.
-            pub fn prepare(&self, given: CheckInput<'_>, job: &common::JobFacts<'_>) -> Result<Prepared, Refusal> {
-                match self { $(Op::$name(op) => common::prepare(op, given, job),)+ }
+            pub fn prepare(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Result<Prepared, Refusal> {
+                match self { $(Op::$name(op) => prepare::prepare(op, given, job),)+ }
             }
         }
 
@@ -381,7 +382,7 @@ operations! {
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
-pub use common::{JobFacts, cluster_for, hook_directories, used_directories};
+pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::bounds::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX};
 pub use instance::import::{ImportSource, Omitted};
@@ -392,3 +393,4 @@ pub use job::repair::Repair;
 pub use network::modify::Change;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
+pub use prepare::{JobFacts, cluster_for};

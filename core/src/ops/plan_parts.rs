@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use super::{
-    CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, common, groups, network::allocation,
+    CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, guest, hooks, lookup, network::allocation,
 };
 use crate::{
     calls::{Call, Image, MasterCall, NodeCall},
@@ -49,8 +49,8 @@ pub(super) fn instance_reachable<'a>(
     cluster: &'a Cluster,
     name: &InstanceName,
 ) -> Result<&'a Instance, Refusal> {
-    let found = common::instance(cluster, name)?;
-    common::node_with_disks(cluster, &found.primary)
+    let found = lookup::instance(cluster, name)?;
+    lookup::node_with_disks(cluster, &found.primary)
         .map_err(|why| Refusal(format!("the primary of {name} can't be worked with: {why}")))?;
     Ok(found)
 }
@@ -79,19 +79,19 @@ pub(super) fn check_shutdown_timeout(requested_s: Option<u32>) -> Result<(), Ref
 
 /// M P S in both phases.
 pub(super) fn instance_nodes(given: CheckInput<'_>, instance: &Instance) -> HookNodes {
-    HookNodes::both(common::master_primary_secondaries(given.cluster, instance))
+    HookNodes::both(hooks::master_primary_secondaries(given.cluster, instance))
 }
 
 /// M P S and one node more, in both phases.
 pub(super) fn instance_nodes_and(given: CheckInput<'_>, instance: &Instance, more: &NodeName) -> HookNodes {
-    let mut nodes = common::master_primary_secondaries(given.cluster, instance);
+    let mut nodes = hooks::master_primary_secondaries(given.cluster, instance);
     nodes.push(more.clone());
     HookNodes::both(nodes)
 }
 
 /// Starts an instance's guest on its primary.
 pub(super) fn guest_start(cluster: &Cluster, instance: &Instance, force: bool) -> Call {
-    let guest = common::guest(cluster, instance);
+    let guest = guest::spec(cluster, instance);
     Call::Node(instance.primary.clone(), NodeCall::GuestStart { guest, force, paused: false })
 }
 
@@ -195,7 +195,7 @@ pub(super) fn next_primary(
             Err(Refusal(format!("{name} is on node {node} already")))
         }
         (Reach::AnyNode, Some(node)) => {
-            groups::allocatable(cluster, common::node_with_disks(cluster, node)?)?;
+            lookup::allocatable(cluster, lookup::node_with_disks(cluster, node)?)?;
             allocation::node_for(cluster, instance, node)?;
             Ok(node.clone())
         }
@@ -210,10 +210,10 @@ pub(super) fn may_take_over(
     node: &NodeName,
 ) -> Result<Option<String>, Refusal> {
     let (name, primary) = (&instance.name, &instance.primary);
-    if !common::node(cluster, primary)?.offline {
-        return common::node_not_drained(cluster, node).map(|_| None);
+    if !lookup::node(cluster, primary)?.offline {
+        return lookup::node_not_drained(cluster, node).map(|_| None);
     }
-    let is_drained = common::node_with_disks(cluster, node)?.drained;
+    let is_drained = lookup::node_with_disks(cluster, node)?.drained;
     Ok(is_drained.then(|| format!("node {node} is drained, but gets {name} because {primary} is offline")))
 }
 

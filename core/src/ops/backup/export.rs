@@ -12,7 +12,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks,
+        Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
@@ -125,7 +125,7 @@ impl Operation for BackupExport {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
-        common::node_with_disks(given.cluster, &self.node)?;
+        lookup::node_with_disks(given.cluster, &self.node)?;
         let exports = given.cluster.exports.values();
         let older = exports.filter(|export| export.instance == self.instance && export.node == self.node);
         let export = Export {

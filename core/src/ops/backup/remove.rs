@@ -8,7 +8,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples},
+    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ impl Operation for BackupRemove {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Export, Refusal> {
         let BackupRemove { instance, node } = self;
-        common::node(given.cluster, node)?;
+        lookup::node(given.cluster, node)?;
         let mut exports = given.cluster.exports.values();
         let found = exports.find(|export| export.instance == *instance && export.node == *node);
         found.cloned().ok_or_else(|| no_export(given.cluster, node, instance.as_str()))

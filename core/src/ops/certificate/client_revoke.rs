@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ClientName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ impl Operation for ClientCertificateRevoke {
         if clients.contains_key(&self.name) {
             return Ok(());
         }
-        Err(common::unknown("client", self.name.as_str(), clients.keys().map(ClientName::as_str)))
+        Err(lookup::unknown("client", self.name.as_str(), clients.keys().map(ClientName::as_str)))
     }
 
     fn plan(&self, _given: CheckInput<'_>, _checked: &()) -> Plan {

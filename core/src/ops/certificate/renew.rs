@@ -9,7 +9,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples},
+    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ impl Operation for CertificatesRenew {
         }
         let mut names = Vec::new();
         for name in &self.nodes {
-            names.push(common::node_online(given.cluster, name)?.name.clone());
+            names.push(lookup::node_online(given.cluster, name)?.name.clone());
         }
         names.sort();
         names.dedup();

@@ -11,7 +11,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, JobFacts, KnownName, ObjectKind, Operation, Plan, Prepared,
-        Refusal, Row, Submitter, common, examples, hooks,
+        Refusal, Row, Submitter, examples, hooks, lookup, prepare,
     },
 };
 
@@ -35,7 +35,7 @@ pub(crate) fn master_edits(cluster: &Cluster, new: &NodeName) -> Vec<Edit> {
 impl MasterFailover {
     /// What the job has that records an election: nothing was asked or done before.
     pub(crate) fn prepare_elected(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Prepared {
-        let mut prepared = common::prepare_checked(self, given, &given.cluster.master, job);
+        let mut prepared = prepare::prepare_checked(self, given, &given.cluster.master, job);
         prepared.plan.steps.clear();
         prepared
     }
@@ -76,7 +76,7 @@ impl Operation for MasterFailover {
         if self.new_master == given.cluster.master {
             return Err(Refusal(format!("node {} is already the master", self.new_master)));
         }
-        let node = common::node_online(given.cluster, &self.new_master)?;
+        let node = lookup::node_online(given.cluster, &self.new_master)?;
         if node.drained {
             return Err(Refusal(format!("node {} is drained: it can't become master", node.name)));
         }

@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Instance},
     names::{DiskName, InstanceName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, instance::bounds, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, instance::bounds, lookup, plan_parts,
     },
 };
 
@@ -67,7 +67,7 @@ impl Operation for DiskGrow {
         let after_mib = disk.size_mib.saturating_add(self.by_mib);
         bounds::disk(self.disk.as_str(), after_mib)?;
         for node in instance.secondaries() {
-            common::node_with_disks(given.cluster, &node)?;
+            lookup::node_with_disks(given.cluster, &node)?;
         }
         Ok(Checked { instance: instance.clone(), sizes: (disk.size_mib, after_mib) })
     }

@@ -14,8 +14,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{DiskName, InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, mirror::mirroring, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
     },
 };
 
@@ -64,9 +64,9 @@ fn check_nodes(
     let stays = |node: &NodeName| *node == before.primary || before.secondaries().contains(node);
     for node in std::iter::once(&primary).chain(&secondary) {
         if stays(node) {
-            common::node_with_disks(cluster, node)?;
+            lookup::node_with_disks(cluster, node)?;
         } else {
-            common::node_for_instances(cluster, node)?;
+            lookup::node_for_instances(cluster, node)?;
             allocation::node_for(cluster, before, node)?;
         }
     }
@@ -124,7 +124,7 @@ impl Operation for DisksRecreate {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = common::instance(given.cluster, &self.instance)?;
+        let before = lookup::instance(given.cluster, &self.instance)?;
         plan_parts::refuse_up(before)?;
         let chosen = check_disks(self, before)?;
         let (primary, secondary) = check_nodes(self, given.cluster, before)?;
@@ -157,7 +157,7 @@ impl Operation for DisksRecreate {
         }
         after.disks = disks;
         // Nobody can say what is on a node that can't be asked; what is there stays there.
-        lost.retain(|(node, _)| common::node_online(given.cluster, node).is_ok());
+        lost.retain(|(node, _)| lookup::node_online(given.cluster, node).is_ok());
         Ok(Checked { after, lost, made, warning })
     }
 

@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks,
+        Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, Copy},
         network::allocation,
         plan_parts,
@@ -87,7 +87,7 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
         let from = from.ok_or_else(|| {
             Refusal(format!("disk {} of {} has no consistent copy", disk.name.as_str(), op.instance))
         })?;
-        common::node_with_disks(given.cluster, &from.node)?;
+        lookup::node_with_disks(given.cluster, &from.node)?;
         let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
         let (copy, file) = (Image::Disk { disk: from.uuid }, Image::Disk { disk: uuid });
         from_copies.push(plan_parts::copy((&from.node, copy), (&before.primary, file)));
@@ -107,9 +107,9 @@ fn check_secondary(
     let new = op.new_secondary.as_ref().unwrap_or(current);
     if new == current {
         // It holds the copies already: a drained node may go on doing so.
-        common::node_with_disks(cluster, new)?;
+        lookup::node_with_disks(cluster, new)?;
     } else {
-        common::node_for_instances(cluster, new)?;
+        lookup::node_for_instances(cluster, new)?;
         allocation::node_for(cluster, instance, new)?;
     }
     if *new == instance.primary {

@@ -10,7 +10,7 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, groups, hooks, plan_parts,
+        examples, hooks, lookup, plan_parts,
     },
     tags::Tags,
 };
@@ -43,7 +43,7 @@ impl Operation for GroupAdd {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
-        groups::name_free(given.cluster, &self.name)?;
+        lookup::group_name_free(given.cluster, &self.name)?;
         Ok(Group {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name: self.name.clone(),

@@ -8,9 +8,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::{GroupName, NodeName},
-    ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples, groups,
-    },
+    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
 /// Puts nodes into a group.
@@ -64,12 +62,12 @@ impl Operation for GroupAssignNodes {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
-        let group = groups::group(given.cluster, &self.group)?;
+        let group = lookup::group(given.cluster, &self.group)?;
         if self.nodes.is_empty() {
             return Err(Refusal("nothing to change: name at least one node".to_owned()));
         }
         for name in &self.nodes {
-            common::node(given.cluster, name)?;
+            lookup::node(given.cluster, name)?;
             check_networks(given.cluster, group, name)?;
         }
         Ok(group.clone())

@@ -11,7 +11,7 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, groups, hooks,
+        examples, hooks, lookup,
     },
 };
 
@@ -51,7 +51,7 @@ impl Operation for GroupModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = groups::group(given.cluster, &self.name)?.clone();
+        let before = lookup::group(given.cluster, &self.name)?.clone();
         let Some(alloc_policy) = self.alloc_policy else {
             return Err(Refusal("nothing to change: give an allocation policy".to_owned()));
         };

@@ -10,7 +10,7 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, groups, hooks,
+        examples, hooks, lookup,
     },
 };
 
@@ -41,9 +41,9 @@ impl Operation for GroupRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
-        let group = groups::group(given.cluster, &self.name)?;
+        let group = lookup::group(given.cluster, &self.name)?;
         let name = &group.name;
-        let nodes = groups::names(given.cluster.nodes_in(group.uuid).map(|node| &node.name));
+        let nodes = lookup::node_names(given.cluster.nodes_in(group.uuid).map(|node| &node.name));
         if !nodes.is_empty() {
             let advice = "assign them to another group first";
             return Err(Refusal(format!("group {name} has the nodes {nodes}: {advice}")));

@@ -11,7 +11,7 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookNodes, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, groups, hooks,
+        Submitter, examples, hooks, lookup,
     },
 };
 
@@ -45,11 +45,11 @@ impl Operation for GroupRename {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
-        let group = groups::group(given.cluster, &self.name)?;
+        let group = lookup::group(given.cluster, &self.name)?;
         if self.name == self.new_name {
             return Err(Refusal(format!("group {} has this name already", self.name)));
         }
-        groups::name_free(given.cluster, &self.new_name)?;
+        lookup::group_name_free(given.cluster, &self.new_name)?;
         Ok(group.clone())
     }
 

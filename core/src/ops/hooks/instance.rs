@@ -153,7 +153,7 @@ fn parameters_env(cluster: &Cluster, instance: &Instance) -> Env {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::{common, examples};
+    use crate::ops::{examples, guest};
 
     #[test]
     fn a_card_is_connected_as_its_network_says() {
@@ -164,7 +164,7 @@ mod tests {
             let value = |what: &str| env.get(&format!("INSTANCE_NIC0_{what}")).unwrap_or("absent").to_owned();
             ["MODE", "LINK", "BRIDGE"].map(value)
         };
-        let guests = |cluster: &Cluster| common::guest(cluster, &web).hypervisor.nic;
+        let guests = |cluster: &Cluster| guest::spec(cluster, &web).hypervisor.nic;
         assert_eq!(told(&cluster), ["bridged", "br1", "br1"]);
         assert_eq!(guests(&cluster), NicMode::Bridge("br1".to_owned()));
         let lan = cluster.networks.get_mut(&web.network.unwrap()).unwrap();

@@ -4,19 +4,20 @@
 //! of the object as the plan's edits leave it (`GANETI_POST_NAME`). A new kind of object is a variant of [`HookObject`]
 //! and a file beside this one; the compiler asks for the rest.
 
+pub(super) mod directories;
 mod instance;
 mod network;
 mod node;
 pub(super) mod points;
 pub(super) mod unused_directory;
 
-use super::{CheckInput, HookNodes, Plan, common};
+use super::{CheckInput, HookNodes, Plan};
 use crate::{
     edit::Edit,
     groups::Group,
     hooks::{Env, HookPhase, HooksVersion},
     model::{Cluster, Instance, Node},
-    names::{InstanceName, NodeName},
+    names::{DiskName, InstanceName, NodeName},
     networks::Network,
 };
 
@@ -121,7 +122,7 @@ impl Hooks {
 
     /// Of an operation on an instance: on the master, the primary and the secondaries.
     pub fn instance(given: CheckInput<'_>, instance: &Instance) -> Self {
-        let nodes = HookNodes::both(common::master_primary_secondaries(given.cluster, instance));
+        let nodes = HookNodes::both(master_primary_secondaries(given.cluster, instance));
         Hooks { nodes, object: HookObject::Instance(Box::new(instance.clone())), own: Env::new() }
     }
 
@@ -166,7 +167,7 @@ impl HookObject {
             HookObject::Cluster => Env::new(),
             HookObject::Node(node) => node::env(node),
             HookObject::Instance(instance) => match cluster.hooks.version {
-                HooksVersion::V1 => common::instance_env(instance),
+                HooksVersion::V1 => instance_env(instance),
                 HooksVersion::V2 => instance::env(cluster, instance),
             },
             HookObject::Group(group) => Env::new().set("GROUP_NAME", group.name.as_str()),
@@ -244,4 +245,22 @@ pub(super) fn asked(value: Option<bool>) -> &'static str {
 /// A limit as scripts see it, in whole seconds.
 pub(super) fn seconds(ms: u64) -> String {
     ms.div_ceil(1000).to_string()
+}
+
+/// The master node, the primary and the secondaries of an instance, in this order.
+pub(super) fn master_primary_secondaries(cluster: &Cluster, instance: &Instance) -> Vec<NodeName> {
+    let mut nodes = vec![cluster.master.clone(), instance.primary.clone()];
+    nodes.extend(instance.secondaries());
+    nodes
+}
+
+/// The variables that every instance operation has (`docs/hooks/rules.md`, below the table of operations).
+pub(super) fn instance_env(instance: &Instance) -> Env {
+    Env::new()
+        .set("INSTANCE_NAME", instance.name.as_str())
+        .set("INSTANCE_PRIMARY", instance.primary.as_str())
+        .list("INSTANCE_SECONDARIES", &instance.secondaries())
+        .set("INSTANCE_DISK_TYPE", instance.template.as_str())
+        .set("INSTANCE_DISK_SIZE", instance.disk_size_mib(DiskName::Sda).to_string())
+        .set("INSTANCE_OS", instance.os.as_str())
 }

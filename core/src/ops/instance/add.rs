@@ -18,7 +18,7 @@ use crate::{
     names::{DiskName, InstanceName, NetworkName, NodeName, OsName},
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks,
+        Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         network::allocation::{self, NicAssignment, NicRequest},
         plan_parts,
@@ -125,14 +125,14 @@ fn check_disks(op: &InstanceAdd, export: Option<&Export>) -> Result<Vec<(DiskNam
 
 /// Both nodes may get instances, and the template agrees with their number.
 fn check_nodes(op: &InstanceAdd, cluster: &Cluster) -> Result<(), Refusal> {
-    common::node_for_instances(cluster, &op.primary)?;
+    lookup::node_for_instances(cluster, &op.primary)?;
     let template = op.template.as_str();
     match (op.template.has_copies(), &op.secondary) {
         (true, None) => Err(Refusal(format!("the template {template} needs a secondary node"))),
         (true, Some(secondary)) if *secondary == op.primary => {
             Err(Refusal(format!("node {secondary} can't be both primary and secondary")))
         }
-        (true, Some(secondary)) => common::node_for_instances(cluster, secondary).map(|_| ()),
+        (true, Some(secondary)) => lookup::node_for_instances(cluster, secondary).map(|_| ()),
         (false, Some(_)) => Err(Refusal(format!("the template {template} has no secondary node"))),
         (false, None) => Ok(()),
     }
@@ -276,7 +276,7 @@ impl Operation for InstanceAdd {
             HooksVersion::V1 => {
                 let env = {
                     let instance = &checked.instance;
-                    let env = common::instance_env(instance)
+                    let env = hooks::instance_env(instance)
                         .set("DISK_TEMPLATE", instance.template.as_str())
                         .set("MEM_SIZE", instance.memory_mib.to_string())
                         .set("DISK_SIZE", instance.disk_size_mib(DiskName::Sda).to_string())
@@ -327,7 +327,7 @@ impl Operation for InstanceAdd {
         }
         let installed = checked.export.is_none() && !instance.disks.is_empty() && !instance.os.is_none();
         if installed {
-            let guest = common::guest(given.cluster, instance);
+            let guest = guest::spec(given.cluster, instance);
             // What it leaves behind goes with the disks.
             let install = NodeCall::OsCreate { guest, reinstall: false };
             plan = plan.harmless(Call::Node(instance.primary.clone(), install));

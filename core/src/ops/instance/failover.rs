@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, CopyState, Disk, Instance, Mirror},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, lookup,
         mirror::mirroring::{self, Copy, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
@@ -130,7 +130,7 @@ impl Operation for InstanceFailover {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
-        let before = common::instance(given.cluster, &self.instance)?.clone();
+        let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let new_primary = plan_parts::next_primary(given.cluster, &before, self.node.as_ref())?;
         let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
         let old_primary = fencing::check_old_primary(given.cluster, &before, self.fenced)?;

@@ -11,7 +11,7 @@ use crate::{
     ops::{
         CheckInput, InstanceAdd, Refusal,
         backup::remove,
-        common,
+        lookup,
         network::allocation::{self, NicAssignment, NicRequest},
     },
     tags::Tags,
@@ -78,7 +78,7 @@ impl ImportSource {
 
     /// Returns the export, if its node can be used.
     pub(crate) fn check<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
-        common::node_with_disks(cluster, &self.node)?;
+        lookup::node_with_disks(cluster, &self.node)?;
         self.find(cluster).ok_or_else(|| remove::no_export(cluster, &self.node, &self.export))
     }
 

@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Instance, Mirror},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, guest, hooks, mirror::mirroring, plan_parts,
     },
 };
 
@@ -118,7 +118,7 @@ impl Operation for InstanceMigrate {
         let (instance, name) = (before.uuid, before.name.clone());
         let on = |node: &NodeName, call: MigrationCall| Call::Node(node.clone(), NodeCall::Migration(call));
         let receive = MigrationCall::Receive {
-            guest: common::guest(given.cluster, after),
+            guest: guest::spec(given.cluster, after),
             peer: source.clone(),
             listen: mirroring::data_address(given.cluster, target),
         };

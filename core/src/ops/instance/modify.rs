@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NetworkName},
     ops::{
         Change, CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        common, examples, hooks,
+        examples, hooks, lookup,
         network::allocation::{self, NicAssignment, NicRequest},
     },
 };
@@ -139,7 +139,7 @@ impl Operation for InstanceModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = common::instance(given.cluster, &self.instance)?.clone();
+        let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let hardware = self.memory_mib.is_some() || self.vcpus.is_some();
         if !hardware && self.ip.is_none() && self.network.is_none() {
             let words = "give memory, virtual processors, an address or a network";

@@ -14,7 +14,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks, network::allocation, plan_parts,
+        Submitter, examples, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
@@ -79,7 +79,7 @@ impl Operation for InstanceMove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = common::instance(given.cluster, &self.instance)?.clone();
+        let before = lookup::instance(given.cluster, &self.instance)?.clone();
         if before.template.has_copies() {
             return Err(Refusal(format!(
                 "{} has the template {}: replace its secondary by {} (replace-disks -n) and migrate it or fail it over",
@@ -88,7 +88,7 @@ impl Operation for InstanceMove {
                 self.node
             )));
         }
-        if common::node(given.cluster, &before.primary)?.offline {
+        if lookup::node(given.cluster, &before.primary)?.offline {
             check_left(&before)?;
         } else {
             plan_parts::instance_reachable(given.cluster, &self.instance)?;
@@ -96,7 +96,7 @@ impl Operation for InstanceMove {
         if self.node == before.primary {
             return Err(Refusal(format!("{} is on node {} already", self.instance, self.node)));
         }
-        common::node_for_instances(given.cluster, &self.node)?;
+        lookup::node_for_instances(given.cluster, &self.node)?;
         allocation::node_for(given.cluster, &before, &self.node)?;
         let generation = before.generation + 1;
         let mut after = Instance { primary: self.node.clone(), generation, ..before.clone() };
@@ -124,7 +124,7 @@ impl Operation for InstanceMove {
         for (_, disk) in copied() {
             plan = plan_parts::plan_disk(plan, after.template, &after.primary, disk.uuid, disk.size_mib);
         }
-        if common::node_online(given.cluster, &before.primary).is_ok() {
+        if lookup::node_online(given.cluster, &before.primary).is_ok() {
             // Also where nobody wants it up: a guest that runs all the same would write to what is copied.
             plan = plan_parts::plan_stop(plan, given.cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
         }

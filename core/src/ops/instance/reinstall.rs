@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, OsName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, guest, hooks, mirror::mirroring, plan_parts,
     },
 };
 
@@ -76,7 +76,7 @@ impl Operation for InstanceReinstall {
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        let guest = common::guest(given.cluster, instance);
+        let guest = guest::spec(given.cluster, instance);
         let install = Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall: true });
         let after = mirroring::left_behind(given.cluster, None, instance);
         mirroring::plan_refresh(Plan::new().last(install), given.cluster, instance)

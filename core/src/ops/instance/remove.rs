@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks, plan_parts,
+        Submitter, examples, hooks, lookup, plan_parts,
     },
 };
 
@@ -62,7 +62,7 @@ impl Operation for InstanceRemove {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
-        common::instance(given.cluster, &self.instance).cloned()
+        lookup::instance(given.cluster, &self.instance).cloned()
     }
 
     fn hooks(&self, given: CheckInput<'_>, instance: &Instance) -> Hooks {
@@ -71,7 +71,7 @@ impl Operation for InstanceRemove {
                 .at(HookNodes::both(vec![given.cluster.master.clone()]))
                 .with(Env::new()),
             HooksVersion::V2 => {
-                let post = common::master_primary_secondaries(given.cluster, instance);
+                let post = hooks::master_primary_secondaries(given.cluster, instance);
                 let nodes = HookNodes { pre: vec![given.cluster.master.clone()], post };
                 let timeout = hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s));
                 Hooks::instance(given, instance).at(nodes).with(Env::new().set("SHUTDOWN_TIMEOUT", timeout))

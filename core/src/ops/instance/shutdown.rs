@@ -8,8 +8,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, lookup,
         mirror::mirroring,
         node::fencing::{self, OldPrimary},
         plan_parts,
@@ -67,7 +67,7 @@ impl Operation for InstanceShutdown {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         plan_parts::check_shutdown_timeout(self.timeout_s)?;
-        let instance = common::instance(given.cluster, &self.instance)?.clone();
+        let instance = lookup::instance(given.cluster, &self.instance)?.clone();
         let primary = fencing::check_old_primary(given.cluster, &instance, self.fenced)?;
         Ok(Checked { instance, primary })
     }

@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{DiskName, InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
@@ -35,7 +35,7 @@ pub struct Checked {
 
 /// The node may hold copies of this instance.
 fn check_node(op: &MirrorAdd, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
-    common::node_for_instances(cluster, &op.node)?;
+    lookup::node_for_instances(cluster, &op.node)?;
     if op.node == instance.primary {
         return Err(Refusal(format!(
             "node {} is the primary of {}: a copy goes elsewhere",
@@ -111,7 +111,7 @@ impl Operation for MirrorAdd {
         let nodes = plan_parts::instance_nodes_and(given, &checked.before, &self.node);
         let own = Env::new().set("NEW_SECONDARY", self.node.as_str()).set("DISK_NAME", self.disk.as_str());
         match given.cluster.hooks.version {
-            HooksVersion::V1 => Hooks::on(nodes).with(common::instance_env(&checked.before).with(own)),
+            HooksVersion::V1 => Hooks::on(nodes).with(hooks::instance_env(&checked.before).with(own)),
             HooksVersion::V2 => Hooks::instance(given, &checked.before).at(nodes).with(own),
         }
     }

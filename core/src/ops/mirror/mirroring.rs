@@ -14,7 +14,7 @@ use crate::{
     edit::Edit,
     model::{Cluster, CopyState, Instance, Mirror},
     names::{DiskName, NodeName},
-    ops::{CopyCheck, Plan, ReplicaSource, common, plan_parts},
+    ops::{CopyCheck, Plan, ReplicaSource, guest, lookup, plan_parts},
 };
 
 /// A disk's copy, with all that calls must say of it.
@@ -45,7 +45,7 @@ pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> V
 /// Copies that hold what their disks hold, on a node that can be asked.
 pub(crate) fn followers(cluster: &Cluster, instance: &Instance) -> Vec<Copy> {
     copies(instance, |mirror| {
-        mirror.state == CopyState::Consistent && common::node_online(cluster, &mirror.node).is_ok()
+        mirror.state == CopyState::Consistent && lookup::node_online(cluster, &mirror.node).is_ok()
     })
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn plan_start(
         true => followers(cluster, &left_behind(cluster, before, after)),
         false => Vec::new(),
     };
-    let guest = common::guest(cluster, after);
+    let guest = guest::spec(cluster, after);
     let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty() };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);
@@ -243,9 +243,9 @@ pub(crate) fn stopped(cluster: &Cluster, before: &Instance, after: &Instance) ->
 /// The instance once its disks were written to: copies that nobody can make follow are stale.
 pub(crate) fn left_behind(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Instance {
     let mut left = after.clone();
-    let asked = before.is_none_or(|before| common::node_online(cluster, &before.primary).is_ok());
+    let asked = before.is_none_or(|before| lookup::node_online(cluster, &before.primary).is_ok());
     for copy in left.disks.iter_mut().flat_map(|disk| &mut disk.mirrors) {
-        let follows = asked && common::node_online(cluster, &copy.node).is_ok();
+        let follows = asked && lookup::node_online(cluster, &copy.node).is_ok();
         if copy.state == CopyState::Consistent && !follows {
             copy.state = CopyState::Stale;
         }
@@ -284,7 +284,7 @@ pub(crate) fn plan_gone(mut plan: Plan, cluster: &Cluster, instance: &Instance, 
     for node in nodes {
         let here: Vec<Copy> = consistent.iter().filter(|copy| copy.mirror.node == *node).cloned().collect();
         let stale = set_all(instance, &here, CopyState::Stale);
-        let asked = served(instance, &here).filter(|_| common::node_online(cluster, node).is_ok());
+        let asked = served(instance, &here).filter(|_| lookup::node_online(cluster, node).is_ok());
         plan = match asked {
             Some(call) => plan.optional(call, stale),
             None => stale.into_iter().fold(plan, Plan::edit),
@@ -295,7 +295,7 @@ pub(crate) fn plan_gone(mut plan: Plan, cluster: &Cluster, instance: &Instance, 
 
 /// Ends serving the copies of a guest that was stopped; where that fails the copy's next use ends it.
 pub(crate) fn plan_release(plan: Plan, cluster: &Cluster, instance: &Instance) -> Plan {
-    let served = copies(instance, |mirror| common::node_online(cluster, &mirror.node).is_ok());
+    let served = copies(instance, |mirror| lookup::node_online(cluster, &mirror.node).is_ok());
     match served.first() {
         Some(first) if cluster.copies_follow(instance) => {
             let call = NodeCall::Mirror(MirrorCall::Release { copies: uuids(&served) });

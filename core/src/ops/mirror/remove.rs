@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, Instance, Mirror},
     names::{DiskName, InstanceName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common,
-        examples, hooks, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        examples, hooks, lookup, plan_parts,
     },
 };
 
@@ -58,7 +58,7 @@ impl Operation for MirrorRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = common::instance(given.cluster, &self.instance)?.clone();
+        let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let mut after = before.clone();
         let name = self.disk.as_str();
         let disk = after.disks.iter_mut().find(|disk| disk.name == self.disk);

@@ -10,7 +10,7 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
         plan_parts,
     },
 };
@@ -46,7 +46,7 @@ impl Operation for MirrorsSettle {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
-        common::instance(given.cluster, &self.instance).cloned()
+        lookup::instance(given.cluster, &self.instance).cloned()
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {

@@ -10,7 +10,7 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
         plan_parts,
     },
 };
@@ -63,7 +63,7 @@ impl Operation for MirrorsSync {
             )));
         }
         if let Some(node) = plan_parts::secondary(instance) {
-            common::node_with_disks(given.cluster, &node)?;
+            lookup::node_with_disks(given.cluster, &node)?;
         }
         Ok(instance.clone())
     }

@@ -9,13 +9,13 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, NetworkName, NodeName},
     networks::Network,
-    ops::{CheckInput, Refusal, addresses, common},
+    ops::{CheckInput, Refusal, addresses, lookup},
 };
 
 /// A network by its name, or a refusal with the nearest known name.
 pub(crate) fn network<'a>(cluster: &'a Cluster, name: &NetworkName) -> Result<&'a Network, Refusal> {
     let known = || cluster.networks.values().map(|network| network.name.as_str());
-    cluster.network_named(name).ok_or_else(|| common::unknown("network", name.as_str(), known()))
+    cluster.network_named(name).ok_or_else(|| lookup::unknown("network", name.as_str(), known()))
 }
 
 /// Refuses a name that a network has.

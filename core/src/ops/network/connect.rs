@@ -14,7 +14,7 @@ use crate::{
     networks::{Connection, LinkMode, Network},
     ops::{
         CheckInput, HookNodes, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, groups, hooks,
+        Submitter, examples, hooks, lookup,
     },
 };
 
@@ -78,7 +78,7 @@ impl Operation for NetworkConnect {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let network = allocation::network(given.cluster, &self.network)?;
-        let group = groups::group(given.cluster, &self.group)?;
+        let group = lookup::group(given.cluster, &self.group)?;
         if network.groups.contains_key(&group.uuid) {
             return Err(Refusal(format!(
                 "network {} is connected to group {} already",

@@ -11,8 +11,8 @@ use crate::{
     names::{GroupName, NetworkName, NodeName},
     networks::{Connection, Network},
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, groups,
-        hooks,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, hooks,
+        lookup,
     },
 };
 
@@ -57,7 +57,7 @@ impl Operation for NetworkDisconnect {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
         let network = allocation::network(cluster, &self.network)?;
-        let group = groups::group(cluster, &self.group)?;
+        let group = lookup::group(cluster, &self.group)?;
         let connection = network.groups.get(&group.uuid).ok_or_else(|| {
             Refusal(format!("network {} is not connected to group {}", self.network, self.group))
         })?;

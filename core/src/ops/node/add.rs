@@ -13,7 +13,7 @@ use crate::{
     names::{GroupName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        addresses, examples, groups, plan_parts,
+        addresses, examples, lookup, plan_parts,
     },
 };
 
@@ -60,7 +60,7 @@ impl NodeAdd {
                 "node {name} keeps its group when it is added again: gnt-group assign-nodes {group} {name} moves it"
             ))),
             (Some(node), None) => Ok(node.group),
-            (None, Some(group)) => Ok(groups::group(cluster, group)?.uuid),
+            (None, Some(group)) => Ok(lookup::group(cluster, group)?.uuid),
             (None, None) => match &cluster.groups.values().collect::<Vec<_>>()[..] {
                 [only] => Ok(only.uuid),
                 several => {

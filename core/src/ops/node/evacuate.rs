@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples},
+    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
 /// Which instances leave a node.
@@ -105,7 +105,7 @@ impl Operation for NodeEvacuate {
 
     fn check(&self, given: CheckInput<'_>) -> Result<RelocationRequest, Refusal> {
         let cluster = given.cluster;
-        common::node(cluster, &self.name)?;
+        lookup::node(cluster, &self.name)?;
         if let Some(node) = &self.new_secondary {
             if self.which == EvacuationScope::Primaries {
                 return Err(Refusal(
@@ -115,7 +115,7 @@ impl Operation for NodeEvacuate {
             if *node == self.name {
                 return Err(Refusal(format!("node {node} is the one that is evacuated")));
             }
-            common::node_for_instances(cluster, node)?;
+            lookup::node_for_instances(cluster, node)?;
         }
         let leave = FailoverOptions { ignore_consistency: self.ignore_consistency, fenced: self.fenced };
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));

@@ -6,7 +6,7 @@ use crate::{
     calls::{Call, MasterCall},
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{Plan, Refusal, common},
+    ops::{Plan, Refusal, lookup},
 };
 
 /// Instances that a message names.
@@ -29,7 +29,7 @@ pub(crate) fn check_old_primary(
     instance: &Instance,
     fenced: bool,
 ) -> Result<OldPrimary, Refusal> {
-    let node = common::node(cluster, &instance.primary)?;
+    let node = lookup::node(cluster, &instance.primary)?;
     if !node.offline {
         return Ok(OldPrimary::Stops);
     }

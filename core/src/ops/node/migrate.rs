@@ -10,7 +10,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, common, examples, hooks,
+        Submitter, examples, hooks, lookup,
     },
 };
 
@@ -49,7 +49,7 @@ impl Operation for NodeMigrate {
 
     fn check(&self, given: CheckInput<'_>) -> Result<RelocationRequest, Refusal> {
         let cluster = given.cluster;
-        common::node_online(cluster, &self.name)?;
+        lookup::node_online(cluster, &self.name)?;
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
         for instance in cluster.primaries_on(&self.name) {
             relocation.leave_primary(given, instance, FailoverOptions::default(), &mut load);

@@ -12,7 +12,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, addresses, common, examples, hooks,
+        Submitter, addresses, examples, hooks, lookup,
         plan_parts::{candidate_add, candidate_remove},
     },
 };
@@ -102,7 +102,7 @@ impl Operation for NodeModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Node, Refusal> {
-        let node = common::node(given.cluster, &self.name)?;
+        let node = lookup::node(given.cluster, &self.name)?;
         let NodeModify { name: _, offline, drained, master_candidate, primary_ip, secondary_ip } = self;
         let marks = [offline, drained, master_candidate];
         if marks.iter().all(|mark| mark.is_none()) && primary_ip.is_none() && secondary_ip.is_none() {

@@ -8,7 +8,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation, Plan, Refusal,
-        common, network::allocation, plan_parts,
+        lookup, network::allocation, plan_parts,
     },
 };
 
@@ -71,7 +71,7 @@ impl Relocation {
                 // As things are now; the node is looked at alone where the primary is another one by then.
                 None => op.check(given).map(|_| ())?,
                 Some(_) => {
-                    common::node_for_instances(given.cluster, &node)?;
+                    lookup::node_for_instances(given.cluster, &node)?;
                     allocation::node_for(given.cluster, instance, &node)?;
                 }
             }
@@ -128,7 +128,7 @@ fn leave_job(
     leave: FailoverOptions,
     load: &mut Load,
 ) -> Result<Op, Refusal> {
-    let is_away = common::node(given.cluster, &instance.primary)?.offline;
+    let is_away = lookup::node(given.cluster, &instance.primary)?.offline;
     let template = instance.template.as_str();
     let node = match instance.template.reach() {
         Reach::Secondary => None,
@@ -181,11 +181,11 @@ impl Load {
         leaving: &NodeName,
         primary: &NodeName,
     ) -> Result<NodeName, Refusal> {
-        let group = common::node(cluster, primary)?.group;
+        let group = lookup::node(cluster, primary)?.group;
         let is_candidate = |name: &NodeName| {
             name != leaving
                 && name != primary
-                && common::node_for_instances(cluster, name).is_ok_and(|node| node.group == group)
+                && lookup::node_for_instances(cluster, name).is_ok_and(|node| node.group == group)
         };
         let least =
             self.0.iter().filter(|(name, _)| is_candidate(name)).min_by_key(|(name, load)| (**load, *name));

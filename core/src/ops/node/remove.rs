@@ -14,7 +14,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, backup::remove, common, examples, hooks, plan_parts,
+        Submitter, backup::remove, examples, hooks, lookup, plan_parts,
     },
 };
 
@@ -81,7 +81,7 @@ impl Operation for NodeRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Node, Refusal> {
-        let node = common::node(given.cluster, &self.name)?;
+        let node = lookup::node(given.cluster, &self.name)?;
         let name = &node.name;
         if *name == given.cluster.master || name == given.local {
             return Err(Refusal(format!("node {name} is the master: make another node the master first")));

@@ -7,8 +7,8 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common, examples,
-        groups, network::allocation,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
+        network::allocation,
     },
     tags::{TagObject, Tagged, Tags},
 };
@@ -37,10 +37,10 @@ pub(crate) fn locks(object: &TagObject) -> Locks {
 pub(crate) fn object<'a>(cluster: &'a Cluster, object: &TagObject) -> Result<(Tagged, &'a Tags), Refusal> {
     Ok(match object {
         TagObject::Cluster => (Tagged::Cluster, &cluster.tags),
-        TagObject::Node(name) => (Tagged::Node(name.clone()), &common::node(cluster, name)?.tags),
-        TagObject::Instance(name) => (Tagged::Instance(name.clone()), &common::instance(cluster, name)?.tags),
+        TagObject::Node(name) => (Tagged::Node(name.clone()), &lookup::node(cluster, name)?.tags),
+        TagObject::Instance(name) => (Tagged::Instance(name.clone()), &lookup::instance(cluster, name)?.tags),
         TagObject::Group(name) => {
-            let group = groups::group(cluster, name)?;
+            let group = lookup::group(cluster, name)?;
             (Tagged::Group(group.uuid), &group.tags)
         }
         TagObject::Network(name) => {

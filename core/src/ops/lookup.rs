@@ -1,0 +1,89 @@
+//! Lookups of nodes, instances and groups by name. Each refuses an object that is unknown or unfit for the purpose.
+
+use super::Refusal;
+use crate::{
+    groups::{AllocPolicy, Group},
+    model::{Cluster, Instance, Node},
+    names::{self, GroupName, InstanceName, NodeName},
+};
+
+/// Refuses an unknown name, with what may have been meant.
+pub(super) fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Refusal {
+    Refusal(names::unknown(what, name, known))
+}
+
+/// A node by its name, or a refusal with the nearest known name.
+pub(super) fn node<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
+    let known = || cluster.nodes.keys().map(NodeName::as_str);
+    cluster.nodes.get(name).ok_or_else(|| unknown("node", name.as_str(), known()))
+}
+
+/// A node that can be asked: known and not offline.
+pub(super) fn node_online<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
+    let found = node(cluster, name)?;
+    if found.offline {
+        return Err(Refusal(format!("node {name} is marked offline")));
+    }
+    Ok(found)
+}
+
+/// A node that can hold disks, guests and exports: online, and not one that runs hooks only.
+pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
+    let found = node_online(cluster, name)?;
+    if found.hooks_only {
+        return Err(Refusal(format!("node {name} runs hooks only: it holds no instances, disks or exports")));
+    }
+    Ok(found)
+}
+
+/// A node that may get instances which have a place there already: online, and not drained.
+pub(super) fn node_not_drained<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
+    let found = node_with_disks(cluster, name)?;
+    if found.drained {
+        return Err(Refusal(format!("node {name} is drained: it gets no new instances")));
+    }
+    Ok(found)
+}
+
+/// A node that may get new instances: online, not drained, and its group not unallocable.
+pub(super) fn node_for_instances<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
+    let found = node_not_drained(cluster, name)?;
+    allocatable(cluster, found)?;
+    Ok(found)
+}
+
+/// An instance by its name, or a refusal with the nearest known name.
+pub(super) fn instance<'a>(cluster: &'a Cluster, name: &InstanceName) -> Result<&'a Instance, Refusal> {
+    let known = || cluster.instances.keys().map(InstanceName::as_str);
+    cluster.instances.get(name).ok_or_else(|| unknown("instance", name.as_str(), known()))
+}
+
+/// A group by its name, or a refusal with the nearest known name.
+pub(super) fn group<'a>(cluster: &'a Cluster, name: &GroupName) -> Result<&'a Group, Refusal> {
+    let known = || cluster.groups.values().map(|group| group.name.as_str());
+    cluster.group_named(name).ok_or_else(|| unknown("group", name.as_str(), known()))
+}
+
+/// Refuses a name that a group has.
+pub(super) fn group_name_free(cluster: &Cluster, name: &GroupName) -> Result<(), Refusal> {
+    match cluster.group_named(name) {
+        Some(_) => Err(Refusal(format!("there is a group {name} already"))),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a node whose group gets no new instances.
+pub(super) fn allocatable(cluster: &Cluster, node: &Node) -> Result<(), Refusal> {
+    match cluster.groups.get(&node.group) {
+        Some(Group { name, alloc_policy: AllocPolicy::Unallocable, .. }) => Err(Refusal(format!(
+            "node {} is in group {name}, which is unallocable: it gets no new instances",
+            node.name
+        ))),
+        Some(Group { alloc_policy: AllocPolicy::Preferred | AllocPolicy::LastResort, .. }) | None => Ok(()),
+    }
+}
+
+/// Names of nodes, with commas.
+pub(super) fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeName>) -> String {
+    nodes.map(NodeName::as_str).collect::<Vec<_>>().join(", ")
+}

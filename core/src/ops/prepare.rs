@@ -1,0 +1,130 @@
+//! Preparation of an operation: its check, its plan, and the nodes and environment of its hooks.
+
+use super::{CheckInput, HookNodes, ObjectKind, Operation, Plan, Prepared, Refusal, hooks::points};
+use crate::{
+    edit::Edit,
+    facts::facts_env,
+    hooks::{Env, HookPhase, HooksVersion},
+    model::Cluster,
+    names::NodeName,
+};
+
+/// What of the job scripts see.
+#[derive(Debug, Clone, Copy)]
+pub struct JobFacts<'a> {
+    /// `GANETI_JOB_ID`.
+    pub id: u64,
+    /// `GANETI_JOB_USER`.
+    pub user: &'a str,
+    /// `GANETI_JOB_REASON`.
+    pub reason: &'a str,
+    /// `GANETI_DRY_RUN`.
+    pub dry_run: bool,
+}
+
+/// The configuration that an operation is checked against: that of the cluster, or the one that an init would make.
+///
+/// # Errors
+/// When there is none, or one too many.
+pub fn cluster_for<'a>(
+    cluster: Option<&'a Cluster>,
+    new_cluster: Option<&'a Cluster>,
+) -> Result<&'a Cluster, Refusal> {
+    match (cluster, new_cluster) {
+        (Some(cluster), None) => Ok(cluster),
+        (None, Some(new)) => Ok(new),
+        (Some(cluster), Some(_)) => {
+            Err(Refusal(format!("this host is the master of cluster {} already", cluster.name)))
+        }
+        (None, None) => Err(Refusal("there is no cluster here: run `gnt-cluster init`".to_owned())),
+    }
+}
+
+/// Check, node sets, environment and plan of one operation (hook rules E4, E5, R6).
+pub(super) fn prepare<O: Operation>(
+    op: &O,
+    given: CheckInput<'_>,
+    job: &JobFacts<'_>,
+) -> Result<Prepared, Refusal> {
+    let checked = op.check(given)?;
+    let prepared = prepare_checked(op, given, &checked, job);
+    // As post scripts get them: all together.
+    prepared.env.clone().with(prepared.env_post.clone()).validate()?;
+    Ok(prepared)
+}
+
+pub(super) fn prepare_checked<O: Operation>(
+    op: &O,
+    given: CheckInput<'_>,
+    checked: &O::Checked,
+    job: &JobFacts<'_>,
+) -> Prepared {
+    let plan = op.plan(given, checked);
+    let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
+    let nodes = node_sets(nodes, given.cluster, &plan);
+    let master_post = plan
+        .edits
+        .iter()
+        .find_map(|edit| if let Edit::MasterSet { node } = edit { Some(node.clone()) } else { None });
+    Prepared {
+        policy: given.cluster.hooks.clone(),
+        hook_prefix: O::ROW.prefix_in(given.cluster.hooks.version).map(str::to_owned),
+        env,
+        env_post,
+        master_post: master_post.unwrap_or_else(|| given.cluster.master.clone()),
+        nodes,
+        plan,
+    }
+}
+
+fn hooks<O: Operation>(
+    op: &O,
+    given: CheckInput<'_>,
+    checked: &O::Checked,
+    plan: &Plan,
+    job: &JobFacts<'_>,
+) -> (HookNodes, Env, Env) {
+    let (row, cluster, version) = (O::ROW, given.cluster, given.cluster.hooks.version);
+    let common = points::operation_env(&row, op.target(), Some(cluster), job);
+    if row.prefix_in(version).is_none() {
+        return (HookNodes::default(), common, Env::new());
+    }
+    let hooks = op.hooks(given, checked);
+    let env_post = match version {
+        HooksVersion::V1 => Env::new(),
+        HooksVersion::V2 => hooks.env_post(cluster, common.get("OP_TARGET").unwrap_or_default(), plan),
+    };
+    let env = common.with(node_facts(row.object, given)).with(hooks.env(cluster));
+    let mut nodes = hooks.nodes;
+    if !row.runs_in(version, HookPhase::Pre) {
+        nodes.pre.clear();
+    }
+    (nodes, env, env_post)
+}
+
+/// What scripts of node operations see of the node's host, in both interface versions.
+fn node_facts(object: ObjectKind, given: CheckInput<'_>) -> Env {
+    match object {
+        ObjectKind::Node => facts_env(given.context.node_facts.as_ref()),
+        ObjectKind::Instance | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network => Env::new(),
+    }
+}
+
+/// Each node once, and those marked offline left out: in post, by what the edits make of it (hook rules E5, R6).
+fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> HookNodes {
+    let offline_before = |name: &NodeName| cluster.nodes.get(name).is_some_and(|node| node.offline);
+    let put = |name: &NodeName| {
+        let puts = plan
+            .edits
+            .iter()
+            .filter_map(|edit| if let Edit::NodePut { node } = edit { Some(node) } else { None });
+        puts.filter(|node| node.name == *name).map(|node| node.offline).next_back()
+    };
+    nodes.pre.retain(|name| !offline_before(name));
+    nodes.post.retain(|name| !put(name).unwrap_or_else(|| offline_before(name)));
+    for set in [&mut nodes.pre, &mut nodes.post] {
+        set.sort();
+        set.dedup();
+    }
+    nodes
+}
