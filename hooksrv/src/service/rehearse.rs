@@ -41,21 +41,21 @@ pub(crate) fn rehearsal_dir(node_dir: &Path) -> PathBuf {
 }
 
 /// The turn to rehearse, with a directory for what comes along. Dropped by the last one who uses it, the directory goes: blocks.
-struct SetLock {
+struct RehearsalLock {
     dir: PathBuf,
     _held: OwnedMutexGuard<()>,
 }
 
-impl SetLock {
+impl RehearsalLock {
     async fn take(agent: &Agent, turns: &Arc<Mutex<()>>) -> Result<Arc<Self>, Status> {
         let held = timeout(TURN_LIMIT, Arc::clone(turns).lock_owned()).await;
         let held =
             held.map_err(|_| Status::aborted("another rehearsal is running there; try again later"))?;
-        Ok(Arc::new(SetLock { dir: rehearsal_dir(&agent.config().node_dir()), _held: held }))
+        Ok(Arc::new(RehearsalLock { dir: rehearsal_dir(&agent.config().node_dir()), _held: held }))
     }
 }
 
-impl Drop for SetLock {
+impl Drop for RehearsalLock {
     fn drop(&mut self) {
         if let Err(error) = remove_dir(&self.dir) {
             tracing::warn!(
@@ -80,7 +80,7 @@ pub(super) async fn open(
     };
     let context = MasterContext::parse(begin.context.take())?;
     drop(hooks.agent.admit(&peer, context, Access::Write).await?);
-    let turn = SetLock::take(&hooks.agent, &hooks.rehearsals).await?;
+    let turn = RehearsalLock::take(&hooks.agent, &hooks.rehearsals).await?;
     tracing::info!(user = begin.user, "hook scripts are rehearsed");
     let (reports, receiver) = mpsc::channel(REPORTS_WAITING_MAX);
     tokio::spawn(async move {
@@ -106,7 +106,7 @@ async fn next(inputs: &mut Streaming<v1::RehearseInput>) -> Result<Option<Input>
 
 async fn rehearse(
     hooks: &HookGrpc,
-    turn: &Arc<SetLock>,
+    turn: &Arc<RehearsalLock>,
     begin: v1::RehearseBegin,
     mut inputs: Streaming<v1::RehearseInput>,
     reports: &mpsc::Sender<Result<v1::RehearseReport, Status>>,
@@ -148,7 +148,7 @@ async fn rehearse(
 /// The cases; files that come along are written.
 async fn receive(
     hooks: &HookGrpc,
-    turn: &Arc<SetLock>,
+    turn: &Arc<RehearsalLock>,
     inputs: &mut Streaming<v1::RehearseInput>,
 ) -> Result<Vec<NodeCase>, Status> {
     let node = hooks.agent.node_name();

@@ -4,11 +4,11 @@
 //! `process` gives it a process of its own. There `scripts` finds out which scripts are tried, `decisions` runs them on all cases,
 //! `work` on a few and in other orders, and `words` tells what was found.
 
+mod checks;
 mod decisions;
 mod messages;
 mod process;
 mod scripts;
-mod work;
 
 use std::{
     collections::BTreeMap,
@@ -140,7 +140,7 @@ impl Trial {
             ScratchMachine::begin(&WorkerProgram::own(worker::ARGUMENT), setup, scripts.all)
         };
         let mut scripts = Scripts::new(WORK_TIME_MAX);
-        let work = work::plan(self, &tried, &mut scripts)?;
+        let work = checks::plan(self, &tried, &mut scripts)?;
         let for_work = begin(scripts)?;
         tell(Report::Begun {
             scripts: tried.iter().map(|script| script.name()).collect(),
@@ -156,7 +156,7 @@ impl Trial {
             decisions.passed(cases.len(), &mut tell);
         }
         decisions.end(&mut tell);
-        work::run(self, &work, for_work, &mut tell)
+        checks::run(self, &work, for_work, &mut tell)
     }
 
     /// The cluster's facts, where the copies have to have them from the recording.

@@ -47,7 +47,7 @@ impl JobScripts {
 
 /// What is run for these questions.
 #[derive(Debug, Default)]
-pub(super) struct Work {
+pub(super) struct CheckPlan {
     jobs: Vec<JobScripts>,
     /// What a script is called, and for which job it runs.
     names: ScriptNames,
@@ -55,8 +55,8 @@ pub(super) struct Work {
     tried: BTreeSet<ScriptId>,
 }
 
-pub(super) fn plan(trial: &Trial, tried: &[TriedScript], all: &mut Scripts) -> Result<Work, TrialError> {
-    let mut work = Work::default();
+pub(super) fn plan(trial: &Trial, tried: &[TriedScript], all: &mut Scripts) -> Result<CheckPlan, TrialError> {
+    let mut work = CheckPlan::default();
     let mut operations = BTreeSet::new();
     for cases in sample(trial, tried) {
         let prefix = cases.first().and_then(|on| HookPhase::of_directory(&on.case.directory));
@@ -115,7 +115,7 @@ fn sample<'a>(trial: &'a Trial, tried: &[TriedScript]) -> Vec<Vec<&'a NodeCase>>
 /// Asks all questions, and tells what the tried scripts have a part in.
 pub(super) fn run(
     trial: &Trial,
-    work: &Work,
+    work: &CheckPlan,
     rehearsal: ScratchMachine,
     tell: &mut impl FnMut(Report),
 ) -> Result<(), TrialError> {
@@ -173,7 +173,7 @@ fn ids(directory: &Directory) -> impl Iterator<Item = ScriptId> {
     directory.iter().map(|(id, _)| *id)
 }
 
-impl Work {
+impl CheckPlan {
     /// The finding without what the site leaves out; none where that was all, or where no tried script has a part in it.
     fn counted(&self, trial: &Trial, mut finding: Finding) -> Option<Finding> {
         let is_ignored = |path: &Path| trial.ignored.iter().any(|ignored| path.starts_with(ignored));
