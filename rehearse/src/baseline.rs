@@ -1,4 +1,4 @@
-//! The machine's files as they are when a rehearsal begins, with what is laid over them.
+//! The baseline of a rehearsal: the machine's files as they are at its start, with the overlays applied.
 
 use std::{
     ffi::{CString, OsString},
@@ -28,7 +28,7 @@ use crate::{
     paths::{BASE, GROUND},
 };
 
-/// Whose rights the rehearsal has.
+/// The privileges that the rehearsal runs with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Privileges {
     /// Those of the machine's root.
@@ -37,6 +37,7 @@ pub(crate) enum Privileges {
     User,
 }
 
+/// The machine's files at the start of the rehearsal.
 #[derive(Debug)]
 pub(crate) struct Baseline {
     pub(crate) rights: Privileges,
@@ -56,12 +57,12 @@ impl Baseline {
             let dir = base.part(index);
             fs::create_dir_all(&dir)
                 .and_then(|()| set_attributes(&dir, part.attributes))
-                .doing("make a directory in memory")?;
+                .doing("create a directory on the tmpfs")?;
             // An overlay without a place to write needs two layers.
             part.unless_gone(mount_overlay(rights, &[&dir, &part.lower], None, &below(GROUND, &part.at)))?;
         }
         let root = OpenOptions::new().read(true).custom_flags(libc::O_PATH).open(GROUND);
-        Ok(Baseline { rights, parts, root: root.doing("open the copy of the machine")? })
+        Ok(Baseline { rights, parts, root: root.doing("open the root of the sandbox")? })
     }
 
     /// The layers of a part, from the highest, under one that a run adds.
@@ -139,7 +140,8 @@ pub(crate) fn mount_overlay(
         Privileges::Root => b",redirect_dir=off,metacopy=off,index=off",
         Privileges::User => b",userxattr",
     });
-    let options = CString::new(options).map_err(io::Error::other).doing("name the layers")?;
+    let options =
+        CString::new(options).map_err(io::Error::other).doing("build the list of overlay layers")?;
     mount("overlay", at, "overlay", MountFlags::empty(), &*options)
-        .doing(format!("lay an overlay over {} (kernel module \"overlay\")", at.display()))
+        .doing(format!("mount an overlay on {} (kernel module \"overlay\")", at.display()))
 }

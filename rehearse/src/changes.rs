@@ -1,4 +1,4 @@
-//! What a run has changed: the layer that it wrote to, compared with what was there before.
+//! Finds the changes of a run by comparing its upper layer with the files as they were before.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,7 +29,7 @@ const OPAQUE: [&str; 2] = ["trusted.overlay.opaque", "user.overlay.opaque"];
 /// How much of a file is compared at a time.
 const COMPARED_BYTES: usize = 64 * 1024;
 
-/// What a run found: the ground with a state over it.
+/// The files before a run: the baseline with a state over it.
 pub(crate) struct Before<'a> {
     pub(crate) ground: &'a Baseline,
     pub(crate) state: &'a State,
@@ -85,7 +85,7 @@ impl Before<'_> {
     }
 }
 
-/// Compares; contents of changed files are kept.
+/// A comparison of the files before and after a run. It stores the contents of changed files.
 pub(crate) struct Comparison<'a> {
     pub(crate) before: Before<'a>,
     pub(crate) contents: &'a mut Contents,
@@ -142,7 +142,7 @@ impl Comparison<'_> {
         for name in self.before.names(path) {
             self.removed(&path.join(name))?;
         }
-        let read = || format!("keep what the script wrote to {}", path.display());
+        let read = || format!("store what the script wrote to {}", path.display());
         let change = if kind.is_symlink() {
             let target = fs::read_link(written).doing(read())?;
             let before =

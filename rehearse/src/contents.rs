@@ -1,4 +1,4 @@
-//! The bytes of files, each kept once: processes of a rehearsal know them by their digest, everybody else by a number.
+//! Deduplicated storage of file contents. The rehearsal's processes identify a content by its digest, callers by a number.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ const READ_BYTES: usize = 64 * 1024;
 /// Longer files are told apart by their place on the disk.
 const DIGESTED_BYTES_MAX: u64 = 256 << 20;
 
-/// Which bytes these are.
+/// The SHA-256 digest of a content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Digest([u8; 32]);
 
@@ -39,7 +39,7 @@ impl Digest {
     }
 }
 
-/// ContentNumbers for contents. Those of one run count from 0 and are translated when it is over.
+/// The numbering of contents. Those of one run count from 0 and are translated when it is over.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ContentNumbers {
     digests: Vec<Digest>,
@@ -62,7 +62,7 @@ impl ContentNumbers {
     }
 }
 
-/// Where contents are kept.
+/// The store of contents.
 #[derive(Debug)]
 pub(crate) struct Contents {
     dir: PathBuf,

@@ -1,4 +1,4 @@
-//! Why a script can't be rehearsed, told across processes.
+//! The reasons why a script cannot be rehearsed, serializable so that they can cross processes.
 
 use std::{fmt::Display, io};
 
@@ -10,28 +10,28 @@ pub(crate) const PROCESSES_MAX: usize = 500;
 /// Most paths that a script may ask for, and most that it may change.
 pub(crate) const PATHS_MAX: usize = 100_000;
 
-/// Why a script can't be rehearsed.
+/// The reason why a script cannot be rehearsed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
     #[error("it writes more than {mib} MiB, which is the limit for a rehearsal")]
     WritesTooMuch { mib: u64 },
-    #[error("it has more than {PROCESSES_MAX} processes at a time")]
+    #[error("it runs more than {PROCESSES_MAX} processes at a time")]
     TooManyProcesses,
-    #[error("it asks for or changes more than {PATHS_MAX} paths")]
+    #[error("it accesses or changes more than {PATHS_MAX} paths")]
     TooManyPaths,
-    #[error("it runs a program for another kind of processor (a 32-bit one?), which can't be watched")]
+    #[error("it runs a program for another CPU architecture (32-bit?), which cannot be traced")]
     ForeignProgram,
-    #[error("it makes a file whose name is not valid UTF-8: {name}")]
+    #[error("it creates a file whose name is not valid UTF-8: {name}")]
     FileName { name: String },
-    #[error("a process of its rehearsal was killed from outside, or ran out of memory")]
+    #[error("a process of its rehearsal was killed externally or ran out of memory")]
     Killed,
     /// The machine does not do what is needed.
     #[error("{0}")]
     Machine(String),
 }
 
-/// Says what was being tried when the machine refused something.
+/// An extension of `Result` that names the action that failed.
 pub(crate) trait ErrorContext<T> {
     /// # Errors
     /// The same as before, in words.

@@ -1,4 +1,4 @@
-//! The first process of a copy of the machine: it completes the copy from within, starts the script there and watches it.
+//! The init process of a sandbox: completes the sandbox from inside, starts the script and traces it.
 
 use std::{ffi::CString, fs::File, io::Read, os::unix::fs::OpenOptionsExt};
 
@@ -30,15 +30,16 @@ pub(crate) fn run_init(
     write_max: Option<u32>,
     mut go: impl Read,
 ) -> Result<WatchReport, Failure> {
-    set_parent_process_death_signal(Some(Signal::KILL)).doing("bind a process to its parent")?;
+    set_parent_process_death_signal(Some(Signal::KILL)).doing("set the parent-death signal")?;
     // A parent that had ended before would not be noticed otherwise.
-    go.read_exact(&mut [0]).doing("begin a run")?;
+    go.read_exact(&mut [0]).doing("start a run")?;
     let output = |path| File::options().append(true).create(true).mode(0o600).open(path);
-    let (stdout, stderr) = (output(STDOUT).doing("make a file")?, output(STDERR).doing("make a file")?);
+    let (stdout, stderr) =
+        (output(STDOUT).doing("create an output file")?, output(STDERR).doing("create an output file")?);
     enter()?;
-    sethostname(script.host_name.as_bytes()).doing("set the host's name of a copy")?;
-    start_loopback().doing("start the network of a copy")?;
-    let env = environment(script).doing("hand the environment to the script")?;
+    sethostname(script.host_name.as_bytes()).doing("set the sandbox's host name")?;
+    start_loopback().doing("bring up the sandbox's loopback interface")?;
+    let env = environment(script).doing("pass the environment to the script")?;
     let started = start(&Start { path: &script.path, env: &env, stdout: &stdout, stderr: &stderr });
     let protect = || {
         // Root may write there, whatever namespace he is in: also what restarts the machine.
@@ -47,7 +48,7 @@ pub(crate) fn run_init(
             | MountFlags::NOSUID
             | MountFlags::NODEV
             | MountFlags::NOEXEC;
-        mount_remount("/proc", flags, c"").doing("protect the kernel's settings")
+        mount_remount("/proc", flags, c"").doing("make /proc read-only")
     };
     let is_full = || match fstatvfs(&stdout) {
         Ok(space) if space.f_bfree == 0 || space.f_ffree == 0 => {
@@ -62,18 +63,18 @@ pub(crate) fn run_init(
 /// Makes the copy the only files that this process sees.
 fn enter() -> Result<(), Failure> {
     // Only a mount that was made in this namespace can become its root.
-    mount_bind_recursive(ROOT, ROOT).doing("enter a copy of the machine")?;
-    chdir(ROOT).doing("enter a copy of the machine")?;
+    mount_bind_recursive(ROOT, ROOT).doing("enter the sandbox")?;
+    chdir(ROOT).doing("enter the sandbox")?;
     let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
     // While the old one is still there: the kernel asks for it.
     mount("proc", "proc", "proc", flags, None)
-        .doing("show processes in a copy (in containers /proc is partly hidden, which forbids it)")?;
+        .doing("mount /proc in the sandbox (containers that mask parts of /proc forbid this)")?;
     let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
     mount("devpts", "dev/pts", "devpts", flags, c"newinstance,ptmxmode=0666,mode=0620")
-        .doing("make terminals for a copy")?;
-    pivot_root(".", ".").doing("enter a copy of the machine")?;
-    unmount(".", UnmountFlags::DETACH).doing("leave the machine's own files")?;
-    chdir("/").doing("enter a copy of the machine")
+        .doing("mount /dev/pts in the sandbox")?;
+    pivot_root(".", ".").doing("enter the sandbox")?;
+    unmount(".", UnmountFlags::DETACH).doing("detach the host's file systems")?;
+    chdir("/").doing("enter the sandbox")
 }
 
 /// The whole environment of a script (hook rule X5).

@@ -1,4 +1,4 @@
-//! A layer of changed files that is laid over the machine: a directory for each part of it.
+//! An overlay layer of changed files, with a directory for each part of the machine.
 
 use std::{
     ffi::OsStr,

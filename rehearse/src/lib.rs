@@ -1,21 +1,22 @@
-//! Runs scripts in scratch copies of this machine, and tells what they did there: what they asked for, what they changed, how they
-//! ended and what they said. The machine itself stays as it is.
+//! Runs scripts in sandboxes, which are scratch copies of this machine, and reports the paths that they accessed, their changes,
+//! their exit status and their output. The machine itself is not changed.
 //!
 //! ```text
-//! a daemon, or a command     ScratchMachine: asks, over a socket
-//!   process of the rehearsal   worker: a mount namespace; memory for all layers; the machine's files as the ground
-//!     process of a run           run: an overlay over each file system; afterwards, what was written
-//!       first process inside       init: namespaces of its own; watches the script, and ends with all that it started
+//! a daemon, or a command     ScratchMachine: sends requests over a socket
+//!   worker process             worker: a mount namespace; a tmpfs for all layers; the machine's files as the baseline
+//!     process of a run           run: an overlay over each file system; afterwards, collects what was written
+//!       first process inside       init: its own namespaces; traces the script, and exits with everything that it started
 //!         the script
 //! ```
 //!
-//! Each of them ends when the one above does, and no file or mount is ever made outside of them: whichever is killed, nothing is
-//! left. The first of them is a new process of the program that asks: it calls [`rehearsal_main`] before anything else.
+//! Each process exits when the one above it does, and no file or mount is ever created outside them, so nothing is left behind
+//! whichever is killed. The worker is a new process of the calling program, which must call [`rehearsal_main`] before anything else.
 //!
-//! A rehearsal begins with [`ScratchMachine::begin`]; [`ScratchMachine::run_each`] gives runs with what the scripts said, and as a
-//! [`muster_core::rehearse::Scratch`] it serves those who compare runs. Hook scripts are tried on recorded cases by a [`Trial`].
+//! A rehearsal starts with [`ScratchMachine::begin`]. [`ScratchMachine::run_each`] returns runs with the scripts' output, and the
+//! [`muster_core::rehearse::Scratch`] implementation serves the checks that compare runs. A [`Trial`] tries hook scripts on
+//! recorded cases.
 //!
-//! A copy guards against accidents, not against malice: as root, a script could find ways out of it.
+//! The sandbox guards against accidents, not against malice: a script that runs as root could escape from it.
 
 mod baseline;
 mod changes;

@@ -1,4 +1,4 @@
-//! Which parts the machine's files have: an overlay holds one file system only, so each mounted one gets an overlay of its own.
+//! Splits the machine's files into parts. An overlay covers only one file system, so each mount gets its own.
 
 use std::{
     ffi::OsStr,

@@ -1,4 +1,4 @@
-//! The process of a rehearsal as a program of its own, for tests; daemons and commands contain it.
+//! The rehearsal worker as a standalone program, for tests. The daemons and the CLI have it built in.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Where everything of a rehearsal is: on a file system in memory that only its processes see, and that ends with them.
+//! The paths of a rehearsal, all on a tmpfs that only its processes see and that disappears with them.
 
 /// A directory that every machine has, and over which the file system is mounted.
 pub(crate) const TOP: &str = "/dev/shm";

@@ -1,4 +1,4 @@
-//! Sets a rehearsal up: namespaces of its own, memory for all layers, and the machine's files as the ground.
+//! Sets up a rehearsal: its namespaces, a tmpfs for all layers, and the machine's files as the baseline.
 
 use std::{
     fs::{self, File},
@@ -45,7 +45,7 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("stderr", "/proc/self/fd/2"),
 ];
 
-/// A rehearsal that can run scripts.
+/// The setup that all runs of a rehearsal share.
 #[derive(Debug)]
 pub(crate) struct CommonSetup {
     pub(crate) ground: Baseline,
@@ -65,26 +65,26 @@ pub(crate) fn prepare(setup: &Setup) -> Result<CommonSetup, Failure> {
     let rights = enter_namespaces()?;
     // Nothing that is mounted from now on is seen outside.
     mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
-        .doing("separate this process's mounts from the machine's")?;
+        .doing("make this process's mounts private")?;
     let mounted = mounts().doing("list the mounted file systems")?;
-    mount("tmpfs", TOP, "tmpfs", MountFlags::NOSUID, KEPT_SIZE).doing("make room in memory")?;
+    mount("tmpfs", TOP, "tmpfs", MountFlags::NOSUID, KEPT_SIZE).doing("mount a tmpfs")?;
     for dir in [GROUND, BASE, CONTENTS, RESULTS, DEV, SYS, RUN] {
-        fs::create_dir_all(dir).doing("make a directory in memory")?;
+        fs::create_dir_all(dir).doing("create a directory on the tmpfs")?;
     }
     let mut missing = Vec::new();
     let parts = parts(rights, mounted, &mut missing)?;
     for overlay in &setup.overlays {
-        lay_over(&parts, overlay).doing(format!("lay {} over the machine", overlay.from.display()))?;
+        lay_over(&parts, overlay).doing(format!("overlay {} on the sandbox", overlay.from.display()))?;
     }
     for file in &setup.files {
-        add_file(&parts, file).doing(format!("add {} to the copy", file.at.display()))?;
+        add_file(&parts, file).doing(format!("add {} to the sandbox", file.at.display()))?;
     }
     let ground = Baseline::new(rights, parts)?;
-    let log = make_devices().doing("make the devices of a copy")?;
-    show_sys(rights).doing("show the kernel's view of the machine")?;
+    let log = make_devices().doing("create the sandbox's devices")?;
+    show_sys(rights).doing("mount /sys in the sandbox")?;
     let flags =
         MountFlags::BIND | MountFlags::RDONLY | MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-    mount_remount(SYS, flags, c"").doing("protect the kernel's view of the machine")?;
+    mount_remount(SYS, flags, c"").doing("make /sys read-only")?;
     Ok(CommonSetup { ground, log, missing })
 }
 
@@ -97,11 +97,11 @@ fn enter_namespaces() -> Result<Privileges, Failure> {
     if has_all_users {
         match unshare(UnshareFlags::NEWNS) {
             Err(error) if error.raw_os_error() == Some(Errno::PERM.raw_os_error()) => {}
-            done => return done.doing("make a mount namespace").map(|()| Privileges::Root),
+            done => return done.doing("create a mount namespace").map(|()| Privileges::Root),
         }
     }
     unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS).doing(
-        "make a user namespace, which a rehearsal needs where it is not run by root (user.max_user_namespaces, \
+        "create a user namespace, which a rehearsal needs unless root runs it (user.max_user_namespaces, \
          kernel.unprivileged_userns_clone or kernel.apparmor_restrict_unprivileged_userns may forbid it)",
     )?;
     let maps = [
@@ -129,11 +129,11 @@ fn parts(rights: Privileges, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -
             user_parts::build(&all_mounts().doing("list the mounted file systems")?, &mut unreadable)
         }
     }
-    .doing("look at the mounted file systems")?;
+    .doing("inspect the mounted file systems")?;
     parts.retain(|part| {
         let is_possible = part.at == Path::new("/") || can_be_copied(rights, part);
         if !is_possible {
-            missing.push(format!("{}, whose file system can't be below an overlay", part.at.display()));
+            missing.push(format!("{}, whose file system does not support overlays", part.at.display()));
         }
         is_possible
     });
@@ -143,7 +143,7 @@ fn parts(rights: Privileges, mounted: Vec<PathBuf>, missing: &mut Vec<String>) -
     // An overlay shows what is below a file that is mounted by itself.
     for at in files {
         if lay_over(&parts, &Overlay { from: at.clone(), at: at.clone() }).is_err() {
-            missing.push(format!("{}, which can't be read", at.display()));
+            missing.push(format!("{}, which cannot be read", at.display()));
         }
     }
     missing.extend(unreadable.text());
@@ -160,7 +160,7 @@ fn can_be_copied(rights: Privileges, part: &Part) -> bool {
 /// A user's overlays keep notes at directories, which files in memory can have since Linux 6.6.
 fn check_attributes() -> Result<(), Failure> {
     let is_possible = lsetxattr(RESULTS, "user.overlay.test", b"y", XattrFlags::empty());
-    is_possible.doing("rehearse without being root, which needs Linux 6.6 or later")
+    is_possible.doing("rehearse as an unprivileged user, which needs Linux 6.6 or later")
 }
 
 /// Copies a file, or a directory with all that is in it, into the layer over the machine.
@@ -173,7 +173,7 @@ fn lay_over(parts: &[Part], overlay: &Overlay) -> io::Result<()> {
             continue;
         }
         let Some(place) = layer.make_place(&at, &attributes)? else {
-            return Err(io::Error::other(format!("there is a file above {}", at.display())));
+            return Err(io::Error::other(format!("a parent of {} is not a directory", at.display())));
         };
         let metadata = fs::symlink_metadata(&from)?;
         let mode = metadata.permissions().mode() & 0o7777;
@@ -198,7 +198,7 @@ fn lay_over(parts: &[Part], overlay: &Overlay) -> io::Result<()> {
 fn add_file(parts: &[Part], file: &ExtraFile) -> io::Result<()> {
     let attributes = |dir: &Path| fs::metadata(dir).ok().map(|metadata| Attributes::of(&metadata));
     let place = Layer::new(Path::new(BASE), parts).make_place(&without_links(&file.at)?, &attributes)?;
-    let place = place.ok_or_else(|| io::Error::other("there is a file above it"))?;
+    let place = place.ok_or_else(|| io::Error::other("one of its parents is not a directory"))?;
     fs::write(&place, &file.bytes)?;
     set_attributes(&place, Attributes { mode: file.mode, owner: (0, 0) })
 }

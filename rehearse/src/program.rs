@@ -1,4 +1,4 @@
-//! What a program becomes that was started as a process of a rehearsal.
+//! The entry point of a program that was started as a worker or trial process.
 
 use std::{ffi::OsString, process::ExitCode};
 

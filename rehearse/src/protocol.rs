@@ -1,4 +1,4 @@
-//! What a rehearsal's process is asked and what it answers: frames of a length and a message, over a socket.
+//! The requests and replies of the worker process: length-prefixed messages over a socket.
 
 use std::{
     io::{self, Read, Write},
@@ -38,7 +38,7 @@ pub struct ExtraFile {
     pub bytes: Vec<u8>,
 }
 
-/// What a rehearsal finds on the machine, beside the machine's own files.
+/// The files that a sandbox has in addition to the machine's own.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Setup {
     pub overlays: Vec<Overlay>,
@@ -52,7 +52,7 @@ pub struct Overlay {
     pub at: PathBuf,
 }
 
-/// A run of a script, and what it said.
+/// A run of a script, with its output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScriptRun {
     pub run: Run,
@@ -102,7 +102,7 @@ pub(crate) enum Reply {
     Ended(usize, Result<Box<Report>, Failure>),
 }
 
-/// A run as its process tells it.
+/// A run as its process reports it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) run: Run,
@@ -140,7 +140,7 @@ impl From<Box<Report>> for ScriptRun {
 pub(crate) fn send(mut socket: impl Write, message: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MESSAGE_BYTES_MAX);
-    let length = length.ok_or_else(|| io::Error::other("a message of the rehearsal is too long"))?;
+    let length = length.ok_or_else(|| io::Error::other("a rehearsal message is too long"))?;
     socket.write_all(&length.to_le_bytes())?;
     socket.write_all(&bytes)
 }
@@ -154,7 +154,7 @@ pub(crate) fn receive<T: DeserializeOwned>(mut socket: impl Read) -> io::Result<
     socket.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
     if length > MESSAGE_BYTES_MAX {
-        return Err(io::Error::other("a message of the rehearsal is too long"));
+        return Err(io::Error::other("a rehearsal message is too long"));
     }
     let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
     socket.read_exact(&mut bytes)?;

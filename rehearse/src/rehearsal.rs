@@ -1,4 +1,4 @@
-//! The side that asks: starts the process of a rehearsal and has scripts run there.
+//! The client of the worker process: starts it and requests script runs.
 
 use std::{
     ffi::{CString, OsString},
@@ -20,27 +20,27 @@ use crate::{
     worker,
 };
 
-/// Why a rehearsal could not go on.
+/// The reason why a rehearsal could not continue.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RehearsalError {
     #[error("could not start a process for the rehearsal")]
     Start(#[source] io::Error),
     /// The machine lacks something, or forbids it.
-    #[error("scripts can't be rehearsed on this machine")]
+    #[error("cannot rehearse scripts on this machine")]
     Machine(#[source] Failure),
-    #[error("{} can't be rehearsed", path.display())]
+    #[error("cannot rehearse {}", path.display())]
     Script {
         script: ScriptId,
         path: PathBuf,
         #[source]
         source: Failure,
     },
-    #[error("the rehearsal was ended, or its process is gone")]
+    #[error("the rehearsal was terminated, or its process has exited")]
     Ended(#[source] io::Error),
 }
 
-/// How the process of a rehearsal is started: a program that calls [`crate::rehearsal_main`].
+/// The command line of the worker process: a program that calls [`crate::rehearsal_main`].
 #[derive(Debug, Clone)]
 pub struct WorkerProgram {
     pub path: PathBuf,
@@ -74,7 +74,7 @@ impl WorkerProgram {
     }
 }
 
-/// Scripts that can be run in copies of this machine. Dropped, it ends with all of its processes.
+/// A worker process that runs scripts in sandboxes. Dropping it terminates all of its processes.
 #[derive(Debug)]
 pub struct ScratchMachine {
     socket: UnixStream,
@@ -196,7 +196,7 @@ impl ScratchMachine {
 }
 
 fn unexpected() -> RehearsalError {
-    RehearsalError::Ended(io::Error::other("it gave an answer that does not fit"))
+    RehearsalError::Ended(io::Error::other("it sent an unexpected reply"))
 }
 
 impl Scratch for ScratchMachine {

@@ -1,4 +1,4 @@
-//! One run of a script: its process puts a copy of the machine together, has the script run there, and looks at what it left.
+//! One run of a script: a process that assembles a sandbox, runs the script in it and collects the changes.
 
 use std::{
     fs::{self, File},
@@ -44,12 +44,12 @@ pub(crate) fn run(
     state: &State,
     write_max: Option<u32>,
 ) -> Result<(Report, ContentNumbers), Failure> {
-    unshare(UnshareFlags::NEWNS).doing("make a mount namespace")?;
+    unshare(UnshareFlags::NEWNS).doing("create a mount namespace")?;
     let size = format!("size={WRITTEN_MIB_MAX}m,nr_inodes={WRITTEN_FILES_MAX},mode=0700");
-    let size = std::ffi::CString::new(size).map_err(io::Error::other).doing("make room in memory")?;
-    mount("tmpfs", RUN, "tmpfs", MountFlags::empty(), &*size).doing("make room in memory")?;
+    let size = std::ffi::CString::new(size).map_err(io::Error::other).doing("mount a tmpfs")?;
+    mount("tmpfs", RUN, "tmpfs", MountFlags::empty(), &*size).doing("mount a tmpfs")?;
     let layer = Layer::new(Path::new(STATE), &ground.parts);
-    layer.write(state, known, &|dir| ground.attributes(dir)).doing("write what earlier scripts left")?;
+    layer.write(state, known, &|dir| ground.attributes(dir)).doing("apply the changes of earlier scripts")?;
     mount_copy(ground, &layer)?;
 
     let watched = run_in_copy(ground.rights, script, write_max)?;
@@ -74,13 +74,13 @@ pub(crate) fn run(
         outside: asked.outside,
         writes,
     };
-    let output = |path| output(Path::new(path)).doing("read what the script said");
+    let output = |path| output(Path::new(path)).doing("read the script's output");
     Ok((Report { run, reason, stdout: output(STDOUT)?, stderr: output(STDERR)? }, contents.numbers))
 }
 
 /// Mounts the copy: an overlay for each part of the machine, and what the kernel makes up.
 fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
-    fs::create_dir_all(ROOT).doing("make a directory in memory")?;
+    fs::create_dir_all(ROOT).doing("create a directory on the tmpfs")?;
     for (index, part) in ground.parts.iter().enumerate() {
         let (upper, work) =
             (Path::new(UPPER).join(index.to_string()), Path::new(WORK).join(index.to_string()));
@@ -94,19 +94,20 @@ fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
         fs::create_dir_all(&upper)
             .and_then(|()| fs::create_dir_all(&work))
             .and_then(|()| set_attributes(&upper, attributes))
-            .doing("make a directory in memory")?;
+            .doing("create a directory on the tmpfs")?;
         let layers: Vec<&Path> = layers.iter().map(PathBuf::as_path).collect();
         let at = below(ROOT, &part.at);
         part.unless_gone(mount_overlay(ground.rights, &layers, Some((&upper, &work)), &at))?;
         if part.is_read_only {
-            mount_remount(&at, MountFlags::BIND | MountFlags::RDONLY, c"").doing("protect a file system")?;
+            mount_remount(&at, MountFlags::BIND | MountFlags::RDONLY, c"")
+                .doing("make a file system read-only")?;
         }
     }
     let place = |path| below(ROOT, Path::new(path));
-    mount_bind_recursive(DEV, place("/dev")).doing("show devices in a copy")?;
+    mount_bind_recursive(DEV, place("/dev")).doing("mount /dev in the sandbox")?;
     let flags = MountFlags::NOSUID | MountFlags::NODEV;
-    mount("tmpfs", place("/dev/shm"), "tmpfs", flags, c"size=64m,mode=1777").doing("make room in memory")?;
-    mount_bind_recursive(SYS, place("/sys")).doing("show the kernel's view of the machine in a copy")
+    mount("tmpfs", place("/dev/shm"), "tmpfs", flags, c"size=64m,mode=1777").doing("mount a tmpfs")?;
+    mount_bind_recursive(SYS, place("/sys")).doing("mount /sys in the sandbox")
 }
 
 /// Runs the script in namespaces of its own. When this comes back, none of its processes is left.
@@ -121,9 +122,9 @@ fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> R
         namespaces |= UnshareFlags::NEWUSER;
     }
     let pipes = || Ok::<_, io::Error>((pipe()?, pipe()?));
-    let ((go, begin), (answer, tell)) = pipes().doing("make a pipe")?;
+    let ((go, begin), (answer, tell)) = pipes().doing("create a pipe")?;
     match fork_into(namespaces)
-        .doing("make namespaces for a copy (user.max_user_namespaces may forbid it)")?
+        .doing("create the sandbox's namespaces (user.max_user_namespaces may forbid it)")?
     {
         Fork::Child => {
             drop((begin, answer));
@@ -154,14 +155,14 @@ fn receive_result(
     if rights == Privileges::Root {
         for map in ["uid_map", "gid_map"] {
             fs::write(format!("/proc/{}/{map}", pid.as_raw_pid()), "0 0 4294967295\n")
-                .doing("let root be root in a user namespace")?;
+                .doing("write the id maps of a user namespace")?;
         }
     }
-    begin.write_all(&[0]).doing("begin a run")?;
+    begin.write_all(&[0]).doing("start a run")?;
     let mut bytes = Vec::new();
-    answer.read_to_end(&mut bytes).doing("hear of a run")?;
+    answer.read_to_end(&mut bytes).doing("read the result of a run")?;
     // It is the first process of its namespace: all others have ended when it has.
-    waitid(WaitId::Pid(pid), WaitIdOptions::EXITED).doing("wait for the end of a run")?;
+    waitid(WaitId::Pid(pid), WaitIdOptions::EXITED).doing("wait for a run to finish")?;
     postcard::from_bytes(&bytes).unwrap_or(Err(Failure::Killed))
 }
 

@@ -1,4 +1,4 @@
-//! Directories that go to another machine to be rehearsed there, file by file.
+//! Reads and writes, file by file, the directories that are sent to another machine for a rehearsal.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -11,7 +11,7 @@ use std::{
 pub const SENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 const FILES_MAX: usize = 10_000;
 
-/// A file of such a directory, or a part of one.
+/// A file that is sent for a rehearsal, or a part of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentFile {
     /// From the directory that it is in.
@@ -39,7 +39,7 @@ pub fn read_files(dir: &Path) -> io::Result<Vec<SentFile>> {
         }
         let text = |path: &Path| {
             let name = path.to_str().map(str::to_owned);
-            name.ok_or_else(|| io::Error::other(format!("{}: its name is not UTF-8 text", path.display())))
+            name.ok_or_else(|| io::Error::other(format!("{}: its name is not valid UTF-8", path.display())))
         };
         let mut file = SentFile {
             path: text(place.strip_prefix(dir).map_err(io::Error::other)?)?,
@@ -72,7 +72,10 @@ impl SentFile {
     pub fn write(&self, top: &Path) -> io::Result<()> {
         let path = Path::new(&self.path);
         if !path.components().all(|part| matches!(part, Component::Normal(_))) {
-            return Err(io::Error::other(format!("{} is not a path below a directory", path.display())));
+            return Err(io::Error::other(format!(
+                "{} is not a relative path inside the directory",
+                path.display()
+            )));
         }
         fs::create_dir_all(top)?;
         let mut place = top.to_owned();

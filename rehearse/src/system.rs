@@ -1,4 +1,4 @@
-//! Calls into the kernel that no library wraps safely, each behind a safe function. The only unsafe code of this crate.
+//! Safe wrappers for system calls that no library wraps. This is the only unsafe code in the crate.
 
 use std::{
     ffi::{CStr, CString},

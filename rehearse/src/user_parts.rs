@@ -1,5 +1,6 @@
-//! The machine's parts for a user: he can't lay an overlay over a directory with mounts below it, nor change root's files even in a
-//! copy. So such directories are built anew, with an overlay for each large one in them, and what he may read is copied to be his own.
+//! The machine's parts for an unprivileged user, who can neither overlay a directory with mounts below it nor change root's files,
+//! even in a sandbox. Such directories are rebuilt, with an overlay for each large subdirectory, and the files that the user can
+//! read are copied so that the user owns them.
 
 use std::{
     collections::VecDeque,
@@ -32,7 +33,7 @@ const PARTS_MAX: usize = 200;
 const SMALL_FILES_MAX: usize = 200;
 const SMALL_BYTES_MAX: u64 = COPIED_FILE_BYTES_MAX;
 
-/// What could not be taken over.
+/// The files that could not be copied.
 #[derive(Debug, Default)]
 pub(crate) struct Missing {
     first: Option<PathBuf>,
@@ -49,8 +50,8 @@ impl Missing {
     pub(crate) fn text(&self) -> Option<String> {
         let first = self.first.as_ref()?.display();
         Some(match self.count {
-            1 => format!("{first}, which this user can't copy"),
-            count => format!("{count} files and directories that this user can't copy, among them {first}"),
+            1 => format!("{first}, which this user cannot copy"),
+            count => format!("{count} files and directories that this user cannot copy, including {first}"),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The process of a rehearsal: has one thread, takes requests, and starts a process for each run. It ends when nobody listens.
+//! The single-threaded worker process: serves requests and starts a process for each run. It exits when its client disconnects.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -46,7 +46,7 @@ const KILL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn serve() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let Request::Begin { setup, scripts } = receive(&socket)? else {
-        return Err(io::Error::other("a rehearsal begins with its scripts"));
+        return Err(io::Error::other("the first request must list the scripts"));
     };
     let begun = prepare(&setup).and_then(|prepared| {
         let mut worker = Worker::new(prepared, scripts, &socket)?;
@@ -86,7 +86,7 @@ impl<'a> Worker<'a> {
         let mut contents = Contents::new(Path::new(CONTENTS));
         let with_files = |mut script: Script| {
             let files =
-                own_files(&prepared, &mut script, &mut contents).doing("keep the files of a script")?;
+                own_files(&prepared, &mut script, &mut contents).doing("store the files of a script")?;
             Ok((script, files))
         };
         Ok(Worker {
@@ -153,7 +153,7 @@ impl<'a> Worker<'a> {
 
     fn answer(&mut self, request: Request) -> io::Result<()> {
         match request {
-            Request::Begin { .. } => Err(io::Error::other("a rehearsal begins only once")),
+            Request::Begin { .. } => Err(io::Error::other("the rehearsal has already started")),
             Request::Ground(path) => {
                 send(self.socket, &Reply::Ground(self.prepared.ground.entry(&path, &mut self.contents)))
             }
@@ -218,7 +218,7 @@ impl<'a> Worker<'a> {
         let file = result_file(place);
         // Without a result its process was killed.
         let bytes = fs::read(&file).map_err(|_| Failure::Killed)?;
-        fs::remove_file(&file).doing("forget a result")?;
+        fs::remove_file(&file).doing("remove a result file")?;
         let result: Result<(Report, ContentNumbers), Failure> =
             postcard::from_bytes(&bytes).map_err(|_| Failure::Killed)?;
         let (mut report, numbers) = result?;

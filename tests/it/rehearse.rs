@@ -107,9 +107,9 @@ fn a_new_guard_is_tried_on_earlier_jobs_and_changes_nothing() {
 
 fn tried_where_scripts_run(site: &Site) {
     let expected = [
-        "node1: instance-add-pre.d/20-quota, on 4 jobs: would deny 2 that it does not deny now",
+        "node1: instance-add-pre.d/20-quota, on 4 jobs: would deny 2 that it currently allows",
         "INSTANCE_ADD(web2): exit code 1: too much",
-        "node2: instance-add-pre.d/20-quota, on 1 job: nothing is decided otherwise",
+        "node2: instance-add-pre.d/20-quota, on 1 job: no change in outcome",
     ];
     let tried = site.rehearse(&[]).exits(1).says(&expected);
     tried.does_not_say("INSTANCE_ADD(web1)").does_not_say("fault:");
@@ -131,7 +131,7 @@ fn tried_where_scripts_run(site: &Site) {
     fs::remove_file(site.set.join("instance-add-pre.d/40-ask")).unwrap();
 
     site.cluster.devcluster(&["kill", "node2"]).exits(0);
-    let without = ["would deny 2", "node2: scripts could not be tried: it can't be reached"];
+    let without = ["would deny 2", "node2: could not try the scripts: the node is unreachable"];
     site.rehearse(&[]).exits(1).says(&without);
     site.cluster.devcluster(&["start", "node2"]).exits(0);
 }
@@ -140,7 +140,7 @@ fn tried_where_scripts_run(site: &Site) {
 fn tried_elsewhere(site: &Site) {
     let cluster = &site.cluster;
     let cases = site.cases().display().to_string();
-    site.rehearse(&["--cases", &cases]).exits(1).says(&["would deny 2 that it does not deny now"]);
+    site.rehearse(&["--cases", &cases]).exits(1).says(&["would deny 2 that it currently allows"]);
     let added = cluster.jobs().iter().find(|job| job.summary.contains("web1")).unwrap().id.to_string();
     let job = ["--cases", &cases, "--job", &added];
     site.rehearse(&job).exits(0).says(&["nothing found"]);
@@ -158,16 +158,16 @@ fn tried_elsewhere(site: &Site) {
     };
     tried("instance-add-post.d/50-tell", "exit 3")
         .exits(1)
-        .says(&["would fail for job", "would fail for 1 that it passes now"]);
+        .says(&["would fail for job", "would fail for 1 that it currently passes"]);
     // The cluster's facts came with the cases.
     tried("instance-add-pre.d/50-facts", "grep -qx node2 \"$GANETI_DATA_DIR/ssconf_node_list\"").exits(0);
     // What the copy does not have may have decided; what waits for it is not tried for ever.
     tried("instance-add-pre.d/50-ask", "exec bash -c 'exec 3<>/dev/tcp/192.0.2.1/80 || exit 1'")
         .exits(1)
-        .says(&["can't be judged on 1", "the network (192.0.2.1:80)"]);
+        .says(&["cannot be judged on 1", "the network (192.0.2.1:80)"]);
     tried("instance-add-pre.d/60-hang", "# HOOK_KILL_TIMEOUT = 1 s\nsleep 1000")
         .exits(1)
-        .says(&["would deny 1", "ended at its time limit"]);
+        .says(&["would deny 1", "timed out"]);
 
     // What was typed wrong is named.
     let wrong = |more: &[&str], words: &[&str]| site.rehearse(more).exits(2).says(words);
@@ -210,7 +210,7 @@ fn ended_with_whoever_asked(site: &Site) {
         wait_for("the script runs", || sleeps() > 0);
         assert!(sent.join("set/instance-add-pre.d/70-wait").exists());
         if killed == "command" {
-            let words = ["another rehearsal is running there"];
+            let words = ["another rehearsal is running on the node"];
             site.rehearse(&["--node", "node2"]).exits(4).says(&words);
             command.kill().unwrap();
         } else {

@@ -67,7 +67,7 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
     };
     if !has_cases {
         return Err(Failure::Usage(
-            "no recorded job ran such hook directories on these nodes; gnt-hooks cases shows what there is, and a larger --last older jobs"
+            "no recorded job ran such hook directories on these nodes; gnt-hooks cases lists the recorded cases, and a larger --last includes older jobs"
                 .to_owned(),
         ));
     }
@@ -75,7 +75,7 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
     match (output.has_findings(), output.failed_nodes()) {
         (true, _) => Err(Failure::Told),
         (false, nodes) if nodes.is_empty() => Ok(()),
-        (false, nodes) => Err(Failure::Impossible(format!("scripts could not be tried on {nodes}"))),
+        (false, nodes) => Err(Failure::Impossible(format!("could not try the scripts on {nodes}"))),
     }
 }
 
@@ -88,7 +88,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
     let decoded = super::hook_cases::CASES_FORMAT.decode(file.display(), text.as_bytes());
     let RecordedCases { cases, data } = decoded.map_err(|error| match error {
         FormatError::Damaged { source, .. } => {
-            wrong(format!("{source}; it must be what gnt-hooks cases prints"))
+            wrong(format!("{source}; expected the output of gnt-hooks cases"))
         }
         FormatError::File(_) | FormatError::Newer(_) | FormatError::UnknownField { .. } => {
             Failure::Usage(error.to_string())
@@ -157,7 +157,9 @@ fn wanted(flags: RehearseFlags) -> Result<OnNodes, Failure> {
         files.extend(sent_files(dir, &format!("over/{number}"))?);
     }
     let text = |path: PathBuf| {
-        path.into_os_string().into_string().map_err(|path| Failure::Usage(format!("{path:?} is not text")))
+        path.into_os_string()
+            .into_string()
+            .map_err(|path| Failure::Usage(format!("{path:?} is not valid UTF-8")))
     };
     let begin = RehearseBegin {
         with_set: flags.set.is_some(),
@@ -175,7 +177,7 @@ fn sent_files(dir: &Path, below: &str) -> Result<Vec<SentFile>, Failure> {
     let wrong = |error: std::io::Error| Failure::Usage(format!("{}: {error}", dir.display()));
     let files = read_files(&directory(dir)?).map_err(wrong)?;
     if files.is_empty() {
-        return Err(Failure::Usage(format!("{} has no file", dir.display())));
+        return Err(Failure::Usage(format!("{} contains no files", dir.display())));
     }
     let parts = files.into_iter().flat_map(|file| {
         let path = format!("{below}/{}", file.path);
@@ -250,7 +252,7 @@ async fn cases_by_node(
         let offline =
             |name: &NodeName| listed.iter().find(|node| node.name == name.as_str()).map(|node| node.offline);
         for name in nodes.keys().filter(|name| offline(name) == Some(true)) {
-            note(&format!("note: {name} is marked offline: nothing is tried there"));
+            note(&format!("note: {name} is marked offline and is skipped"));
         }
         nodes.retain(|name, _| offline(name) == Some(false));
     } else {
@@ -290,5 +292,5 @@ async fn on_node(
             None => {}
         }
     }
-    Err(Status::unavailable("the master ended the rehearsal before it was done"))
+    Err(Status::unavailable("the master ended the rehearsal before it finished"))
 }

@@ -1,4 +1,4 @@
-//! What `gnt-hooks rehearse` tells.
+//! The output of `gnt-hooks rehearse`: findings on stdout, as text or as one JSON document.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use super::{note, text::visible_line};
 /// Decisions that are told of each script one by one; the rest is counted.
 const DECISIONS_MAX: usize = 10;
 
-/// Collects what is found, and says what is worth a line at once.
+/// The collected reports of all nodes, and the text to print as they arrive.
 pub(crate) struct Output {
     json: bool,
     /// One without a name is this host.
@@ -44,7 +44,7 @@ impl OnNode {
     fn add(&mut self, report: Report) -> String {
         match report {
             Report::Begun { scripts, missing } => {
-                missing.iter().for_each(|what| note(&format!("note: {what}")));
+                missing.iter().for_each(|what| note(&format!("note: the sandbox lacks {what}")));
                 let text = format!(
                     "trying {} on {}\n",
                     counted(scripts.len(), "script"),
@@ -125,7 +125,7 @@ impl Output {
     /// Scripts could not be tried there, or not to the end.
     pub(crate) fn failed(&mut self, node: &NodeName, why: &str) {
         progress("");
-        note(&format!("{node}: scripts could not be tried: {}", visible_line(why)));
+        note(&format!("{node}: could not try the scripts: {}", visible_line(why)));
         self.nodes.entry(Some(node.clone())).or_default().failure = Some(why.to_owned());
     }
 
@@ -160,7 +160,7 @@ impl Output {
         let mut text = if tried().count() == 0 || !self.told.is_empty() {
             ""
         } else if tried().all(|on| on.scripts.is_empty()) {
-            "nothing to try: these scripts are in use already, or a node's own of the same names run in their place\n"
+            "nothing to try: these scripts are already deployed, or node-local scripts of the same names override them\n"
         } else {
             "nothing found\n"
         }
@@ -168,7 +168,7 @@ impl Output {
         if notes > 0 {
             let notes = counted(notes, "note");
             text.push_str(&format!(
-                "{notes} on harmless differences, such as lines that are added again: see --json\n"
+                "{notes} on harmless differences, such as lines that are appended again: see --json\n"
             ));
         }
         text
@@ -192,10 +192,10 @@ fn decision_line(decision: &Decision) -> String {
     let Decision { script, job, job_summary, change, words } = decision;
     let change = match (change, denies(script)) {
         (DecisionChange::WouldDeny, true) => "would deny",
-        (DecisionChange::WouldAllow, true) => "would let through",
+        (DecisionChange::WouldAllow, true) => "would allow",
         (DecisionChange::WouldDeny, false) => "would fail for",
         (DecisionChange::WouldAllow, false) => "would pass for",
-        (DecisionChange::NotJudged, _) => "can't be judged on",
+        (DecisionChange::NotJudged, _) => "cannot be judged on",
     };
     format!("{script} {change} job {job}, {job_summary}: {}\n", visible_line(words))
 }
@@ -205,24 +205,24 @@ fn summary_lines(summary: &Summary) -> String {
     let jobs = counted(*cases, "job");
     let mut parts = Vec::new();
     let (deny, allow) = match denies(script) {
-        true => (("deny", "does not deny"), ("let through", "denies")),
+        true => (("deny", "allows"), ("allow", "denies")),
         false => (("fail for", "passes"), ("pass for", "fails")),
     };
     for (count, (would, does)) in [(would_deny, deny), (would_allow, allow)] {
         if *count > 0 {
-            parts.push(format!("would {would} {count} that it {does} now"));
+            parts.push(format!("would {would} {count} that it currently {does}"));
         }
     }
     if *not_judged > 0 {
-        parts.push(format!("can't be judged on {not_judged}"));
+        parts.push(format!("cannot be judged on {not_judged}"));
     }
     if parts.is_empty() {
-        parts.push("nothing is decided otherwise".to_owned());
+        parts.push("no change in outcome".to_owned());
     }
     let mut text = format!("{script}, on {jobs}: {}\n", parts.join(", "));
     if !outside.is_empty() {
         text.push_str(&format!(
-            "  it asked for what a copy of the machine does not have: {}\n",
+            "  it tried to access what the sandbox does not have: {}\n",
             outside.join(", ")
         ));
     }

@@ -1,5 +1,5 @@
-//! Recorded cases: what hook directories were run with for jobs, and what their scripts answered. They hold all that is needed to
-//! run the directory again elsewhere.
+//! Recorded cases: the inputs that a job gave to a hook directory, and the outcomes of its scripts. A case holds everything that is
+//! needed to run the directory again elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::{
     ops::GLOBAL_PREFIX,
 };
 
-/// Cases as `gnt-hooks cases` prints them, to be taken elsewhere.
+/// Cases as exported by `gnt-hooks cases`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RecordedCases {
     /// The newest first.
@@ -21,7 +21,7 @@ pub struct RecordedCases {
     pub data: BTreeMap<String, String>,
 }
 
-/// A directory of a job.
+/// The recorded run of one hook directory for one job.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HookCase {
     pub job: u64,

@@ -1,4 +1,4 @@
-//! The questions that an author of scripts has.
+//! The checks of a rehearsal: order, idempotency, undone work, races, crash recovery and dependence on pre scripts.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 

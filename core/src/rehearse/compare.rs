@@ -1,4 +1,4 @@
-//! What is not the same after two sequences of scripts, and which of it is no fault of theirs.
+//! Compares the results of two sequences of scripts, and marks the differences that are not the scripts' fault.
 
 use std::collections::BTreeSet;
 

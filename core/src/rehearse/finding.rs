@@ -1,4 +1,4 @@
-//! What a rehearsal finds, as plain data.
+//! The findings of a rehearsal, as plain data.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, Entry, ScriptId};
 
-/// How much a finding counts.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Grade {
@@ -17,7 +17,7 @@ pub enum Grade {
     Fault,
 }
 
-/// Something that scripts do to each other's work, or to their own when they run again.
+/// A problem between scripts, or between runs of one script, with the differences that show it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub grade: Grade,
@@ -26,6 +26,7 @@ pub struct Finding {
     pub differences: Vec<Difference>,
 }
 
+/// The kind of a finding, with the scripts involved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     /// After `before`, it matters which of two scripts runs first. One end: in this order; the other: the other way round.
@@ -51,7 +52,7 @@ pub enum Problem {
     NotAllTried { scripts: Vec<ScriptId> },
 }
 
-/// Something that is not the same at two ends.
+/// A difference between the results of two sequences of scripts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     /// Whose answer it is, or who changed the path last.
@@ -67,7 +68,7 @@ pub enum Subject {
     Path { path: PathBuf, one: Entry, other: Entry },
 }
 
-/// Why a difference counts for nothing.
+/// The reason why a difference is harmless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IgnoreReason {
     /// The same lines, in another order.

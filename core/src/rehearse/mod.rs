@@ -1,10 +1,10 @@
-//! Rehearsing scripts: what they would do to each other's work, decided from runs in a scratch copy of the machine.
+//! The logic of a rehearsal: finds out how scripts interfere with each other, from runs in a sandbox (a scratch copy of the machine).
 //!
-//! A script is a black box, and a run of it costs time. But a run also shows what the script asked for, and **where all of that
-//! is the same, the script does the same**. So each run is kept, and a script runs again only in a state that none of its runs
+//! A script is a black box, and a run of it costs time. But a run also shows what the script accessed, and **where all of that
+//! is the same, the script does the same**. So each run is cached, and a script runs again only in a state that none of its runs
 //! fits. Scripts that have nothing to do with each other need one run each, however many orders they have.
 //!
-//! Every question is put the same way: two sequences of scripts that should end with the same files and the same answers.
+//! Every check compares two sequences of scripts that should end with the same files and the same exit statuses.
 //!
 //! | question | one sequence | the other |
 //! |---|---|---|
@@ -14,13 +14,13 @@
 //! | is the work of `a` undone? | `a b c` | `a b c a`, though `a a` is the same as `a` |
 //! | does a post script need a pre script? | `pre post` | `post` |
 //!
-//! A decision is made from the runs that are known. What it lacked is then run, several scripts at a time, and the decision is
-//! made anew, until it lacks nothing ([`Rehearsal`], `runs.rs`). Which orders have to be compared is explained in `orders.rs`.
-//! Where two ends differ, both sequences run once more: what then differs from itself is the work of time or chance, and only
+//! A decision is made from the runs that are known. The missing runs are then executed, several at a time, and the decision is
+//! made again, until none is missing ([`Rehearsal`], `runs.rs`). Which orders have to be compared is explained in `orders.rs`.
+//! Where two results differ, both sequences run once more: what then differs from itself is due to time or chance, and only
 //! noted (`compare.rs`).
 //!
-//! Whoever can run scripts implements [`Scratch`]. The answers are about the files of this machine as they were when the
-//! rehearsal began (the *ground*), and about every other state in which the paths that the scripts asked for are the same.
+//! The sandbox implements [`Scratch`]. The results hold for the files of this machine as they were when the
+//! rehearsal started (the baseline, or *ground*), and for every other state in which the paths that the scripts accessed are the same.
 
 mod case;
 mod checks;

@@ -1,8 +1,8 @@
-//! Whether the order of scripts matters.
+//! Checks whether the order of scripts matters.
 //!
-//! Every order can be made from any other by exchanges of two neighbours. So it is enough to compare `a b` with `b a`, in each
-//! situation that the other scripts can bring about: a [`Context`]. Two things keep their number small. Scripts that have
-//! nothing to do with each other are looked at apart, and two contexts are the same if no script left to run could tell.
+//! Any order can be reached from any other by swapping neighbors. So it is enough to compare `a b` with `b a` in each situation
+//! that the other scripts can produce: a [`Context`]. Two things keep the number of contexts small. Independent scripts are
+//! examined separately, and two contexts are equal if no remaining script could distinguish them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

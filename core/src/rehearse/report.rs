@@ -1,10 +1,10 @@
-//! What a rehearsal tells people and programs.
+//! The reports that a rehearsal sends to users and programs.
 
 use serde::{Deserialize, Serialize};
 
 use super::Grade;
 
-/// A part of what a rehearsal on a node tells, as it goes on.
+/// One message in the stream of a rehearsal on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
     /// Comes first.
@@ -24,7 +24,7 @@ pub enum Report {
     Remark(Remark),
 }
 
-/// What a script would do in a case, beside what was done then.
+/// A case in which a script's outcome changes, or cannot be judged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// As `DIRECTORY/NAME`.
@@ -60,7 +60,7 @@ pub struct Summary {
     pub outside: Vec<String>,
 }
 
-/// A finding in words.
+/// A finding as it is shown to users.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Remark {
     pub grade: Grade,

@@ -1,4 +1,4 @@
-//! The runs seen so far. A script is run only where none of them tells what it would do.
+//! The cache of script runs. A script runs again only in a state for which no cached run predicts its behavior.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,7 +38,7 @@ struct Branch {
     run: Arc<Run>,
 }
 
-/// Tries scripts in a scratch copy of the machine, and keeps what it saw for all later questions.
+/// The checker of scripts: runs them in a sandbox, and caches the runs for all later checks.
 pub struct Rehearsal<S> {
     ground: Ground<S>,
     branches: BTreeMap<(Sample, Step), Vec<Branch>>,

@@ -1,4 +1,4 @@
-//! What a machine's files look like after scripts, and what one run of a script showed.
+//! The state of a machine's files after scripts have run, and the record of one run.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,15 +7,15 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// A script with its environment, by its place in the list that is rehearsed.
+/// A script with its environment, by its index in the list that is rehearsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScriptId(pub usize);
 
-/// Some bytes. The scratch keeps them and gives equal ones the same number.
+/// The id of some bytes. The sandbox stores them and gives equal ones the same number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Content(pub u32);
 
-/// What is at a path.
+/// The file system entry at a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Entry {
     Nothing,
@@ -39,11 +39,11 @@ pub enum Entry {
     },
 }
 
-/// What differs from the ground. A path that is as it was there is left out.
+/// The entries that differ from the baseline. A path that is as it was there is left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct State(pub BTreeMap<PathBuf, Entry>);
 
-/// What a run did to a path.
+/// A run's change to a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// This is there now, whatever was there before.
@@ -52,7 +52,7 @@ pub enum Change {
     Append(Content),
 }
 
-/// How a script ended.
+/// The exit status of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Answer {
     Exit(u8),
@@ -63,7 +63,7 @@ pub enum Answer {
     NotExecuted,
 }
 
-/// Something that a rehearsal can't show a script: its answer in earnest may be another one.
+/// A resource that the sandbox lacks. A script that uses it may have another outcome in a real run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Outside {
     /// A socket of a daemon on this machine.
@@ -78,7 +78,7 @@ pub enum Outside {
     Clock,
 }
 
-/// What one run of a script showed.
+/// The record of one run of a script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     pub answer: Answer,
@@ -96,7 +96,7 @@ pub struct Run {
     pub writes: u32,
 }
 
-/// Runs scripts in copies of the machine that nobody else sees.
+/// A sandbox that runs scripts in private copies of the machine.
 pub trait Scratch {
     /// Why a script could not be run there.
     type Error;

@@ -1,4 +1,4 @@
-//! What a rehearsal finds in small sets of programs on files.
+//! The findings of a rehearsal for small sets of programs on files.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! `RehearseHooks`: tries hook scripts on recorded cases in a copy of this node. One rehearsal at a time, which ends with its
-//! caller and leaves nothing.
+//! `RehearseHooks`: tries hook scripts on recorded cases in a sandbox on this node. Only one rehearsal runs at a time. It ends when
+//! its caller disconnects, and leaves nothing behind.
 
 use std::{
     path::{Path, PathBuf},
@@ -40,7 +40,7 @@ pub(crate) fn rehearsal_dir(node_dir: &Path) -> PathBuf {
     node_dir.join("rehearsal")
 }
 
-/// The turn to rehearse, with a directory for what comes along. Dropped by the last one who uses it, the directory goes: blocks.
+/// The lock of a rehearsal, with a directory for the files that are sent. Dropping it removes the directory, which blocks.
 struct RehearsalLock {
     dir: PathBuf,
     _held: OwnedMutexGuard<()>,
@@ -50,7 +50,7 @@ impl RehearsalLock {
     async fn take(agent: &Agent, turns: &Arc<Mutex<()>>) -> Result<Arc<Self>, Status> {
         let held = timeout(TURN_LIMIT, Arc::clone(turns).lock_owned()).await;
         let held =
-            held.map_err(|_| Status::aborted("another rehearsal is running there; try again later"))?;
+            held.map_err(|_| Status::aborted("another rehearsal is running on the node; try again later"))?;
         Ok(Arc::new(RehearsalLock { dir: rehearsal_dir(&agent.config().node_dir()), _held: held }))
     }
 }
@@ -60,7 +60,7 @@ impl Drop for RehearsalLock {
         if let Err(error) = remove_dir(&self.dir) {
             tracing::warn!(
                 error = error_chain(&error),
-                "what came with a rehearsal stays until the next start"
+                "cannot remove the files of a rehearsal; they remain until the next start"
             );
         }
     }
@@ -76,20 +76,20 @@ pub(super) async fn open(
     mut inputs: Streaming<v1::RehearseInput>,
 ) -> Result<Events<v1::RehearseReport>, Status> {
     let Some(Input::Begin(mut begin)) = next(&mut inputs).await? else {
-        return Err(invalid("the first message says what is to be rehearsed"));
+        return Err(invalid("the first message must describe the rehearsal"));
     };
     let context = MasterContext::parse(begin.context.take())?;
     drop(hooks.agent.admit(&peer, context, Access::Write).await?);
     let turn = RehearsalLock::take(&hooks.agent, &hooks.rehearsals).await?;
-    tracing::info!(user = begin.user, "hook scripts are rehearsed");
+    tracing::info!(user = begin.user, "rehearsing hook scripts");
     let (reports, receiver) = mpsc::channel(REPORTS_WAITING_MAX);
     tokio::spawn(async move {
         let end = tokio::select! {
-            () = reports.closed() => Err(Status::cancelled("the caller went away")),
+            () = reports.closed() => Err(Status::cancelled("the caller disconnected")),
             () = hooks.agent.stopping().cancelled() => Err(Status::unavailable("the node daemon is stopping")),
             end = rehearse(&hooks, &turn, begin, inputs, &reports) => end,
         };
-        tracing::info!(?end, "a rehearsal has ended");
+        tracing::info!(?end, "rehearsal finished");
         // Before the caller hears of the end, so that its next rehearsal finds nobody here.
         let _removed = spawn_blocking(move || drop(turn)).await;
         let done = v1::RehearseReport { report: Some(Report::Done(v1::RehearsalDone {})) };
@@ -100,8 +100,8 @@ pub(super) async fn open(
 
 async fn next(inputs: &mut Streaming<v1::RehearseInput>) -> Result<Option<Input>, Status> {
     let next = timeout(INPUT_LIMIT, inputs.message()).await;
-    let next = next.map_err(|_| Status::deadline_exceeded("the next part did not come in time"))??;
-    next.map(|next| next.input.ok_or_else(|| invalid("a part is empty"))).transpose()
+    let next = next.map_err(|_| Status::deadline_exceeded("timed out waiting for the next message"))??;
+    next.map(|next| next.input.ok_or_else(|| invalid("a message is empty"))).transpose()
 }
 
 async fn rehearse(
@@ -165,13 +165,16 @@ async fn receive(
                 let (file, turn) = (SentFile { path, mode, link, bytes: data }, Arc::clone(turn));
                 let written = spawn_blocking(move || file.write(&turn.dir)).await;
                 let written = written.map_err(|error| Status::internal(error.to_string()))?;
-                written.map_err(|error| invalid(format!("a file could not be taken: {error}")))?;
+                written
+                    .map_err(|error| invalid(format!("cannot store a file for the rehearsal: {error}")))?;
             }
-            Input::Begin(_) => return Err(invalid("the rehearsal begins twice")),
+            Input::Begin(_) => return Err(invalid("the rehearsal has already started")),
         }
         // Two directories may come: a set, and what is laid over the machine.
         if case_bytes > CASES_BYTES_MAX || file_bytes > 2 * SENT_BYTES_MAX {
-            return Err(Status::resource_exhausted("too much was sent for one rehearsal"));
+            return Err(Status::resource_exhausted(
+                "the cases or files exceed the size limit of a rehearsal",
+            ));
         }
     }
     Ok(cases)

@@ -1,4 +1,4 @@
-//! A rehearsal on a node: what is tried goes there, what is found comes back.
+//! The node call for a rehearsal: streams scripts and cases to the node, and its reports back.
 
 use futures::{Stream, StreamExt, stream};
 use muster_proto::v1::{self, rehearse_input::Input};

@@ -1,5 +1,5 @@
-//! `gnt-hooks rehearse`: the streams of a client and of the node where scripts are tried, each handed on to the other. Both end with
-//! either side.
+//! The master's side of `gnt-hooks rehearse`: relays the streams between a client and the node that tries the scripts. Both streams
+//! end when either side does.
 
 use std::{future::ready, pin::Pin, time::Duration};
 
@@ -26,12 +26,12 @@ pub(super) async fn open(
     mut inputs: Streaming<v1::RehearseInput>,
 ) -> Result<Reports, Status> {
     let place = PLACES.try_acquire().map_err(|_| {
-        Status::resource_exhausted(format!("{AT_ONCE_MAX} rehearsals are under way; try again later"))
+        Status::resource_exhausted(format!("{AT_ONCE_MAX} rehearsals are already running; try again later"))
     })?;
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("no node was named in time"))??;
+    let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
     let Some(v1::RehearseInput { input: Some(Input::Begin(begin)) }) = first else {
-        return Err(Status::invalid_argument("the first message names the node"));
+        return Err(Status::invalid_argument("the first message must name the node"));
     };
     let cluster = handle.cluster()?;
     handle.confirm().await?;
@@ -53,7 +53,7 @@ pub(super) async fn open(
 
 fn told(error: CallError) -> Status {
     match error {
-        CallError::NotReached(why) => of_node(Code::Unavailable, &format!("it can't be reached: {why}")),
+        CallError::NotReached(why) => of_node(Code::Unavailable, &format!("the node is unreachable: {why}")),
         CallError::Incompatible(why) => Status::failed_precondition(why),
         CallError::Refused { code, message, .. } => of_node(code, &message),
     }

@@ -1,4 +1,4 @@
-//! What a rehearsal finds, between wire and core.
+//! Conversions of rehearsal reports between protobuf and core types.
 
 use muster_core::rehearse::{Decision, DecisionChange, Grade, Remark, Report, Summary};
 

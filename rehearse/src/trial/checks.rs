@@ -1,5 +1,5 @@
-//! What scripts do to each other's work, and to their own when they run again: asked of a few recorded jobs, since the answers
-//! hardly depend on which ones.
+//! Checks scripts for idempotency, crash recovery, order dependence and races. It uses only a few recorded jobs, since the
+//! results hardly depend on which ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,7 +45,7 @@ impl JobScripts {
     }
 }
 
-/// What is run for these questions.
+/// The jobs and scripts that the checks run.
 #[derive(Debug, Default)]
 pub(super) struct CheckPlan {
     jobs: Vec<JobScripts>,

@@ -1,4 +1,4 @@
-//! Would scripts decide otherwise in the recorded cases than those in use? Each runs on each of its cases, beside the present one.
+//! Compares outcomes: runs each script and its deployed version on every recorded case, and reports where they differ.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ pub(super) struct Item<'a> {
     present: Option<ScriptId>,
 }
 
-/// What came of the cases so far.
+/// The results of the cases so far.
 pub(super) struct Decisions {
     tallies: Vec<Tally>,
     done: u64,
@@ -150,7 +150,7 @@ impl Answered {
         let last = said.iter().find_map(|text| text.lines().rev().find(|line| !line.trim().is_empty()));
         let last: String = last.map(visible_line).unwrap_or_default().chars().take(WORDS_CHARS_MAX).collect();
         let is_late = run.run.answer == Answer::TimeLimit;
-        let how = if is_late { "ended at its time limit".to_owned() } else { outcome.text() };
+        let how = if is_late { "timed out".to_owned() } else { outcome.text() };
         let words = if last.is_empty() { how } else { format!("{how}: {last}") };
         Answered { outcome, words, outside: run.run.outside }
     }

@@ -1,4 +1,4 @@
-//! Findings in words, with their witnesses.
+//! Turns findings into messages, with the differences that show them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ const LINES_MAX: usize = 3;
 /// Characters of such a line.
 const LINE_CHARS_MAX: usize = 120;
 
-/// What scripts are called.
+/// The names of scripts and of their jobs.
 #[derive(Debug, Default)]
 pub(super) struct ScriptNames(BTreeMap<ScriptId, (String, String)>);
 
@@ -171,9 +171,9 @@ fn detail(
     rehearsal: &mut ScratchMachine,
 ) -> Result<Vec<String>, RehearsalError> {
     let why = match difference.excuse {
-        Some(IgnoreReason::LineOrder) => " (the same lines in another order)",
-        Some(IgnoreReason::LinesAgain) => " (adds its lines again)",
-        Some(IgnoreReason::OtherEachRun) => " (is another at each run)",
+        Some(IgnoreReason::LineOrder) => " (the same lines in a different order)",
+        Some(IgnoreReason::LinesAgain) => " (its lines are appended again)",
+        Some(IgnoreReason::OtherEachRun) => " (differs on every run)",
         None => "",
     };
     let Ends { one: at_one, other: at_other } = ends;
@@ -211,14 +211,14 @@ fn answer_words(answer: Answer) -> String {
     match answer {
         Answer::Exit(code) => format!("exit code {code}"),
         Answer::Signal(signal) => format!("killed by signal {signal}"),
-        Answer::TimeLimit => "ended at its time limit".to_owned(),
+        Answer::TimeLimit => "timed out".to_owned(),
         Answer::NotExecuted => "not executable".to_owned(),
     }
 }
 
 fn kind(entry: &Entry) -> String {
     match entry {
-        Entry::Nothing => "not there".to_owned(),
+        Entry::Nothing => "missing".to_owned(),
         Entry::Directory { mode, .. } => format!("a directory (mode {mode:o})"),
         Entry::Link { .. } => "a link".to_owned(),
         Entry::File { mode, .. } => format!("a file (mode {mode:o})"),

@@ -1,8 +1,8 @@
-//! Tries hook scripts on recorded cases: would they decide otherwise than those in use, and what do they do to each other's
-//! work?
+//! A trial of hook scripts on recorded cases: do their outcomes differ from those of the deployed scripts, and do they interfere
+//! with each other?
 //!
-//! `process` gives it a process of its own. There `scripts` finds out which scripts are tried, `decisions` runs them on all cases,
-//! `work` on a few and in other orders, and `words` tells what was found.
+//! `process` runs the trial in a separate process. There `scripts` selects the scripts, `decisions` runs them on all cases,
+//! `checks` runs them on a few cases, repeatedly and in other orders, and `messages` describes the findings.
 
 mod checks;
 mod decisions;
@@ -47,7 +47,7 @@ const FILES_DIR: &str = "/run/muster-rehearsal";
 /// The same for the cluster's facts.
 const DATA_DIR: &str = "/run/muster-rehearsal/data";
 
-/// Where a node has its hook directories.
+/// The locations of a node's hook directories.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookDirs {
     pub own: PathBuf,
@@ -62,7 +62,7 @@ pub struct NodeCase {
     pub node: NodeName,
 }
 
-/// Where scripts find the cluster's facts (`GANETI_DATA_DIR`).
+/// The directory of the cluster's facts (`GANETI_DATA_DIR`).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum DataDir {
     /// On this node.
@@ -71,7 +71,7 @@ pub enum DataDir {
     Recorded(BTreeMap<String, String>),
 }
 
-/// What is to be tried, and on what.
+/// The scripts to try, and the cases to try them on.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Trial {
     pub hooks: HookDirs,
@@ -88,16 +88,16 @@ pub struct Trial {
     pub ignored: Vec<PathBuf>,
 }
 
-/// Why scripts could not be tried, told across processes.
+/// The reason why scripts could not be tried, in a form that can cross processes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrialError {
-    #[error("there is no script {0} that runs in these cases")]
+    #[error("no script {0} runs in these cases")]
     NoScript(String),
     /// The machine does not do what is needed.
     #[error("{0}")]
     Impossible(String),
-    #[error("the rehearsal's process was killed, or ran out of memory")]
+    #[error("the rehearsal's process was killed or ran out of memory")]
     Killed,
 }
 

@@ -1,6 +1,6 @@
-//! A trial in a process of its own, which has the lowest priority and a limit on memory, and ends when nobody listens any more.
+//! Runs a trial in a separate process, which has the lowest priority and a memory limit, and exits when its caller disconnects.
 //!
-//! Both sides write lines of JSON: one with what is to be tried, then one for each thing that is found.
+//! Both sides write lines of JSON: the caller one with the trial, the process one for each report.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -26,7 +26,7 @@ enum Line {
     End(Result<(), TrialError>),
 }
 
-/// A trial that goes on. Dropped, it ends, and nothing is left of it.
+/// A running trial. Dropping it terminates it and leaves nothing behind.
 #[derive(Debug)]
 pub struct RunningTrial {
     lines: tokio::io::Lines<tokio::io::BufReader<tokio::net::UnixStream>>,

@@ -1,4 +1,4 @@
-//! Which scripts are tried: where others are in use, those that differ from them.
+//! Selects the scripts to try. Where a set is deployed, these are the scripts that differ from it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! The paths that a script asks for: each name that a call gives, with every directory and link on the way.
+//! Records the paths that a script accesses: each name passed to a system call, with every directory and link on the way.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -22,7 +22,7 @@ const INTERPRETERS_MAX: usize = 4;
 /// Length of a first line that the kernel looks at.
 const FIRST_LINE_BYTES_MAX: u64 = 256;
 
-/// What a script asked for.
+/// The accesses of a script.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AccessLog {
     pub(crate) paths: BTreeSet<PathBuf>,
@@ -35,7 +35,7 @@ pub(crate) struct AccessLog {
     pub(crate) outside: BTreeSet<Outside>,
 }
 
-/// How a name is looked up.
+/// The options of a path lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Lookup {
     /// A link at the end stands for its target.

@@ -1,6 +1,6 @@
-//! Which system calls are watched, and where each of them has the names of files.
+//! The table of traced system calls, with the arguments that hold file names.
 //!
-//! To add one, add a row: the filter is made from this table.
+//! To trace another call, add a row: the filter is generated from this table.
 
 use libc::{c_int, c_long};
 
@@ -20,7 +20,7 @@ pub(super) struct Name {
     pub(super) last: LastLink,
 }
 
-/// What the call means by a name whose last part is a link.
+/// The call's treatment of a link in the last component of a name.
 #[derive(Clone, Copy)]
 pub(super) enum LastLink {
     Target,
@@ -31,7 +31,7 @@ pub(super) enum LastLink {
     ItselfWithout(usize, c_int),
 }
 
-/// What the call is for, as far as it matters.
+/// The purpose of a call, as far as it matters here.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// To learn something.

@@ -1,4 +1,4 @@
-//! The filter that stops a script at the calls that are watched, and at no other: the kernel runs it at each call.
+//! The seccomp filter that stops a script at the traced system calls and at no others. The kernel runs it on each call.
 
 use libc::{c_int, c_long, c_uint, sock_filter};
 

@@ -1,7 +1,7 @@
-//! Watches a script while it runs, and hears every name that it asks for.
+//! Traces a running script and records every path that it accesses.
 //!
-//! A filter in the kernel stops the script at the calls that have names, before they are made. What they come to is not looked
-//! at: the layers of the copy show afterwards what is there.
+//! A seccomp filter stops the script before each system call that takes a path. The results of the calls are not inspected: the
+//! sandbox's layers show the effects afterwards.
 
 mod access;
 mod calls;

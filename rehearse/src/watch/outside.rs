@@ -1,4 +1,4 @@
-//! What a script asks for that is not a file of the machine: processes, devices, settings, addresses.
+//! Classifies a script's accesses to things other than files: processes, devices, kernel settings and addresses.
 
 use std::{
     collections::VecDeque,

@@ -1,4 +1,4 @@
-//! What is read of a process while it is stopped.
+//! Reads the state of a stopped process.
 
 use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! The script's own process: what hook rules X1 to X6 say, and then the script in its place.
+//! The script's process: applies hook rules X1 to X6, then executes the script.
 
 use std::{
     ffi::CString,
@@ -21,7 +21,7 @@ use crate::system::{execute, install_filter, reset_signals};
 /// The weight of a session of its own, where the system shares the processor between sessions.
 const AUTOGROUP: &str = "/proc/self/autogroup";
 
-/// What is to be started.
+/// The script to start, with its environment and output files.
 pub(crate) struct Start<'a> {
     pub(crate) path: &'a Path,
     pub(crate) env: &'a [CString],
@@ -29,7 +29,7 @@ pub(crate) struct Start<'a> {
     pub(crate) stderr: &'a File,
 }
 
-/// A process that becomes the script as soon as it is told to.
+/// A process that becomes the script as soon as it is released.
 pub(crate) struct ScriptProcess {
     pub(super) pid: Pid,
     /// Takes a byte when the script may begin; gives the error's number if it can't be executed.

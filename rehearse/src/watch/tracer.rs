@@ -1,4 +1,4 @@
-//! Follows the script's processes from stop to stop, and ends them at their limits.
+//! The ptrace loop: follows the script's processes from stop to stop, and kills them at their limits.
 
 use std::{
     collections::BTreeSet,
@@ -44,7 +44,7 @@ const TIME_PRINTERS: [&str; 5] = ["logger", "ls", "tar", "find", "stat"];
 /// Longest address of a socket.
 const ADDRESS_BYTES_MAX: usize = 128;
 
-/// A script that has ended.
+/// The trace of a finished script.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct WatchReport {
     pub(crate) answer: Answer,
@@ -55,7 +55,7 @@ pub(crate) struct WatchReport {
     pub(crate) writes: u32,
 }
 
-/// When a script is ended.
+/// The limits at which a script is killed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) time: Duration,
@@ -76,7 +76,7 @@ pub(crate) fn watch(
     is_full: impl Fn() -> Result<(), Failure>,
 ) -> Result<WatchReport, Failure> {
     hold_child_signal();
-    seize(script.pid).doing("watch a process (kernel.yama.ptrace_scope may forbid it)")?;
+    seize(script.pid).doing("trace a process (kernel.yama.ptrace_scope may forbid it)")?;
     begin()?;
     script.channel.write_all(&[0]).doing("start the script")?;
     let mut tracer = Tracer {
@@ -109,7 +109,7 @@ pub(crate) fn watch(
         Phase::Running { .. } | Phase::Ending { .. } => Answer::TimeLimit,
     };
     // Whoever was stopped on the way to the script still has the other end.
-    script.channel.set_nonblocking(true).doing("ask whether the script began")?;
+    script.channel.set_nonblocking(true).doing("check whether the script started")?;
     let mut number = [0; 4];
     let error = script.channel.read_exact(&mut number).ok().map(|()| i32::from_ne_bytes(number));
     let reason = error.map(|error| why_not_executable(path, &io::Error::from_raw_os_error(error)));
