@@ -23,29 +23,29 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_millis(200);
 #[derive(Parser)]
 #[command(name = "muster-masterd", version = env!("MUSTER_LONG_VERSION"))]
 struct Arguments {
-    /// Configuration file; default /etc/muster/masterd.toml
+    /// Configuration file (default: /etc/muster/masterd.toml)
     #[arg(long)]
     config: Option<PathBuf>,
-    /// How the log is written
+    /// Log format
     #[arg(long, value_name = "text|json", default_value = "text")]
     log_format: LogFormat,
-    /// Have the next start go on with this host's configuration although the nodes have seen a newer one, and exit; no master may be
-    /// running anywhere
+    /// Make the next start use this host's configuration even if the nodes have seen a newer one, then exit; no
+    /// master may be running on any host
     #[arg(long)]
     accept_loss: bool,
-    /// Check this backup, put it into the place of the store, and exit; no master may be running here
+    /// Check this backup, replace the store with it, and exit; no master may be running here
     #[arg(long, value_name = "FILE", conflicts_with = "accept_loss")]
     restore: Option<PathBuf>,
-    /// With --restore: the cluster's keys, as `gnt-cluster export-keys` saved them
+    /// With --restore: the cluster's keys, as saved by `gnt-cluster export-keys`
     #[arg(long, value_name = "FILE", requires = "restore")]
     keys: Option<PathBuf>,
     /// No effect: a daemon that is not the master always waits as a standby
     #[arg(long)]
     standby: bool,
-    /// No effect: the master candidates elect a master by themselves
+    /// No effect: the master candidates elect a master automatically
     #[arg(long)]
     resume: bool,
-    /// List the places at which MUSTER_FAILPOINT can make the daemon kill itself, and exit
+    /// List the points at which MUSTER_FAILPOINT can make the daemon kill itself, and exit
     #[arg(long)]
     failpoints: bool,
 }
@@ -83,7 +83,7 @@ fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     if arguments.accept_loss {
         Candidate::accept_loss(&config)?;
         use std::io::Write;
-        let told = "now start muster-masterd: it goes on with this host's configuration, and takes over from any other master";
+        let told = "now start muster-masterd: it will continue with this host's configuration and take over from any other master";
         return Ok(writeln!(std::io::stdout(), "{told}")?);
     }
     let failpoints = Failpoints::from_env()?;

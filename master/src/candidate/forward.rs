@@ -125,8 +125,8 @@ impl Candidate {
 
 fn silent(master: &Contact) -> Status {
     Status::unavailable(format!(
-        "{} does not answer; if its host is down, another master candidate takes over within seconds; if none does, \
-         gnt-cluster master-failover says why",
+        "{} is not responding; if its host is down, another master candidate takes over within seconds; if none \
+         does, gnt-cluster master-failover reports why",
         master.node
     ))
 }

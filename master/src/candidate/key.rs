@@ -22,10 +22,10 @@ pub enum OwnKeyError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The library refused it.
-    #[error("this daemon's own key can't be used")]
+    #[error("cannot use this daemon's key")]
     Pki(#[from] PkiError),
     /// The certificate is not usable.
-    #[error("this daemon's own certificate can't be used")]
+    #[error("cannot use this daemon's certificate")]
     Tls(#[from] TlsError),
 }
 
@@ -40,7 +40,7 @@ impl OwnKey {
     /// Reads the key, or makes one that is not on the disk yet.
     pub(crate) fn load(directory: &Path, now_ms: u64) -> Result<Self, OwnKeyError> {
         let path = directory.join(FILE);
-        let there = path.try_exists().map_err(muster_host::failed("look for", &path))?;
+        let there = path.try_exists().map_err(muster_host::failed("check for", &path))?;
         let key = if there { PrivateKeyPem::new(read_text(&path)?) } else { new_key_and_csr("master")?.0 };
         let (ca, nobody) =
             (Ca::create(Uuid::nil(), moment(now_ms))?, Identity::master(Uuid::nil(), Uuid::nil()));

@@ -58,12 +58,13 @@ pub(crate) struct CopyState {
 pub(crate) enum MemberError {
     /// The daemon does not answer, or says no.
     #[error(
-        "muster-masterd on {node} can't be reached from the master, or refused to become a master candidate: {why}"
+        "muster-masterd on {node} is unreachable from the master, or refused to become a master candidate: {why}"
     )]
     Invitation { node: NodeName, why: String },
     /// They would go on with the old list.
     #[error(
-        "these master candidates do not answer: {}; start muster-masterd there first, or remove them: gnt-node modify --master-candidate no NODE",
+        "these master candidates are not responding: {}; start muster-masterd there first, or remove them: gnt-node \
+         modify --master-candidate no NODE",
         .0.join(", ")
     )]
     Away(Vec<String>),
@@ -71,10 +72,10 @@ pub(crate) enum MemberError {
     #[error(transparent)]
     Replica(ReplicaError),
     /// This daemon has no group.
-    #[error("there is no group of master candidates here")]
+    #[error("this host is not in a Raft group of master candidates")]
     NoGroup,
     /// Nobody to hand over to.
-    #[error("{0} has no copy of the configuration")]
+    #[error("{0} has no store replica")]
     NoMember(NodeName),
 }
 
@@ -105,7 +106,8 @@ impl Candidate {
             let copies = self.copies();
             let silent = copies.iter().filter(|(_, copy)| !copy.answers).map(|(node, _)| node.as_str());
             format!(
-                "nothing can be changed at present: more than half of the master candidates must answer, and these do not: {}",
+                "cannot make changes without a quorum: more than half of the master candidates must respond, and \
+                 these do not: {}",
                 silent.collect::<Vec<_>>().join(", ")
             )
         })
@@ -171,7 +173,7 @@ impl Candidate {
         if !matches!(timeout(DISMISS_LIMIT, dismissed).await, Ok(Some(_))) {
             tracing::warn!(
                 node = at.node,
-                "could not tell a former master candidate to delete its copy of the configuration"
+                "could not notify a former master candidate to delete its store replica"
             );
         }
     }

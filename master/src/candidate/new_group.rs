@@ -82,8 +82,8 @@ impl Candidate {
         let kept: Option<PathBuf> = store::set_aside(&self.store(), &store::moment(wall_clock_ms()))?;
         tracing::warn!(
             kept = kept.map(|kept| kept.display().to_string()),
-            "the cluster was continued without this host, whose configuration is out of date and was put aside; \
-             to make this host a master candidate again, run on the master: gnt-node modify --master-candidate yes {}",
+            "the cluster continued without this host, whose store is out of date and was moved aside; to make this \
+             host a master candidate again, run on the master: gnt-node modify --master-candidate yes {}",
             self.name
         );
         Ok(())
@@ -125,7 +125,7 @@ impl Candidate {
         }
         let (missing, newer) = (silent, newer.unwrap_or_default());
         if no_voting && newer.is_empty() {
-            tracing::warn!(?missing, "an admin has this host continue without the other master candidates");
+            tracing::warn!(?missing, "continuing without the other master candidates, as an admin requested");
             self.begin_anew(ALONE).map_err(|error| Status::internal(error_chain(&error)))?;
         }
         Ok(TakeOverResponse { node, missing, newer, outdated })

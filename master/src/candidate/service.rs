@@ -29,7 +29,8 @@ impl Messages {
     /// This member, if it is the one that is meant.
     fn member(&self, to: &str) -> Result<Replica, Status> {
         let replica = self.0.replica().filter(|replica| replica.id().to_string() == to);
-        replica.ok_or_else(|| Status::failed_precondition(format!("there is no member {to} here any more")))
+        replica
+            .ok_or_else(|| Status::failed_precondition(format!("member {to} no longer exists on this host")))
     }
 }
 
@@ -55,7 +56,7 @@ impl MasterService for Messages {
         let mut parts = request.into_inner();
         let first = parts.message().await?.and_then(|part| part.part);
         let Some(Part::Message(v1::GroupMessage { to, body })) = first else {
-            return Err(Status::invalid_argument("a copy begins with its message"));
+            return Err(Status::invalid_argument("a snapshot must start with its header message"));
         };
         let member = self.member(&to)?;
         // One at a time: the leader sends another only when it has given up the one before.
@@ -86,7 +87,7 @@ impl MasterService for Messages {
             // It left this group and did not hear of it, or has the copy of another one.
             self.0.give_way().map_err(internal)?;
             return Err(Status::unavailable(
-                "this host is still putting an older copy of the configuration aside: try again in a moment",
+                "this host is still moving an older store replica aside: try again in a moment",
             ));
         }
         self.0.listen_to(keys);
@@ -107,7 +108,7 @@ impl MasterService for Messages {
         request: Request<v1::TakeOverRequest>,
     ) -> Result<Response<v1::TakeOverResponse>, Status> {
         if !matches!(Peer::of(&request)?, Peer::Unix { .. }) {
-            return Err(Status::failed_precondition("this must be asked for on the host itself"));
+            return Err(Status::failed_precondition("this request must be made on the host itself"));
         }
         self.0.take_over(request.into_inner().no_voting).await.map(Response::new)
     }

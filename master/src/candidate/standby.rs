@@ -92,7 +92,7 @@ pub(crate) async fn keep_certified(candidate: &Candidate, port: &TcpPort) {
         if let Err(error) = certify(candidate, port, &mut shown) {
             tracing::warn!(
                 error = error_chain(&error),
-                "could not make the certificate that clients are shown"
+                "could not create the server certificate for clients"
             );
         }
         sleep(if shown.is_some() { LOOK_PERIOD } else { FIRST_PERIOD }).await;

@@ -95,7 +95,7 @@ pub(crate) async fn note_alive(term: Arc<LeaderState>) {
     let puts = vec![(keys::ALIVE.to_owned(), encode(&wall_clock_ms()))];
     let noted = term.handle.commands.write(Batch { puts, ..Batch::default() });
     if !matches!(tokio::time::timeout(ALIVE_LIMIT, noted).await, Ok(Ok(()))) {
-        tracing::debug!("could not note that the master runs");
+        tracing::debug!("could not record that the master is running");
     }
 }
 

@@ -132,7 +132,7 @@ async fn serve_port(
         let stop = stop.clone();
         tokio::spawn(async move {
             if let Err(error) = serving.await {
-                tracing::error!(error = error_chain(&error), "stopped serving the port for other hosts");
+                tracing::error!(error = error_chain(&error), "stopped serving the TCP port");
                 stop.cancel();
             }
         });

@@ -31,7 +31,7 @@ impl LocalSocket {
         let listener = match left {
             Some(listener) => listener,
             None => bind_unix(&path, MODE)
-                .map_err(|error| system("make the local socket", error))?
+                .map_err(|error| system("create the local socket", error))?
                 .into_std()
                 .map_err(|error| system("use the local socket", error))?,
         };

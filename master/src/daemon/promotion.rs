@@ -97,7 +97,7 @@ impl Promotion<'_> {
             proposed: Uuid::new_v4(),
             term: term.clone(),
             events: Arc::default(),
-            job_log: job_log.map_err(|error| system("make a thread", error))?,
+            job_log: job_log.map_err(|error| system("start a thread", error))?,
             farewell: Mutex::default(),
             lost: Default::default(),
             fatal: Mutex::default(),

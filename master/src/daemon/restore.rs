@@ -42,10 +42,12 @@ pub enum RestoreFailure {
     #[error(transparent)]
     Restore(RestoreError),
     /// The store is in place, but this host can't go on with it.
-    #[error("the backup is in place, but muster-masterd can't start from it yet; run the same command again")]
+    #[error(
+        "the backup is in place, but muster-masterd cannot start from it yet; run the same command again"
+    )]
     Found(#[source] Box<CandidateError>),
     /// No runtime for the disk's sake.
-    #[error("could not begin")]
+    #[error("could not start the async runtime")]
     Runtime(#[source] std::io::Error),
 }
 
@@ -77,16 +79,15 @@ pub fn run(config: &Config, file: &Path, key_file: Option<&Path>) -> Result<Stri
         let of_other = |node: &String| node.parse::<Uuid>().is_ok_and(|node| node != cluster.uuid);
         if let Some(node) = node.filter(of_other) {
             return Err(format!(
-                "it is of cluster {} ({}), and this host's node belongs to cluster {node}",
+                "it belongs to cluster {} ({}), but this host's node belongs to cluster {node}",
                 cluster.name, cluster.uuid
             ));
         }
         check_records(records).map_err(|error| error_chain(&error))?;
         let keys = match given {
-            Some((path, text)) => Some(
-                read_keys(cluster, &text)?
-                    .ok_or_else(|| format!("{} holds no keys of cluster {}", path.display(), cluster.name))?,
-            ),
+            Some((path, text)) => Some(read_keys(cluster, &text)?.ok_or_else(|| {
+                format!("{} does not contain the keys of cluster {}", path.display(), cluster.name)
+            })?),
             None => {
                 find_keys(cluster, &known(), obeyed, [&config.master_dir(), file.parent().unwrap_or(file)])?
             }
@@ -139,7 +140,8 @@ fn summary(config: &Config, file: &Path, restored: &Restored, untold: Option<Fin
     let Restored { cluster, jobs, finished, archived, kept } = restored;
     let alive = jobs.iter().filter(|job: &&Job| !job.done()).count();
     let mut lines = vec![format!(
-        "restored cluster {} ({}) from {}: serial {}, {} nodes, {} instances, {} jobs of which {alive} are not over, {archived} archived jobs",
+        "restored cluster {} ({}) from {}: serial {}, {} nodes, {} instances, {} jobs ({alive} unfinished), \
+         {archived} archived jobs",
         cluster.name,
         cluster.uuid,
         file.display(),
@@ -167,7 +169,8 @@ fn summary(config: &Config, file: &Path, restored: &Restored, untold: Option<Fin
     let others: Vec<&str> = cluster.nodes.values().filter(is_other).map(|node| node.name.as_str()).collect();
     if !others.is_empty() {
         lines.push(format!(
-            "this host will be the only master candidate. When {} have heard of it, make them candidates again: gnt-node modify --master-candidate yes NODE",
+            "this host will be the only master candidate. Once {} have learned of the restore, make them candidates \
+             again: gnt-node modify --master-candidate yes NODE",
             others.join(" and ")
         ));
     }

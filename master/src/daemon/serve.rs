@@ -216,7 +216,7 @@ async fn give_way(candidate: &Candidate) {
     while let Err(error) = candidate.give_way() {
         tracing::error!(
             error = error_chain(&error),
-            "the cluster was continued without this host, whose configuration could not be put aside"
+            "the cluster continued without this host, whose store could not be moved aside"
         );
         tokio::time::sleep(LOOK_PERIOD).await;
     }

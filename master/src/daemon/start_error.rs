@@ -20,10 +20,10 @@ pub enum StartError {
     #[error(transparent)]
     Upgrade(#[from] UpgradeError),
     /// A record of the store.
-    #[error("the store has a record that can't be used")]
+    #[error("the store has an invalid record")]
     Cluster(#[from] ClusterRecordError),
     /// A value of the store.
-    #[error("the store has a record that can't be used")]
+    #[error("the store has an invalid record")]
     Value(#[from] ValueError),
     #[error(transparent)]
     Keys(#[from] KeyError),

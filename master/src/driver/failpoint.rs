@@ -35,7 +35,7 @@ pub const NAMES: &[&str] = &[
 
 /// What the environment says does not name a failpoint.
 #[derive(Debug, thiserror::Error)]
-#[error("MUSTER_FAILPOINT={0:?} is none of: {names}", names = NAMES.join(", "))]
+#[error("MUSTER_FAILPOINT={0:?} is not one of: {names}", names = NAMES.join(", "))]
 pub struct UnknownFailpoint(String);
 
 /// The armed failpoint, if any.

@@ -92,7 +92,9 @@ impl JobLog {
     pub(crate) fn close(&self) {
         drop(lock(&self.notes).take());
         if lock(&self.ended).recv_timeout(CLOSE_LIMIT).is_err() {
-            tracing::warn!("the last jobs' lines and files are perhaps not written: the disk takes long");
+            tracing::warn!(
+                "the log lines and files of the last jobs may not have been written: the disk is slow"
+            );
         }
     }
 
@@ -148,7 +150,7 @@ impl Files {
         for (name, text) in [(FAILURE, self.failure), (UPDATED, self.updated)] {
             let Some(text) = text else { continue };
             if let Err(error) = replace(directory, name, &text) {
-                tracing::warn!(%error, path = %directory.join(name).display(), "a file on the last job was not written");
+                tracing::warn!(%error, path = %directory.join(name).display(), "could not write a status file of the last job");
             }
         }
     }
@@ -190,7 +192,10 @@ fn write_all(
         }
         let left_out = left_out.swap(0, Ordering::Relaxed);
         if left_out > 0 {
-            tracing::warn!(left_out, "jobs came faster than they could be logged; some lines are left out");
+            tracing::warn!(
+                left_out,
+                "jobs arrived faster than they could be logged; some lines were dropped"
+            );
         }
     }
 }

@@ -318,7 +318,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 let over = self.engine.job(job).is_some_and(Job::over);
                 Ok(match (was_ending, over) {
                     // How it ends was settled before.
-                    (true, _) => format!("the scripts at the end of job {job} are ended"),
+                    (true, _) => format!("the post hooks of job {job} are being terminated"),
                     (false, true) => format!("job {job} is {word}"),
                     (false, false) => format!("job {job} is being {word}"),
                 })

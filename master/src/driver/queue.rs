@@ -123,7 +123,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                     answer.archived.push(id);
                 }
                 Err(_) if !self.engine.knows(id) && matches!(self.stored_job(id), Ok(Some(_))) => {
-                    answer.kept.push((id, format!("job {id} is archived already")));
+                    answer.kept.push((id, format!("job {id} is already archived")));
                 }
                 Err(why) => answer.kept.push((id, why)),
             }

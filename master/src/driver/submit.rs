@@ -69,7 +69,9 @@ pub enum SubmitRefusal {
     #[error(transparent)]
     Full(#[from] SubmitError),
     /// The queue is drained.
-    #[error("the queue is drained and takes no jobs: `gnt-cluster queue undrain` ends that")]
+    #[error(
+        "the queue is drained and accepts no jobs: to accept jobs again, run `gnt-cluster queue undrain`"
+    )]
     Drained,
     /// It names a job that is not known.
     #[error("there is no job {0}")]
@@ -81,7 +83,7 @@ pub enum SubmitRefusal {
     #[error("{0}")]
     Cycle(String),
     /// It would give up a blocked job before its dependencies have ended.
-    #[error("job {0} is blocked and its repair gives it up at once: leave out --depend")]
+    #[error("job {0} is blocked, and repairing it abandons it immediately: omit --depend")]
     RepairDepends(u64),
     /// The store can't be read.
     #[error("{0}")]
@@ -237,7 +239,7 @@ fn cycle_text(what: &str, way: &[u64], parent: u64) -> String {
         text.push_str(&format!(", which waits for job {parent}"));
     }
     text.push_str(
-        ", whose own script asks: that would never end. Submit it with --submit, and don't wait for it",
+        ", whose own script made this request: that would deadlock; use --submit and do not wait for the job",
     );
     text
 }

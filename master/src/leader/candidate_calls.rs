@@ -36,7 +36,7 @@ pub(crate) async fn add(term: &LeaderState, node: &NodeName, address: IpAddr) ->
         had_keys(term, node).await?;
         return Err(error_chain(&error));
     }
-    tracing::info!(%node, "a master candidate has a copy of the configuration");
+    tracing::info!(%node, "a master candidate now has a store replica");
     Ok(Output::default())
 }
 
@@ -60,7 +60,7 @@ async fn daemon_on(term: &LeaderState, node: &NodeName) -> Result<MasterDaemon, 
         }
         if since.elapsed() > START_LIMIT {
             return Err(format!(
-                "muster-masterd does not run on {node}; to start it there, as root: systemctl enable --now muster-masterd"
+                "muster-masterd is not running on {node}; to start it there, as root: systemctl enable --now muster-masterd"
             ));
         }
         sleep(START_PAUSE).await;

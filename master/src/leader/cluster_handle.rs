@@ -116,7 +116,7 @@ impl ClusterHandle {
         tokio::select! {
             answer = answer => answer,
             why = self.majority_lost() => {
-                Err(Status::failed_precondition(format!("{why}; your request may still be done when they are back")))
+                Err(Status::failed_precondition(format!("{why}; your request may still be carried out when they are back")))
             }
         }
     }
@@ -162,7 +162,7 @@ impl ClusterHandle {
     /// Tells the driver of an answer; one that comes after the driver's end is for nobody.
     pub(crate) async fn answer(&self, input: Input) {
         if self.commands.send(Command::Input(input)).await.is_err() {
-            tracing::debug!("an answer came after the driver's end");
+            tracing::debug!("a response arrived after the driver stopped");
         }
     }
 }

@@ -87,7 +87,7 @@ pub(crate) fn delete(term: &LeaderState, deletes: Vec<String>) {
     let commands = term.handle.commands.clone();
     tokio::spawn(async move {
         if commands.write(Batch { deletes, ..Batch::default() }).await.is_err() {
-            tracing::debug!("the driver ended before records that serve no more were deleted");
+            tracing::debug!("the driver stopped before obsolete records were deleted");
         }
     });
 }
@@ -119,7 +119,7 @@ async fn farewell(term: Arc<LeaderState>) {
     };
     if tokio::time::timeout(FAREWELL_LIMIT, told).await.is_err() {
         tracing::warn!(
-            "the job that destroyed the cluster takes long; clients elsewhere can't follow it any more"
+            "the job that destroyed the cluster is still running; remote clients can no longer watch it"
         );
     }
     term.port.close();

@@ -71,7 +71,7 @@ pub fn start(
         let Ok(ended) = catch_unwind(AssertUnwindSafe(|| run(&mut driver, &mut commands, &master, &runtime)))
         else {
             // Else this daemon would stay the master, and never run a job again.
-            return master.fatal("the job engine has panicked; the log above says where");
+            return master.fatal("the job engine panicked; see the log above for the location");
         };
         if let Err(StoreError::Commit(error)) = &ended {
             // Another one is the master; or nobody knows, and the next start finds out.

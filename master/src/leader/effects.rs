@@ -98,7 +98,7 @@ impl Effects {
                     let (handle, calls) = (handle.clone(), calls.clone());
                     self.runtime.spawn(async move {
                         if let Err(error) = handle.nodes.end_job(&node, job, &calls).await {
-                            tracing::warn!(%node, job, %error, "could not end the job's scripts");
+                            tracing::warn!(%node, job, %error, "could not terminate the job's scripts");
                         }
                     });
                 }
@@ -306,7 +306,7 @@ async fn stop_call(handle: ClusterHandle, own_calls: Arc<OwnCalls>, id: CallId, 
                 } else if let MasterCall::Fence { .. } = own {
                     end_on(&handle, [handle.nodes.local().name()], id.job, &[]).await?;
                 }
-                Ok(CallAnswer::Failed("ended because its job was killed".to_owned()))
+                Ok(CallAnswer::Failed("terminated because its job was killed".to_owned()))
             }
         }
     };

@@ -91,7 +91,10 @@ impl Events {
             Some(index) => waiting[index] = event,
             None if of_kind < most => waiting.push_back(event),
             None => {
-                tracing::warn!(event = event.prefix, "too many events wait for their hooks: one is dropped")
+                tracing::warn!(
+                    event = event.prefix,
+                    "too many events are waiting for their hooks: dropping one"
+                )
             }
         }
         self.pushed.notify_one();
@@ -166,13 +169,17 @@ fn tell(event: &str, report: &NodeReport, class: impl Fn(&muster_core::hooks::Sc
     match &report.answer {
         NodeAnswer::Answered(result) => {
             if let Some(failure) = &result.failure {
-                tracing::warn!(event, failure, "hooks of an event were not run");
+                tracing::warn!(event, failure, "could not run the hooks of an event");
             }
         }
         NodeAnswer::NotReached { why, .. } => {
-            tracing::warn!(event, reason = why.reason, "the own node was not reached for hooks of an event");
+            tracing::warn!(
+                event,
+                reason = why.reason,
+                "could not run the hooks of an event: the local node is unreachable"
+            );
         }
-        NodeAnswer::Lost => tracing::warn!(event, "what hooks of an event did is unknown"),
+        NodeAnswer::Lost => tracing::warn!(event, "the outcome of an event's hooks is unknown"),
     }
 }
 

@@ -153,7 +153,7 @@ pub(crate) async fn keep(keeper: Arc<HostFactsStore>, records: impl RecordWriter
         let (batch, changes) = keeper.take_news();
         if records.write(batch).await.is_err() {
             // Nodes say it again to the next master.
-            tracing::debug!("facts of nodes were not written: the driver has ended");
+            tracing::debug!("could not store node facts: the driver has stopped");
         }
         for change in changes {
             tracing::info!(node = %change.node, "a node's facts have changed");

@@ -46,13 +46,13 @@ pub struct Master {
 impl Master {
     /// This daemon is the master no longer.
     pub(crate) fn lost(&self, reason: &CommitError) {
-        tracing::warn!(%reason, "a commit did not succeed");
+        tracing::warn!(%reason, "a commit failed");
         self.lost.cancel();
     }
 
     /// Ends the process with an error: the memory is ahead of the disk.
     pub(crate) fn fatal(&self, reason: &str) {
-        tracing::error!(reason, "this daemon can't continue");
+        tracing::error!(reason, "this daemon cannot continue");
         lock(&self.fatal).get_or_insert_with(|| reason.to_owned());
         self.term.handle.stop.cancel();
     }

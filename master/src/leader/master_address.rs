@@ -67,7 +67,7 @@ impl AddressManager {
         if address.is_some() {
             self.free.get_or_init(|| given_up_by_others(&self.handle)).await;
             if !self.candidate.is_followed() {
-                return Err("too few master candidates answer".to_owned());
+                return Err("too few master candidates are responding".to_owned());
             }
         }
         let cluster = self.handle.view.cluster().ok_or("there is no cluster")?;

@@ -107,7 +107,7 @@ async fn fence_node(
     let (local, candidate) = (term.handle.nodes.local(), term.candidate.clone());
     let failure = local.fence(what, move || candidate.is_followed()).await;
     let failure = failure.map_err(|error| {
-        format!("the node daemon of {} did not say how the fence command ended: {error}", local.name())
+        format!("the node daemon of {} did not report the result of the fence command: {error}", local.name())
     })?;
     match failure {
         Some(why) => Err(why),
@@ -142,16 +142,16 @@ async fn ca_end(term: &LeaderState, job: u64) -> Result<Output, Failure> {
     if !nodes.is_empty() {
         let nodes: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
         warnings.push(format!(
-            "the old certificate authority is still accepted, as these nodes have certificates by it: {}; when they can be \
-             reached: {again}",
+            "the old certificate authority is still accepted, because these nodes have certificates signed by it: \
+             {}; when they are reachable, run {again}",
             nodes.join(", ")
         ));
     }
     if !clients.is_empty() {
         let clients: Vec<&str> = clients.iter().map(ClientName::as_str).collect();
         warnings.push(format!(
-            "the old certificate authority is still accepted, as these clients may know no other: {}; give each the new \
-             ca.pem (gnt-cluster client-cert ca prints it), then: {again}",
+            "the old certificate authority is still accepted, because these clients may not have the new one: {}; \
+             give each the new ca.pem (gnt-cluster client-cert ca prints it), then run {again}",
             clients.join(", ")
         ));
     }
@@ -161,7 +161,8 @@ async fn ca_end(term: &LeaderState, job: u64) -> Result<Output, Failure> {
     tell_nodes(term, &cluster).await?;
     if let Some(job) = begun_by {
         warnings.push(format!(
-            "this has ended the change that job {job} began; if a key has become known to others since then, run {again} once more"
+            "this completed the replacement that job {job} started; if a key has been compromised since then, run \
+             {again} once more"
         ));
     }
     let pending = term.enrolment.list();
@@ -170,8 +171,8 @@ async fn ca_end(term: &LeaderState, job: u64) -> Result<Output, Failure> {
         warnings.push(format!("these hosts must join again, with new tokens: {}", pending.join(", ")));
     }
     warnings.push(
-        "after a restore of an earlier backup every node would have to join again: make a new one now, and save the keys \
-         (gnt-cluster backup FILE, gnt-cluster export-keys FILE)"
+        "if an earlier backup were restored, every node would have to join again: create a new backup now, and save \
+         the keys (gnt-cluster backup FILE, gnt-cluster export-keys FILE)"
             .to_owned(),
     );
     let result = [("certificate authority".to_owned(), "replaced".to_owned())].into();
@@ -247,7 +248,7 @@ async fn with_host_warnings(
     let state = client.fresh_state(HOST_LIMIT).await;
     let host = state.ok().and_then(|state| state.host.clone()).map(node_facts);
     let lacking = host.and_then(|host| host.lacks(hypervisor));
-    output.warnings.extend(lacking.map(|what| format!("{node} lacks what instances need: {what}")));
+    output.warnings.extend(lacking.map(|what| format!("{node} cannot run instances: it lacks {what}")));
     Ok(output)
 }
 
@@ -281,7 +282,7 @@ async fn pending_deliver(
         loop {
             match client.hello(true).await {
                 Ok(_) => return,
-                Err(error) => tracing::debug!(%node, %error, "does not serve with its certificate yet"),
+                Err(error) => tracing::debug!(%node, %error, "is not serving with its certificate yet"),
             }
             tokio::time::sleep(DELIVER_PAUSE).await;
         }
@@ -291,7 +292,7 @@ async fn pending_deliver(
         Err(_) => {
             let last = client.not_reached().unwrap_or_else(|| "no answer".to_owned());
             let limit = DELIVER_LIMIT.as_secs();
-            Err(format!("{node} does not serve at {address} with its certificate after {limit} s ({last})"))
+            Err(format!("{node} is not serving at {address} with its certificate after {limit} s ({last})"))
         }
     }
 }

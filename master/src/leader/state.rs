@@ -88,7 +88,7 @@ impl LeaderState {
         };
         let heard = cluster.nodes.values().filter(has_heard).map(|node| node.uuid).collect();
         if let Err(error) = self.authority.obeyed(&cluster, &heard).await {
-            tracing::debug!(error = error_chain(&error), "old master keys are kept for now");
+            tracing::debug!(error = error_chain(&error), "could not drop old master keys yet");
         }
     }
 

@@ -39,7 +39,8 @@ impl NodeClient {
             let request = v1::EndJobRequest { context: Some(context), ..request.clone() };
             async move { link.agent().end_job(request).await }
         });
-        let silent = |_| CallError::NotReached(format!("the job's runs did not end within {}", words(limit)));
+        let silent =
+            |_| CallError::NotReached(format!("the job's runs did not terminate within {}", words(limit)));
         Ok(timeout(limit, answer).await.map_err(silent)??.ended)
     }
 

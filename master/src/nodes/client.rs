@@ -296,7 +296,7 @@ impl NodeClient {
         let words = error.to_string();
         let before = self.seen().trouble.replace(error);
         if newer.is_some() && newer != before.as_ref().and_then(CallError::newer_epoch) {
-            tracing::warn!(node = %self.name(), words, "a node refuses this master");
+            tracing::warn!(node = %self.name(), words, "a node rejects this master");
         }
     }
 
@@ -312,7 +312,7 @@ impl NodeClient {
             && Arc::ptr_eq(current, link)
         {
             let reason = why.to_string();
-            tracing::debug!(node = %self.name(), reason, "connection given up");
+            tracing::debug!(node = %self.name(), reason, "dropped the connection");
             connection.state = State::Down { lost: Some(Lost { at: Instant::now(), reason }) };
             drop(connection);
             self.note_trouble(why);

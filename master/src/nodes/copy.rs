@@ -73,7 +73,7 @@ pub(super) async fn copy_image(
             return error.into_answer();
         }
         repeats += 1;
-        tracing::warn!(node = %error.client.name(), error = %error.error, repeats, "a copy begins again");
+        tracing::warn!(node = %error.client.name(), error = %error.error, repeats, "restarting an image copy");
     }
 }
 
@@ -117,7 +117,7 @@ async fn copy(
         // Before all was sent, an answer is an error.
         early = &mut writing => {
             let error = match early {
-                Ok(_) => broken("the node answered before it had the whole image"),
+                Ok(_) => broken("the node responded before it had received the whole image"),
                 Err(status) => to.inner.shared.error(&status),
             };
             return Err(of_to(error));
@@ -128,7 +128,7 @@ async fn copy(
         // The end of the stream would look like the end of the image: an empty message makes the writer give up.
         let give_up = async { tokio::join!(pieces.send(v1::WriteImageRequest { part: None }), &mut writing) };
         if timeout(to.inner.shared.limits().probe, give_up).await.is_err() {
-            tracing::warn!(node = %to.name(), "no answer to the end of a failed copy");
+            tracing::warn!(node = %to.name(), "no response after aborting a failed image copy");
         }
         return Err(of_from(error));
     }
@@ -138,7 +138,7 @@ async fn copy(
     if (read.not_zero..=read.sent).contains(&written) {
         return Ok(());
     }
-    Err(of_to(broken(&format!("{} bytes of data were sent, {written} written", read.sent))))
+    Err(of_to(broken(&format!("{} bytes of data were sent, but {written} were written", read.sent))))
 }
 
 /// Moves all pieces from the reading node into the channel.
@@ -157,12 +157,12 @@ async fn pump(
             if let Some(length_max) = read.length_max.filter(|length_max| read.length > *length_max) {
                 let (length, size) = (read.length, length_max / MIB);
                 return Err(broken(&format!(
-                    "it has {length} bytes there, and {size} MiB in the configuration"
+                    "it has {length} bytes on the node, but {size} MiB in the configuration"
                 )));
             }
         } else if chunk.data.is_empty() {
             // Such an image would never end.
-            return Err(broken("a piece of it is empty"));
+            return Err(broken("a chunk of it is empty"));
         }
         read.take(&chunk)?;
         // The receiver is gone only once the writer has answered, which ends this future too.
@@ -222,5 +222,5 @@ fn percent(position: u64, length: u64) -> u32 {
 }
 
 fn broken(text: &str) -> CallError {
-    CallError::refused(Code::DataLoss, format!("the image was not copied whole: {text}"))
+    CallError::refused(Code::DataLoss, format!("the image was not copied completely: {text}"))
 }

@@ -90,7 +90,7 @@ impl Shared {
                 return format!("connection lost: no answer to pings for {}", words(limit));
             }
             if broken_off(status) {
-                return "connection lost: the answer broke off".to_owned();
+                return "connection lost: the response was cut off".to_owned();
             }
         }
         describe(status)

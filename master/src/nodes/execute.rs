@@ -74,7 +74,7 @@ impl NodeClient {
         let mut events = link.node().execute(request).await.map_err(error)?.into_inner();
         loop {
             let Some(event) = events.message().await.map_err(error)? else {
-                return Err(CallError::NotReached("connection lost: the answer broke off".to_owned()));
+                return Err(CallError::NotReached("connection lost: the response was cut off".to_owned()));
             };
             link.answered();
             match event.event {
@@ -96,7 +96,7 @@ impl NodeClient {
 
 fn read_answer(wire: v1::Answer) -> Result<CallAnswer, CallError> {
     wire.try_into().map_err(|error: WireError| {
-        let message = format!("the node's answer can't be read: {error}");
+        let message = format!("cannot decode the node's response: {error}");
         CallError::refused(Code::Internal, message)
     })
 }

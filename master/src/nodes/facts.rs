@@ -101,14 +101,14 @@ impl NodeClient {
         match timeout(self.inner.shared.limits().unary, self.bring_facts(&link)).await {
             Ok(Ok(())) => false,
             Ok(Err(error)) => {
-                tracing::debug!(node = %self.name(), %error, "facts not brought");
+                tracing::debug!(node = %self.name(), %error, "could not send facts");
                 if matches!(error, CallError::NotReached(_)) {
                     self.lost(&link, &error.to_string());
                 }
                 true
             }
             Err(_) => {
-                tracing::debug!(node = %self.name(), "facts not brought: no answer");
+                tracing::debug!(node = %self.name(), "could not send facts: no response");
                 true
             }
         }

@@ -109,9 +109,8 @@ impl Collected<'_> {
         let is_global = |script: &ScriptResult| script.name.contains('/');
         let same_directory = self.scripts.iter().filter(|known| is_global(known) == is_global(&script));
         if same_directory.count() >= SCRIPTS_MAX {
-            let text = format!(
-                "the node ran more than {SCRIPTS_MAX} scripts of one hook directory, which is the limit"
-            );
+            let text =
+                format!("the node ran more than {SCRIPTS_MAX} scripts, the limit for one hook directory");
             return Err(CallError::refused(Code::Internal, text));
         }
         self.output.limit(&mut script);
@@ -185,7 +184,7 @@ impl NodeClient {
         let missed: Vec<&str> = missed.map(String::as_str).collect();
         match missed.as_slice() {
             [] => String::new(),
-            names => format!("; not asked there: {}", names.join(", ")),
+            names => format!("; not run there: {}", names.join(", ")),
         }
     }
 
@@ -222,7 +221,7 @@ impl NodeClient {
         let mut facts_brought = false;
         loop {
             let Some(event) = events.message().await.map_err(error)? else {
-                return Err(CallError::NotReached("connection lost: the answer broke off".to_owned()));
+                return Err(CallError::NotReached("connection lost: the response was cut off".to_owned()));
             };
             link.answered();
             match event.event {
@@ -239,7 +238,7 @@ impl NodeClient {
                 Some(Event::FactsWanted(_)) => {
                     read_to_end(events);
                     if std::mem::replace(&mut facts_brought, true) {
-                        let text = "the node wants facts that it has got: that can't be right";
+                        let text = "the node requested facts that it has already received";
                         return Err(CallError::refused(Code::Internal, text.to_owned()));
                     }
                     request.facts_serial = self.facts_before_hooks(link).await;
@@ -268,12 +267,12 @@ impl NodeClient {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no answer within {}", words(limit)),
         };
-        tracing::warn!(node = %self.name(), reason = trouble, "hooks run with old facts in DATA_DIR");
+        tracing::warn!(node = %self.name(), reason = trouble, "running hooks with stale facts in DATA_DIR");
         0
     }
 }
 
 pub(super) fn unreadable(error: HookWireError) -> CallError {
-    let message = format!("the node's answer can't be read: {error}");
+    let message = format!("cannot decode the node's response: {error}");
     CallError::refused(Code::Internal, message)
 }

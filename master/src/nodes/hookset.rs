@@ -144,8 +144,12 @@ impl NodeClient {
         offer: &SetOffer,
         ask: &SetSyncOptions,
     ) -> Result<SetSyncOutcome, CallError> {
-        let silent =
-            |_| CallError::NotReached(format!("the hook set was not taken within {}", words(SYNC_LIMIT)));
+        let silent = |_| {
+            CallError::NotReached(format!(
+                "the node did not accept the hook set within {}",
+                words(SYNC_LIMIT)
+            ))
+        };
         let brought = timeout(SYNC_LIMIT, self.bring_set_tries(offer, ask)).await.map_err(silent)??;
         if brought.refused.is_none() {
             self.uses_set(UsedSet { digest: Some(offer.digest.to_string()) });
@@ -230,8 +234,9 @@ impl NodeClient {
                 }
             };
             let event = event.map_err(|status| self.inner.shared.error_after(link.idle(), &status))?;
-            let event = event
-                .ok_or_else(|| CallError::NotReached("connection lost: the answer broke off".to_owned()))?;
+            let event = event.ok_or_else(|| {
+                CallError::NotReached("connection lost: the response was cut off".to_owned())
+            })?;
             link.answered();
             match event.event {
                 Some(Event::Wanted(wanted)) => {
@@ -284,7 +289,7 @@ fn input(input: Input) -> v1::SyncHooksInput {
 }
 
 fn broken(text: &str) -> CallError {
-    CallError::refused(Code::DataLoss, format!("the hook set was not brought: {text}"))
+    CallError::refused(Code::DataLoss, format!("could not send the hook set: {text}"))
 }
 
 /// Sends the list, then what is wanted; then waits for ever, since the node has the last word.

@@ -215,7 +215,7 @@ async fn connect(
         Target::Unix(path) => connect_unix_once(path, keepalive, heard).await,
         Target::Tls { address, node, accepted } => {
             let own = own.ok_or_else(|| {
-                CallError::NotReached("this master has no certificate to show to other hosts".to_owned())
+                CallError::NotReached("this master has no certificate to present to other hosts".to_owned())
             })?;
             let tls = ClientTls::new(own, ExpectedPeer::Node { node: *node, accepted: accepted.clone() });
             connect_tls_once(*address, &tls, keepalive, heard).await
@@ -275,7 +275,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     };
     let answer = timeout(limit, AgentServiceClient::new(channel.clone()).hello(request)).await;
     let answer = answer
-        .map_err(|_| CallError::NotReached(format!("no answer to the greeting within {}", words(limit))))?
+        .map_err(|_| CallError::NotReached(format!("no answer to the handshake within {}", words(limit))))?
         .map_err(|status| match epoch_seen(&status) {
             Some(seen) if status.code() == Code::Unauthenticated => {
                 let (code, message) = (status.code(), describe(&status));

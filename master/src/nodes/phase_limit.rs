@@ -29,12 +29,13 @@ impl NodeClient {
             }
         };
         sleep_until(began + limit).await;
-        tracing::warn!(node = %self.name(), call = run.call_id, "scripts ran for longer than their limits allow");
+        tracing::warn!(node = %self.name(), call = run.call_id, "scripts ran for longer than their timeouts allow");
         let ended = self.end_job(run.job, std::slice::from_ref(&run.call_id)).await;
-        let ended = ended.map_or_else(|error| format!("; they may still run: {error}"), |_| String::new());
+        let ended =
+            ended.map_or_else(|error| format!("; they may still be running: {error}"), |_| String::new());
         let limit = words(limit);
         let text = format!(
-            "its scripts did not end within {limit}, which is more than their limits together{ended}"
+            "its scripts did not finish within {limit}, which exceeds the sum of their timeouts{ended}"
         );
         CallError::refused(Code::DeadlineExceeded, text)
     }

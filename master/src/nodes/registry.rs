@@ -429,7 +429,7 @@ fn parse_fingerprints(name: &NodeName, texts: &[certificates::Fingerprint]) -> V
     let parsed = texts.iter().filter_map(|text| match text.parse() {
         Ok(fingerprint) => Some(fingerprint),
         Err(error) => {
-            tracing::error!(node = %name, %error, "a fingerprint in the configuration is left out");
+            tracing::error!(node = %name, %error, "ignoring an invalid fingerprint in the configuration");
             None
         }
     });

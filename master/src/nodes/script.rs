@@ -49,7 +49,7 @@ impl NodeClient {
         let mut events = link.hooks().run_script(request).await.map_err(error)?.into_inner();
         loop {
             let Some(event) = events.message().await.map_err(error)? else {
-                return Err(CallError::NotReached("connection lost: the answer broke off".to_owned()));
+                return Err(CallError::NotReached("connection lost: the response was cut off".to_owned()));
             };
             link.answered();
             match event.event {
@@ -77,7 +77,7 @@ fn only_script(result: v1::HookResult) -> Result<ScriptResult, CallError> {
     match (script, result.failure) {
         (Some(script), _) => script.try_into().map_err(unreadable),
         (None, Some(failure)) => Err(failed(format!("the node could not run the script: {failure}"))),
-        (None, None) => Err(failed("the node says nothing of the script".to_owned())),
+        (None, None) => Err(failed("the node reported no result for the script".to_owned())),
     }
 }
 

@@ -19,14 +19,16 @@ const GENERATIONS_MAX: u64 = 1_000;
 #[derive(Debug, thiserror::Error)]
 pub enum StaleStore {
     #[error(
-        "more than half of the nodes have seen newer commits ({claims}) than the store {path} has (serial {serial}): it is an old or a damaged copy. \
-         Restore a newer backup (muster-masterd --restore FILE). To go on with the older configuration, stop the daemon, run muster-masterd --accept-loss, and start it"
+        "more than half of the nodes have seen newer commits ({claims}) than the store {path} has (serial \
+         {serial}): it is out of date or damaged. Restore a newer backup (muster-masterd --restore FILE). To \
+         continue with the older configuration, stop the daemon, run muster-masterd --accept-loss, and start it"
     )]
     Serial { claims: String, serial: u64, path: String },
     #[error(
-        "more than half of the nodes refuse this master, since they have seen a newer one ({claims}), and the store {path} is in epoch {epoch}: \
-         it is an old or a damaged copy, or another master has taken over. Restore a newer backup (muster-masterd --restore FILE). If no other master runs, you can go on \
-         with the older configuration: stop the daemon, run muster-masterd --accept-loss, and start it"
+        "more than half of the nodes reject this master because they have seen a newer one ({claims}), and the \
+         store {path} is in epoch {epoch}: it is out of date or damaged, or another master has taken over. Restore \
+         a newer backup (muster-masterd --restore FILE). If no other master runs, you can continue with the older \
+         configuration: stop the daemon, run muster-masterd --accept-loss, and start it"
     )]
     Epoch { claims: String, epoch: u64, path: String },
 }
@@ -48,10 +50,14 @@ fn online_count(cluster: &Cluster) -> usize {
     cluster.nodes.values().filter(|node| !node.offline).count()
 }
 
-/// `node1: epoch 7, node3: epoch 9`.
+/// Groups the nodes by the value that they claim: `node1, node2: epoch 7; node3: epoch 9`.
 fn listed(claims: &Claims, what: &str) -> String {
-    let each = claims.iter().map(|(node, seen)| format!("{node}: {what} {seen}"));
-    each.collect::<Vec<_>>().join(", ")
+    let mut by_value: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+    for (node, seen) in claims {
+        by_value.entry(*seen).or_default().push(node.as_str());
+    }
+    let each = by_value.iter().map(|(seen, nodes)| format!("{}: {what} {seen}", nodes.join(", ")));
+    each.collect::<Vec<_>>().join("; ")
 }
 
 /// Whether more than half of the nodes obey a newer master.
@@ -63,9 +69,10 @@ pub(crate) fn is_refused(nodes: &NodeRegistry, cluster: &Cluster) -> bool {
 pub(crate) fn why_no_jobs(nodes: &NodeRegistry, cluster: &Cluster) -> Option<String> {
     is_refused(nodes, cluster).then(|| {
         format!(
-            "this master takes no jobs, because more than half of the nodes obey a newer one ({}); if another master runs, this host's \
-             configuration is out of date: to replace it, run on that master: gnt-node modify --master-candidate yes {}; if no other master runs, \
-             run as root on each of these hosts: {TRUST_COMMAND}",
+            "this master accepts no jobs because more than half of the nodes obey a newer one ({}); if another \
+             master runs, this host's configuration is out of date: to replace it, run on that master: gnt-node \
+             modify --master-candidate yes {}; if no other master runs, run as root on each of these hosts: \
+             {TRUST_COMMAND}",
             listed(&claims(cluster, |node| nodes.newer_epoch(node)), "epoch"),
             nodes.local().name()
         )
@@ -98,7 +105,7 @@ pub(crate) async fn check_at_start<E: From<StaleStore>>(
         if !accept_loss {
             return Err(stale.into());
         }
-        tracing::warn!("this is accepted: {stale}");
+        tracing::warn!("continuing because of --accept-loss: {stale}");
         let obeying = greeted.values().filter(|answer| answer.is_ok()).count();
         let seen = epoch_to_pass(epoch, &claims, obeying, online_count(cluster));
         if seen.is_some_and(|seen| seen < epoch) {
@@ -134,7 +141,7 @@ fn check_serials(
 ) -> Result<bool, StaleStore> {
     let claims = claims(cluster, |node| greeted.get(node)?.as_ref().ok()?.newer_serial());
     for (node, seen) in &claims {
-        tracing::warn!(%node, seen, serial = cluster.serial, "a node has seen newer commits than the store has: commits may be lost");
+        tracing::warn!(%node, seen, serial = cluster.serial, "a node has seen newer commits than the store has: commits may have been lost");
     }
     if !are_believed(cluster, &claims) {
         return Ok(false);
@@ -147,7 +154,7 @@ fn check_serials(
     if !accept_loss {
         return Err(stale);
     }
-    tracing::warn!("this is accepted: {stale}");
+    tracing::warn!("continuing because of --accept-loss: {stale}");
     Ok(true)
 }
 

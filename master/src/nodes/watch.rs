@@ -149,8 +149,8 @@ impl NodeClient {
         let error = |status| self.inner.shared.error_after(link.idle(), &status);
         let state = states.message().await.map_err(error)?;
         // A daemon that ends the stream is about to end itself.
-        let state =
-            state.ok_or_else(|| CallError::NotReached("connection lost: the answer broke off".to_owned()))?;
+        let state = state
+            .ok_or_else(|| CallError::NotReached("connection lost: the response was cut off".to_owned()))?;
         let state = Arc::new(state);
         link.answered();
         let old = {

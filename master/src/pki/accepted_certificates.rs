@@ -102,7 +102,7 @@ impl AcceptedCertificates {
             let issued: Issued = decode(key, text)?;
             let fingerprint = key[keys::ISSUED.len()..].parse::<Fingerprint>();
             let (Ok(fingerprint), Ok(identity)) = (fingerprint, issued.identity.parse::<Identity>()) else {
-                tracing::warn!(key, "a record of a certificate that can't be read is dropped");
+                tracing::warn!(key, "dropping an unreadable certificate record");
                 stale.push(key.clone());
                 continue;
             };
@@ -234,7 +234,7 @@ impl AcceptedCertificates {
         };
         while let Some(fingerprint) = gone.pop_first() {
             let closed = self.connections.close(&fingerprint);
-            tracing::info!(%fingerprint, closed, "a certificate is not accepted any more");
+            tracing::info!(%fingerprint, closed, "a certificate is no longer accepted");
         }
     }
 }
@@ -247,7 +247,7 @@ impl Admission for AcceptedCertificates {
         };
         match holders.values().any(|holder| *holder == certificate.identity) {
             true => Ok(certificate.identity.role()),
-            false => Err("the cluster knows this certificate as another holder's".into()),
+            false => Err("this certificate is registered to another holder".into()),
         }
     }
 

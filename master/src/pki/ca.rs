@@ -71,7 +71,7 @@ impl KeyManager {
         now_ms: u64,
     ) -> Result<Option<String>, KeyError> {
         if !may_have_data_certificate(node) {
-            tracing::warn!(%node, "a node of this name gets no data certificate: it would pass for a master");
+            tracing::warn!(%node, "not issuing a data certificate: a node with this name could pass for a master");
             return Ok(None);
         }
         let held = self.held()?;

@@ -38,13 +38,13 @@ pub enum KeyError {
     #[error(transparent)]
     Pki(#[from] PkiError),
     /// There is no cluster.
-    #[error("there are no keys of a cluster on this host: it is not the master of one")]
+    #[error("this host has no cluster keys: it is not the master of a cluster")]
     None,
     /// The master's own certificate is not usable.
-    #[error("the master's own certificate can't be used")]
+    #[error("cannot use the master's own certificate")]
     Own(#[from] TlsError),
     /// The record can't be read.
-    #[error("the cluster's keys can't be read")]
+    #[error("cannot read the cluster's keys")]
     Value(#[from] ValueError),
     /// A record could not be written.
     #[error(transparent)]

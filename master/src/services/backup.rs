@@ -58,7 +58,7 @@ impl BackupService for Backups {
     async fn backup(&self, _: Request<v1::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         self.handle.cluster()?;
         let turn = TURN.try_lock().map_err(|_| {
-            Status::resource_exhausted("another backup is being made; try again when it is done")
+            Status::resource_exhausted("another backup is in progress; try again when it has finished")
         })?;
         self.handle.store_is_written().await?;
         let path = self.store.clone();
@@ -75,7 +75,7 @@ impl BackupService for Backups {
             }
             drop(turn);
         });
-        tracing::info!(serial = cluster.serial, "a backup is sent");
+        tracing::info!(serial = cluster.serial, "sending a backup");
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
 
@@ -87,11 +87,11 @@ impl BackupService for Backups {
         let caller = Peer::of(&request)?;
         if !matches!(caller, Peer::Unix { .. }) {
             return Err(Status::failed_precondition(format!(
-                "the cluster's keys are given out on the master's own host only: run this on {}, as root",
+                "the cluster's keys can be exported only on the master's host: run this on {}, as root",
                 cluster.master
             )));
         }
-        tracing::warn!(%caller, "the cluster's keys are exported");
+        tracing::warn!(%caller, "exporting the cluster's keys");
         let text = self.keys.export().await.map_err(internal)?;
         Ok(Response::new(v1::ExportKeysResponse { text, cluster_name: cluster.name.to_string() }))
     }

@@ -56,7 +56,7 @@ pub(crate) fn check(peer: &Peer, submitter: Submitter, what: &str) -> Result<(),
         ))),
         Submitter::Local if admin && local => Ok(()),
         Submitter::Local => Err(Status::permission_denied(format!(
-            "{what} must be asked for on the host itself, by root or the daemon's user"
+            "{what} must be requested on the host itself, by root or the daemon's user"
         ))),
     }
 }

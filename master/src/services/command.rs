@@ -41,7 +41,7 @@ const PART_LIMIT: Duration = Duration::from_secs(30);
 /// A client that sends a file has sent all of it by then: it holds a place of those that there are.
 const RECEIVE_LIMIT: Duration = Duration::from_secs(120);
 /// What is told of a node whose answer is not waited for any more.
-const STOPPING: &str = "the master is stopping, and did not wait for the answer";
+const STOPPING: &str = "the master is stopping, and did not wait for the response";
 
 pub(crate) struct Commands(pub(crate) ClusterHandle);
 
@@ -50,7 +50,7 @@ type Results = ReceiverStream<Result<v1::NodeCommandResult, Status>>;
 fn place() -> Result<SemaphorePermit<'static>, Status> {
     PLACES.try_acquire().map_err(|_| {
         Status::resource_exhausted(format!(
-            "{AT_ONCE_MAX} commands and copies are under way; try again later"
+            "{AT_ONCE_MAX} commands and file copies are already in progress; try again later"
         ))
     })
 }
@@ -71,7 +71,7 @@ fn wanted(cluster: &Cluster, names: &[String]) -> Result<Vec<Node>, Status> {
 fn command_limit(timeout_ms: Option<u64>) -> Result<Duration, Status> {
     let limit = timeout_ms.map_or(COMMAND_LIMIT_DEFAULT, Duration::from_millis);
     if limit.is_zero() || limit > COMMAND_LIMIT_MAX {
-        return Err(Status::invalid_argument("a command's time limit is at least 1 ms and at most 1 hour"));
+        return Err(Status::invalid_argument("a command's timeout must be between 1 ms and 1 hour"));
     }
     Ok(limit)
 }
@@ -95,19 +95,20 @@ impl CommandService for Commands {
         self.0.confirm().await?;
         let limit = command_limit(timeout_ms)?;
         if argv.is_empty() {
-            return Err(Status::invalid_argument("there is no program"));
+            return Err(Status::invalid_argument("no program was given"));
         }
         if !cluster.allowed.command(&argv) {
-            tracing::warn!(user, ?argv, "a command was refused: it is not among those that are allowed");
+            tracing::warn!(user, ?argv, "refused a command that is not on the allow list");
             return Err(Status::failed_precondition(format!(
-                "the command \"{}\" is not among those that are allowed on nodes; an admin adds it: gnt-cluster modify --allow-command",
+                "the command \"{}\" is not allowed on nodes; to allow it, an admin can run: gnt-cluster modify \
+                 --allow-command",
                 line(&argv)
             )));
         }
         let nodes = wanted(&cluster, &nodes)?;
         let permit = place()?;
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        tracing::info!(user, ?argv, ?names, "a command is run on nodes");
+        tracing::info!(user, ?argv, ?names, "running a command on nodes");
         // With room for all: a client that does not read holds no place for longer than its command takes.
         let (results, stream) = mpsc::channel(nodes.len().max(1));
         let handle = self.0.clone();
@@ -139,7 +140,7 @@ impl CommandService for Commands {
     ) -> Result<Response<v1::CopyFileResponse>, Status> {
         let user = self.user(Peer::of(&request)?);
         let mut parts = request.into_inner();
-        let no_start = || Status::invalid_argument("the first message describes the file");
+        let no_start = || Status::invalid_argument("the first message must describe the file");
         let Some(Part::Start(start)) = next_part(&mut parts).await? else { return Err(no_start()) };
         let file = start.file.ok_or_else(no_start)?;
         let cluster = self.0.cluster()?;
@@ -147,17 +148,17 @@ impl CommandService for Commands {
         let path = file.path.parse::<FilePath>();
         let path = path.map_err(|error: NodeAccessError| Status::invalid_argument(error.to_string()))?;
         if !cluster.allowed.file(&path) {
-            tracing::warn!(user, %path, "a copy was refused: the file is not among those that are allowed");
+            tracing::warn!(user, %path, "refused to copy a file that is not on the allow list");
             return Err(Status::failed_precondition(format!(
-                "the file {path} is not among those that are copied to nodes; an admin adds it: gnt-cluster modify --allow-file"
+                "the file {path} may not be copied to nodes; to allow it, an admin can run: gnt-cluster modify --allow-file"
             )));
         }
         let nodes = wanted(&cluster, &start.nodes)?;
         let _permit = place()?;
         let content = timeout(RECEIVE_LIMIT, receive(&mut parts, file.size)).await;
-        let content = content.map_err(|_| Status::deadline_exceeded("the file did not come in time"))??;
+        let content = content.map_err(|_| Status::deadline_exceeded("timed out waiting for the file"))??;
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        tracing::info!(user, %path, size = file.size, ?names, "a file is copied to nodes");
+        tracing::info!(user, %path, size = file.size, ?names, "copying a file to nodes");
         let sent = Arc::new(SentFile { start: file, content, user });
         let copied = join_all(nodes.iter().map(|node| copy_to(&self.0, node, &sent))).await;
         Ok(Response::new(v1::CopyFileResponse { nodes: copied }))
@@ -175,7 +176,7 @@ async fn run_on(
     let run = async |client: NodeClient| client.run_command(argv, limit, user).await;
     let result = handle.nodes.ask(node, run).await;
     if let Err(why) = &result {
-        tracing::warn!(user, node = %node.name, why, "a node did not answer to a command");
+        tracing::warn!(user, node = %node.name, why, "a node did not respond to a command");
     }
     let result = result.map_or_else(End::Failure, End::Done);
     v1::NodeCommandResult { node: node.name.to_string(), result: Some(result) }
@@ -200,7 +201,7 @@ async fn unless_stopped(
 async fn copy_to(handle: &ClusterHandle, node: &Node, file: &Arc<SentFile>) -> v1::CopyFileResult {
     let copied = handle.nodes.ask(node, async |client: NodeClient| client.put_file(file).await).await;
     if let Err(why) = &copied {
-        tracing::warn!(user = file.user, node = %node.name, why, "a node has not got the file");
+        tracing::warn!(user = file.user, node = %node.name, why, "could not copy the file to a node");
     }
     v1::CopyFileResult { node: node.name.to_string(), failure: copied.err() }
 }
@@ -208,11 +209,12 @@ async fn copy_to(handle: &ClusterHandle, node: &Node, file: &Arc<SentFile>) -> v
 /// The next part of a file.
 async fn next_part(parts: &mut Streaming<v1::CopyFilePart>) -> Result<Option<Part>, Status> {
     let next = timeout(PART_LIMIT, parts.message()).await;
-    let next = next.map_err(|_| Status::invalid_argument("the file's next part did not come in time"))??;
+    let next =
+        next.map_err(|_| Status::invalid_argument("timed out waiting for the next part of the file"))??;
     match next {
         None => Ok(None),
         Some(v1::CopyFilePart { part: Some(part) }) => Ok(Some(part)),
-        Some(v1::CopyFilePart { part: None }) => Err(Status::invalid_argument("a part is empty")),
+        Some(v1::CopyFilePart { part: None }) => Err(Status::invalid_argument("a part of the file is empty")),
     }
 }
 
@@ -222,14 +224,16 @@ async fn receive(parts: &mut Streaming<v1::CopyFilePart>, size: u64) -> Result<V
     let size = size.ok_or_else(|| Status::invalid_argument("the file is larger than 16 MiB"))?;
     let mut content = Vec::with_capacity(size);
     while let Some(part) = next_part(parts).await? {
-        let Part::Data(data) = part else { return Err(Status::invalid_argument("the file begins twice")) };
+        let Part::Data(data) = part else {
+            return Err(Status::invalid_argument("the file's description was sent twice"));
+        };
         if content.len() + data.len() > size {
-            return Err(Status::invalid_argument("the file is larger than it was said to be"));
+            return Err(Status::invalid_argument("the file is larger than its declared size"));
         }
         content.extend(data);
     }
     if content.len() != size {
-        return Err(Status::invalid_argument("the file is smaller than it was said to be"));
+        return Err(Status::invalid_argument("the file is smaller than its declared size"));
     }
     Ok(content)
 }

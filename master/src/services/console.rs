@@ -30,18 +30,18 @@ pub(super) async fn open(
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
     let permit = CONSOLES.try_acquire().map_err(|_| {
-        Status::resource_exhausted(format!("{CONSOLES_MAX} consoles are open already; try again later"))
+        Status::resource_exhausted(format!("{CONSOLES_MAX} consoles are already open; try again later"))
     })?;
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("no instance was named in time"))??;
+    let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the instance name"))??;
     let Some(v1::InstanceConsoleInput { input: Some(Input::Instance(name)) }) = first else {
-        return Err(Status::invalid_argument("the first message names the instance"));
+        return Err(Status::invalid_argument("the first message must name the instance"));
     };
     let instance = find(handle, &name)?;
     let node = handle.nodes.node(&instance.primary).map_err(|error| refused(&instance, error))?;
     let output = node.console(instance.uuid, typed(inputs)).await;
     let output = output.map_err(|error| refused(&instance, error))?;
-    tracing::info!(instance = %instance.name, node = %instance.primary, "a console is open");
+    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a console");
     let stopped = handle.stop.clone().cancelled_owned();
     Ok(Box::pin(output.take_until(stopped).map(held_by(permit))))
 }

@@ -163,7 +163,7 @@ async fn listings(
             Some(node) => node_hooks(handle, node).await,
             None => v1::NodeHooks {
                 node: name.to_string(),
-                not_reached: Some("it is not in the cluster yet, so that it can't be asked".to_owned()),
+                not_reached: Some("it is not in the cluster yet, so it cannot be queried".to_owned()),
                 ..v1::NodeHooks::default()
             },
         };

@@ -76,7 +76,7 @@ async fn search_now(
     let limit = match usize::try_from(request.limit).unwrap_or(ROWS_MAX) {
         0 => ROWS_DEFAULT,
         limit if limit > ROWS_MAX => {
-            return Err(Status::invalid_argument(format!("at most {ROWS_MAX} rows can be asked for")));
+            return Err(Status::invalid_argument(format!("at most {ROWS_MAX} rows can be requested")));
         }
         limit => limit,
     };
@@ -103,7 +103,7 @@ async fn search_now(
     let unknown =
         if found.runs.is_empty() { node.and_then(|node| unknown_node(handle, &node)) } else { None };
     let damaged = (passed_over > 0).then(|| {
-        format!("{passed_over} records of jobs can't be read and are left out; the master's log names them")
+        format!("{passed_over} job records are unreadable and were skipped; the master's log lists them")
     });
     Ok(v1::ListHookRunsResponse {
         runs: found.runs.into_iter().map(Into::into).collect(),
@@ -124,7 +124,7 @@ fn unknown_node(handle: &ClusterHandle, node: &NodeName) -> Option<String> {
     }
     let near = nearest(node.as_str(), cluster.nodes.keys().map(NodeName::as_str));
     let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-    Some(format!("there is no node {node} now{near}"))
+    Some(format!("there is currently no node {node}{near}"))
 }
 
 struct Bounds {

@@ -56,11 +56,11 @@ impl HookRunsService for HookRuns {
         let cluster = self.handle.cluster()?;
         self.handle.confirm().await?;
         if script.is_empty() || script.contains('/') {
-            return Err(Status::invalid_argument("a script is named by its file name in its directory"));
+            return Err(Status::invalid_argument("specify the script by its file name within its directory"));
         }
         let node: &Node = nodes_named(&cluster, std::slice::from_ref(&node))?.remove(0);
         if node.offline {
-            let text = format!("node {} is marked offline: nothing is run there", node.name);
+            let text = format!("node {} is marked offline: cannot run scripts there", node.name);
             return Err(Status::failed_precondition(text));
         }
         let job = self.job(job_id).await?;
@@ -69,9 +69,9 @@ impl HookRunsService for HookRuns {
         let client =
             self.handle.nodes.node(&node.name).map_err(|error| told(&node.name.to_string(), error))?;
         let place = PLACES.try_acquire().map_err(|_| {
-            Status::resource_exhausted("too many commands are under way on nodes; try again later")
+            Status::resource_exhausted("too many commands are in progress on nodes; try again later")
         })?;
-        tracing::info!(user, node = %node.name, directory, script, job = job_id, "a hook script is run again");
+        tracing::info!(user, node = %node.name, directory, script, job = job_id, "re-running a hook script");
         let begun = v1::RunAgainBegun {
             job_summary: job.summary(),
             phase: v1::HookPhase::from(again.phase).into(),
@@ -133,10 +133,10 @@ fn notes(job: &Job, again: &HookRerun, node: &Node, directory: &str) -> Vec<Stri
     let mut notes = Vec::new();
     if !again.nodes.contains(&node.name) {
         let id = job.id();
-        notes.push(format!("job {id} did not run {directory} on {}; it is run there anyway", node.name));
+        notes.push(format!("job {id} did not run {directory} on {}; running it there anyway", node.name));
     }
     if !job.done() {
-        notes.push(format!("job {} is not over yet", job.id()));
+        notes.push(format!("job {} has not finished yet", job.id()));
     }
     notes
 }
@@ -148,7 +148,7 @@ fn event(event: Event) -> v1::RunAgainEvent {
 fn told(node: &str, error: CallError) -> Status {
     match error {
         CallError::NotReached(why) => {
-            Status::failed_precondition(format!("node {node} could not be reached: {why}"))
+            Status::failed_precondition(format!("node {node} is unreachable: {why}"))
         }
         CallError::Incompatible(why) => Status::failed_precondition(why),
         CallError::Refused { code, message, .. } => Status::new(code, format!("{node}: {message}")),
@@ -187,7 +187,7 @@ impl Run {
             // Nobody waits for it any more.
             let call_id = std::slice::from_ref(&run.call_id);
             if let Err(error) = self.handle.nodes.end_job(&node, run.job, call_id).await {
-                tracing::warn!(%node, script = self.script, %error, "could not end a script that was run again");
+                tracing::warn!(%node, script = self.script, %error, "could not terminate a re-run script");
             }
             return;
         };
@@ -262,6 +262,6 @@ mod tests {
         // Not "unavailable": that is said of a master.
         let silent = told("node2", CallError::NotReached("connection refused".to_owned()));
         assert_eq!(silent.code(), tonic::Code::FailedPrecondition);
-        assert_eq!(silent.message(), "node node2 could not be reached: connection refused");
+        assert_eq!(silent.message(), "node node2 is unreachable: connection refused");
     }
 }

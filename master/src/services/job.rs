@@ -109,7 +109,7 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::ArchiveJobsResponse>, Status> {
         let v1::ArchiveJobsRequest { ids, older_than_ms } = request.into_inner();
         if ids.is_empty() == older_than_ms.is_none() || ids.len() > ARCHIVE_IDS_MAX {
-            let right = format!("either 1 to {ARCHIVE_IDS_MAX} ids or older_than_ms is expected");
+            let right = format!("expected either 1 to {ARCHIVE_IDS_MAX} ids or older_than_ms");
             return Err(Status::invalid_argument(right));
         }
         let which = older_than_ms.map_or(ArchiveWhich::Ids(ids), ArchiveWhich::OlderThan);

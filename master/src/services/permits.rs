@@ -30,8 +30,9 @@ pub(super) async fn in_turn<T: Send + 'static>(
 
 async fn turn_within(places: &Semaphore, limit: Duration) -> Result<SemaphorePermit<'_>, Status> {
     let turn = timeout(limit, places.acquire()).await;
-    let turn =
-        turn.map_err(|_| Status::resource_exhausted("too many others are asking for this; try again later"))?;
+    let turn = turn.map_err(|_| {
+        Status::resource_exhausted("too many requests of this kind are in progress; try again later")
+    })?;
     turn.map_err(|error| Status::internal(error.to_string()))
 }
 

@@ -60,7 +60,7 @@ async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsStore, op: &Op)
     handle.check_takes_jobs()?;
     let Some(cluster) = handle.view.cluster() else { return Ok(()) };
     if let Op::ClusterInit(_) = op {
-        let text = format!("this host is the master of cluster {} already", cluster.name);
+        let text = format!("this host is already the master of cluster {}", cluster.name);
         return Err(Status::failed_precondition(text));
     }
     let children = follow_ups(handle, &cluster, op);
@@ -107,14 +107,17 @@ async fn check_silent(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) ->
             Ok(_) => {}
             Err(CallError::NotReached(why)) => {
                 return Err(Status::failed_precondition(format!(
-                    "{name} does not answer and is needed for this: {why}; if its host is down: gnt-node modify --offline yes {name}"
+                    "{name} is needed for this operation, but is unreachable: {why}; if its host is down: gnt-node \
+                     modify --offline yes {name}"
                 )));
             }
             Err(CallError::Incompatible(why)) => {
-                return Err(Status::failed_precondition(format!("{name} is needed for this, but {why}")));
+                return Err(Status::failed_precondition(format!(
+                    "{name} is needed for this operation, but {why}"
+                )));
             }
             Err(CallError::Refused { message, .. }) => {
-                let text = format!("{name} is needed for this, and refuses this master: {message}");
+                let text = format!("{name} is needed for this operation, but rejects this master: {message}");
                 return Err(Status::failed_precondition(text));
             }
         }
@@ -132,8 +135,8 @@ async fn check_disks(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) -> 
         let Some(Ok(state)) = live.remove(node) else { continue };
         if !state.disk_templates.iter().any(|kept| kept == template.as_str()) {
             return Err(Status::failed_precondition(format!(
-                "{node} keeps no disks of the template {}: name the directory that all nodes see as shared_storage_dir in \
-                 its configuration file, and restart its daemon",
+                "{node} cannot store disks of the template {}: in its configuration file, set shared_storage_dir to \
+                 the directory that all nodes share, and restart its daemon",
                 template.as_str()
             )));
         }
@@ -233,7 +236,7 @@ async fn check_os(handle: &ClusterHandle, node: &NodeName, os: &OsName) -> Resul
     let known = listed.oses.iter().find(|known| known.name == os.as_str());
     let why = match known.map(|known| &known.problem) {
         Some(None) => return Ok(()),
-        Some(Some(problem)) => format!("OS definition {os} can't be used on {node}: {problem}"),
+        Some(Some(problem)) => format!("cannot use OS definition {os} on {node}: {problem}"),
         None => {
             let names = listed.oses.iter().map(|known| known.name.as_str());
             let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
@@ -259,7 +262,7 @@ async fn check_host(
     let Some(Ok(state)) = live.remove(node) else { return Ok(()) };
     match state.host.clone().map(node_facts).as_ref().and_then(lacks) {
         Some(lacking) => {
-            Err(Status::failed_precondition(format!("{node} lacks what instances need: {lacking}")))
+            Err(Status::failed_precondition(format!("{node} cannot run instances: it lacks {lacking}")))
         }
         None => Ok(()),
     }

@@ -110,9 +110,9 @@ pub(super) fn without_replaced(mut batches: Vec<Batch>) -> Vec<Batch> {
 }
 
 /// The way out of damage, as error messages name it.
-pub(super) const RESTORE: &str = "if other master candidates have the configuration, get a new copy: stop muster-masterd, delete the directory of \
-     this file, start muster-masterd, and run on the master: gnt-node modify --master-candidate yes NODE; if not, restore a backup: \
-     muster-masterd --restore FILE";
+pub(super) const RESTORE: &str = "if other master candidates have the configuration, get a new store replica: stop muster-masterd, delete the \
+    directory of this file, start muster-masterd, and run on the master: gnt-node modify --master-candidate yes NODE; \
+    if not, restore a backup: muster-masterd --restore FILE";
 
 /// A member whose log is gone can't go on; one that could not read it now can.
 fn advice(error: &ReplicaError) -> String {
@@ -148,12 +148,12 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The file has another purpose.
-    #[error("{path} is not a store of Muster: {RESTORE}")]
+    #[error("{path} is not a Muster store: {RESTORE}")]
     NotAStore { path: PathBuf },
     /// Written by a newer version of this program.
     #[error(
-        "the store {path} has format {found}, and this program knows formats up to {known}: \
-         start the newer version again, or restore a backup that this version made"
+        "the store {path} has format {found}, but this program supports formats up to {known}: start the newer \
+         version again, or restore a backup created by this version"
     )]
     Newer {
         path: PathBuf,
@@ -168,10 +168,10 @@ pub enum StoreError {
     #[error("the store {path} is damaged ({what}): {RESTORE}")]
     Damaged { path: PathBuf, what: String },
     /// Somebody put a file there by hand, or removed the log.
-    #[error("there is no log beside the store {path}, so the store may be out of date: {RESTORE}")]
+    #[error("there is no Raft log next to the store {path}, so the store may be out of date: {RESTORE}")]
     NoLog { path: PathBuf },
     /// The log that all master candidates keep, or this one's part in it.
-    #[error("this host's copy of the configuration can't be used{advice}", advice = advice(.0))]
+    #[error("cannot use this host's store replica{advice}", advice = advice(.0))]
     Replica(#[from] ReplicaError),
     /// Nobody knows whether the batch is committed.
     #[error("a commit did not reach a majority of the master candidates")]

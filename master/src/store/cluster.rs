@@ -35,7 +35,7 @@ pub enum ClusterRecordError {
     #[error("record {0} contains an object with another name")]
     WrongKey(String),
     /// There is a part of a cluster without the cluster.
-    #[error("there is a record {0}, but no record of the cluster")]
+    #[error("record {0} exists, but the cluster record is missing")]
     NoCluster(String),
 }
 

@@ -56,13 +56,13 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
 /// Makes an empty file that only its owner may read.
 pub(super) fn make_private(path: &Path) -> Result<(), StoreError> {
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    Ok(made.map(drop).map_err(failed("make", path))?)
+    Ok(made.map(drop).map_err(failed("create", path))?)
 }
 
 /// Gives a finished file its name, replacing what has it; whole and durable, or not at all.
 pub(super) fn publish(from: &Path, to: &Path) -> Result<(), StoreError> {
     File::open(from).and_then(|file| file.sync_all()).map_err(failed("write", to))?;
-    fs::rename(from, to).map_err(failed("put into place", to))?;
+    fs::rename(from, to).map_err(failed("install", to))?;
     sync_directory(to)
 }
 

@@ -101,6 +101,6 @@ fn compare(what: &str, written: (u64, &Sum), counted: (u64, &Sum)) -> Result<(),
     }
     match written.1 == counted.1 {
         true => Ok(()),
-        false => Err(format!("its {what} are not all of the same state")),
+        false => Err(format!("its {what} do not match their recorded checksum")),
     }
 }

@@ -29,7 +29,7 @@ impl ArchivedJobs {
     /// When the file can't be opened.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let there = path.try_exists();
-        let there = there.map_err(failed("look for", path))?;
+        let there = there.map_err(failed("check for", path))?;
         let store = if there { Some(Reader::open(path)?) } else { None };
         // Behind all keys of jobs.
         let below = format!("{}~", keys::JOB);
@@ -81,7 +81,7 @@ impl ArchivedJobs {
                 Some(job) => self.page.push(job),
                 None => {
                     self.passed_over += 1;
-                    tracing::warn!(key, "an archived job can't be read and is left out of a search");
+                    tracing::warn!(key, "skipping an unreadable archived job in a search");
                 }
             }
         }

@@ -33,7 +33,7 @@ impl StoreMachine {
 
     /// Opens the store as a program that knows this format does.
     pub(super) fn open_as(path: &Path, format: Format) -> Result<Self, StoreError> {
-        let there = path.try_exists().map_err(muster_host::failed("look for", path))?;
+        let there = path.try_exists().map_err(muster_host::failed("check for", path))?;
         let store = there.then(|| SqliteStore::open_as(path, &format)).transpose()?;
         Ok(Self { path: path.to_owned(), format, store })
     }
@@ -83,7 +83,10 @@ fn batch_of(entry: &[u8], format: &Format) -> io::Result<Batch> {
     NewerFormat::check("an entry of the Raft log", found, format.version).map_err(io::Error::other)?;
     let (size, compressed) = lz4_flex::block::uncompressed_size(entry).map_err(io::Error::other)?;
     if size / EXPANSION_MAX > compressed.len() {
-        return Err(io::Error::other(format!("{size} bytes can't be in {}", compressed.len())));
+        return Err(io::Error::other(format!(
+            "{size} bytes cannot be decompressed from {} bytes",
+            compressed.len()
+        )));
     }
     let bytes = lz4_flex::decompress(compressed, size).map_err(io::Error::other)?;
     match postcard::take_from_bytes(&bytes).map_err(io::Error::other)? {

@@ -49,7 +49,7 @@ const NAMES_MAX: u32 = 100;
 #[non_exhaustive]
 pub enum RestoreError {
     /// The file is not a whole backup.
-    #[error("{file} can't be restored: {reason}; the store was not touched")]
+    #[error("cannot restore {file}: {reason}; the store was not changed")]
     Unusable {
         file: PathBuf,
         /// What is wrong with it.
@@ -146,7 +146,7 @@ fn prepare(copy: &Path, file: &Path) -> Result<(Contents, Found), RestoreError> 
     let contents = contents.and_then(|contents| migrated(copy, contents));
     let contents = contents.map_err(|error| unusable(reason(error)))?;
     let found = read(&contents.records).map_err(|error| unusable(error_chain(&error)))?;
-    let found = found.ok_or_else(|| unusable("it holds no cluster".to_owned()))?;
+    let found = found.ok_or_else(|| unusable("it contains no cluster".to_owned()))?;
     Ok((contents, found))
 }
 
@@ -168,7 +168,8 @@ fn read(records: &Records) -> Result<Option<Found>, ClusterRecordError> {
 fn copy_file(from: &Path, to: &Path) -> Result<(), RestoreError> {
     let mut source = fs::File::open(from).map_err(failed("open", from))?;
     let mut options = OpenOptions::new();
-    let mut target = options.write(true).create_new(true).mode(0o600).open(to).map_err(failed("make", to))?;
+    let mut target =
+        options.write(true).create_new(true).mode(0o600).open(to).map_err(failed("create", to))?;
     io::copy(&mut source, &mut target).map_err(failed("copy", from))?;
     Ok(target.sync_all().map_err(failed("write", to))?)
 }
@@ -188,9 +189,9 @@ fn merge_log(path: &Path) -> Result<(), StoreError> {
 /// What is wrong with a file, without the path of the copy and without the advice to restore a backup.
 fn reason(error: StoreError) -> String {
     match error {
-        StoreError::NotAStore { .. } => "it is not a store of Muster".to_owned(),
+        StoreError::NotAStore { .. } => "it is not a Muster store".to_owned(),
         StoreError::Newer { found, known, .. } => {
-            format!("it has format {found}, and this program knows formats up to {known}")
+            format!("it has format {found}, but this program supports formats up to {known}")
         }
         StoreError::DamagedRecord { key, .. } => format!("its record {key} is damaged"),
         StoreError::Damaged { what, .. } => format!("it is damaged ({what})"),
@@ -238,7 +239,7 @@ pub(crate) fn set_aside(store: &Path, moment: &str) -> Result<Option<PathBuf>, S
         number => beside(store, &format!("{SUFFIX_EARLIER}{moment}.{number}")),
     });
     let free = |name: &PathBuf| !parts().any(|suffix| beside(name, suffix).exists());
-    let none = || failed("find a name to keep", store)(io::ErrorKind::AlreadyExists);
+    let none = || failed("find an unused name to keep", store)(io::ErrorKind::AlreadyExists);
     let kept = names.into_iter().find(free).ok_or_else(none)?;
     for suffix in parts() {
         let (from, to) = (beside(store, suffix), beside(&kept, suffix));

@@ -106,14 +106,14 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
 
     let before = (names(path.parent().unwrap()), fs::read(&path).unwrap());
     for (bytes, reason) in [
-        (Vec::new(), "it is not a store of Muster"),
-        (b"# a configuration file, longer than any header".to_vec(), "it is not a store of Muster"),
+        (Vec::new(), "it is not a Muster store"),
+        (b"# a configuration file, longer than any header".to_vec(), "it is not a Muster store"),
         (whole[..whole.len() / 2].to_vec(), "it is damaged"),
         (whole[..4096].to_vec(), "it is damaged"),
         (flipped("192.0.2."), "is damaged"),
         (flipped("an archived job"), "its record job/00000000000000000001 is damaged"),
-        (fs::read(&newer).unwrap(), "it has format 9, and this program knows formats up to 3"),
-        (fs::read(&none).unwrap(), "it holds no cluster"),
+        (fs::read(&newer).unwrap(), "it has format 9, but this program supports formats up to 3"),
+        (fs::read(&none).unwrap(), "it contains no cluster"),
     ] {
         fs::write(&file, bytes).unwrap();
         let error = restore(&path, &file, "now", 0, any)
@@ -121,7 +121,7 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
             .unwrap_or_else(|| panic!("restored: {reason}"))
             .to_string();
         assert!(error.contains(&file.display().to_string()) && error.contains(reason), "{reason}: {error}");
-        assert!(error.ends_with("the store was not touched"), "{error}");
+        assert!(error.ends_with("the store was not changed"), "{error}");
     }
     fs::write(&file, &whole).unwrap();
     let error =

@@ -41,7 +41,7 @@ impl SqliteStore {
         let new = beside(path, ".new");
         remove_database(&new)?;
         make_private(&new)?;
-        let error = |source| sqlite_error("make", &new, source);
+        let error = |source| sqlite_error("create", &new, source);
         let mut connection = Connection::open_with_flags(&new, open_flags()).map_err(error)?;
         connection.execute_batch("PRAGMA synchronous = FULL").map_err(error)?;
         let transaction = connection.transaction().map_err(error)?;

@@ -171,7 +171,7 @@ fn a_record_that_was_taken_away_or_put_back_is_found() {
     );
     with_shell(&path, &format!("{attach} WHERE key <> 'meta'"));
     let error = SqliteStore::open(&path).unwrap().load().unwrap_err().to_string();
-    assert!(error.contains("not all of the same state"), "{error}");
+    assert!(error.contains("do not match their recorded checksum"), "{error}");
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn an_entry_that_claims_to_be_large_takes_no_memory() {
     // The size follows the magic number and the format.
     entry[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = machine.apply(&[entry], b"at 1").unwrap_err();
-    assert!(error.to_string().starts_with("4294967295 bytes can't be in"), "{error}");
+    assert!(error.to_string().starts_with("4294967295 bytes cannot be decompressed from"), "{error}");
 }
 
 #[test]
@@ -385,7 +385,7 @@ fn records_that_do_not_fit_together_are_refused() {
     let name = NodeName::parse("node9").unwrap();
     let alone: Records = [(keys::node(&name), encode(&node("node9")))].into();
     let error = cluster_from(&alone).unwrap_err();
-    assert_eq!(error.to_string(), "there is a record node/node9, but no record of the cluster");
+    assert_eq!(error.to_string(), "record node/node9 exists, but the cluster record is missing");
     let batch = records_of(Some(&cluster()), [&ConfigPart::All]);
     let mut moved: Records = batch.puts.into_iter().collect();
     moved.insert(keys::node(&name), encode(&node("node8")));

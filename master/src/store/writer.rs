@@ -4,7 +4,7 @@ use super::batch::Batch;
 
 /// The driver is ending; whether the records were written is for the next start to find out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the master is stopping; nothing more is recorded")]
+#[error("the master is stopping and accepts no more writes")]
 pub struct WriteError;
 
 /// Has records written by whoever owns the store.

@@ -62,7 +62,7 @@ pub(super) fn check_commits(store: &Path) -> Result<(), UpgradeError> {
     let found = Reader::open(store)?.commits()?;
     match noted.filter(|noted| *noted > found) {
         Some(noted) => {
-            let what = format!("it has {found} commits, and had {noted}");
+            let what = format!("it has {found} commits, but {noted} were recorded");
             Err(StoreError::Damaged { path: store.to_owned(), what }.into())
         }
         None => Ok(()),

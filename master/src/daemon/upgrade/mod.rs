@@ -51,7 +51,7 @@ pub enum UpgradeError {
 pub(crate) fn run(config: &Config) -> Result<(), UpgradeError> {
     let (directory, store) = (config.master_dir(), config.store());
     let _lock = DirectoryLock::take(&directory)?;
-    if !store.try_exists().map_err(failed("look for", &store))? {
+    if !store.try_exists().map_err(failed("check for", &store))? {
         return Ok(());
     }
     match stored_format(&store)? {
@@ -87,9 +87,12 @@ fn migrate(directory: &Path, store: &Path, from: u32) -> Result<(), UpgradeError
         Ok::<_, UpgradeError>(batch)
     })?;
     tracing::info!(from, to = FORMAT_VERSION, copy = %copy.display(), "migrated the store");
-    for node in others {
+    let others: Vec<String> = others.iter().map(ToString::to_string).collect();
+    if !others.is_empty() {
         tracing::warn!(
-            "{node} has no copy of the configuration yet; once it is upgraded, run: gnt-node modify --master-candidate yes {node}"
+            "these master candidates have no store replica yet: {}; once each is upgraded, run: \
+             gnt-node modify --master-candidate yes NODE",
+            others.join(", ")
         );
     }
     Ok(())

@@ -41,7 +41,7 @@ pub(super) fn collect(
 ) -> Result<impl Stream<Item = Result<CollectEvent, Status>> + Send + use<>, Status> {
     let permit = enrolment.collects.clone().try_acquire_owned();
     let permit = permit
-        .map_err(|_| Status::resource_exhausted(format!("{COLLECTS_MAX} hosts are waiting already")))?;
+        .map_err(|_| Status::resource_exhausted(format!("{COLLECTS_MAX} hosts are already waiting")))?;
     let changes = enrolment.changes.subscribe();
     let collect = Collect { enrolment: enrolment.clone(), uuid, changes, _permit: permit };
     Ok(stream::unfold(Next::First(collect), |next| async move {
@@ -77,13 +77,15 @@ impl Collect {
         drop(state);
         Ok(match host {
             Some(host) if host.expired(now_ms) => {
-                Event::Gone("the request is too old; join again".to_owned())
+                Event::Gone("the join request has expired; join again".to_owned())
             }
             Some(host) => match self.enrolment.issued(&host) {
                 Some(issued) => Event::Issued(issued),
                 None => Event::Pending(Pending {}),
             },
-            None => Event::Gone("there is no such request, or no longer; join again".to_owned()),
+            None => {
+                Event::Gone("the join request does not exist, or no longer exists; join again".to_owned())
+            }
         })
     }
 

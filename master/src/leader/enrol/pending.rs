@@ -144,5 +144,5 @@ impl PendingHost {
 fn parse_ip(text: &str) -> Result<IpAddr, EnrolError> {
     let ip = text.parse::<IpAddr>().ok().filter(|ip| !ip.is_unspecified() && !ip.is_multicast());
     let shown: String = text.chars().take(80).collect();
-    ip.ok_or_else(|| EnrolError::Request(format!("{shown:?} is not the address of a host")))
+    ip.ok_or_else(|| EnrolError::Request(format!("{shown:?} is not a host address")))
 }

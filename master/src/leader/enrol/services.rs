@@ -53,12 +53,12 @@ impl EnrolmentService for HostServices {
     async fn enrol(&self, request: Request<EnrolRequest>) -> Result<Response<EnrolResponse>, Status> {
         let source = Peer::of(&request)?.address();
         let source =
-            source.ok_or_else(|| Status::failed_precondition("a host joins over the network only"))?;
+            source.ok_or_else(|| Status::failed_precondition("a host can join only over the network"))?;
         let request = request.into_inner();
         let said = events::said(&request);
         let enrolled = self.enrolment.enrol(request, source.ip()).await;
         let (host, cluster) = enrolled.map_err(|error| {
-            log_refusal(|| tracing::warn!(%source, %error, "a host was not enrolled"));
+            log_refusal(|| tracing::warn!(%source, %error, "could not enrol a host"));
             let status = status(&error);
             self.events.push(events::failed(said, source.ip(), status.message()));
             status
@@ -78,7 +78,7 @@ impl EnrolmentService for HostServices {
         request: Request<CollectRequest>,
     ) -> Result<Response<Self::CollectStream>, Status> {
         let uuid = request.into_inner().enrolment_uuid.parse();
-        let uuid = uuid.map_err(|_| Status::invalid_argument("enrolment_uuid is not a uuid"))?;
+        let uuid = uuid.map_err(|_| Status::invalid_argument("enrolment_uuid is not a UUID"))?;
         Ok(Response::new(Box::pin(collect(&self.enrolment, uuid)?)))
     }
 }

@@ -36,37 +36,37 @@ pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 #[non_exhaustive]
 pub enum EnrolError {
     /// Something in the request is wrong.
-    #[error("the request can't be used: {0}")]
+    #[error("invalid request: {0}")]
     Request(String),
     /// Never given out, used up, or too old. Which one is for the master's log alone.
-    #[error("the token is not valid any more, or never was; make a new one with `gnt-node token create`")]
+    #[error("the token is invalid or no longer valid; create a new one with `gnt-node token create`")]
     Token,
     /// The token was made for another host.
     #[error("the token is only valid for {0}")]
     TokenOfOther(NodeName),
     /// Another host has the name, which may be the right one.
     #[error(
-        "another host, or this one by an earlier key, is pending as {name} with the key {key}: if that is not the one to join, an \
-         admin removes it with `gnt-node reject {name}`"
+        "another host, or this one with an earlier key, is already pending as {name} with the key {key}: if that \
+         one should not join, an admin can remove it with `gnt-node reject {name}`"
     )]
     OtherKey { name: NodeName, key: String },
     /// The host is being added just now.
-    #[error("{0} is being added to the cluster just now; ask again when that is over")]
+    #[error("{0} is currently being added to the cluster; try again when that has finished")]
     BeingAdded(NodeName),
     /// Too many hosts are pending.
-    #[error("{PENDING_MAX} hosts are pending already; add some of them (`gnt-node pending` lists them)")]
+    #[error("{PENDING_MAX} hosts are already pending; add some of them (`gnt-node pending` lists them)")]
     TooManyHosts,
     /// Too many tokens are good.
-    #[error("{TOKENS_MAX} tokens are valid already; wait until some are used or expire")]
+    #[error("{TOKENS_MAX} valid tokens already exist; wait until some are used or expire")]
     TooManyTokens,
     /// No such host asked to join.
     #[error("{0} is not pending: run `muster-noded join` on it")]
     NotPending(NodeName),
     /// The system gives no random numbers.
-    #[error("no random numbers for a token")]
+    #[error("cannot get random numbers for a token")]
     Random(#[source] std::io::Error),
     /// The CA could not sign.
-    #[error("could not sign")]
+    #[error("could not sign the certificate")]
     Ca(#[from] KeyError),
     /// The records could not be written.
     #[error(transparent)]
@@ -251,7 +251,7 @@ impl Enrolment {
                 state.hosts.insert(host.name.clone(), host.clone());
             }
             this.tell();
-            tracing::info!(node = %host.name, %source_ip, "a host asked to join");
+            tracing::info!(node = %host.name, %source_ip, "a host requested to join");
             Ok((host, cluster))
         })
         .await

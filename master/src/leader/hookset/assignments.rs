@@ -190,7 +190,7 @@ impl HookSets {
         }
         self.store.insert_list(&set)?;
         sync_all_below(self.store.dir())?;
-        tracing::info!(set = %digest, "the cluster's hook set was taken from this host's node");
+        tracing::info!(set = %digest, "fetched the cluster's hook set from this host's node");
         Ok(set)
     }
 
@@ -198,7 +198,7 @@ impl HookSets {
     pub(super) fn prune(&self) {
         let _nothing_is_fetched = lock(&self.fetching);
         if let Err(error) = self.store.keep_only(&self.record().digests()) {
-            tracing::warn!(error = error_chain(&error), "files of old hook sets could not be removed");
+            tracing::warn!(error = error_chain(&error), "could not remove the files of old hook sets");
         }
     }
 }

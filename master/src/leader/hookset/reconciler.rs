@@ -179,20 +179,20 @@ async fn bring_wanted(sets: &Arc<HookSets>, client: &NodeClient, turn: OwnedMute
             let error = error_chain(&error);
             return tracing::error!(set = %wanted, error, "this master does not have the cluster's hook set: run gnt-hooks sync");
         }
-        Err(error) => return tracing::error!(%error, "the cluster's hook set was not read"),
+        Err(error) => return tracing::error!(%error, "could not read the cluster's hook set"),
     };
     let ask = SetSyncOptions { full: false, policy: cluster.hooks.clone(), env: sync_env(&cluster, USER) };
     let brought = bring(sets, client, &turn, &offer, &ask).await;
     let (node, set) = (client.name(), wanted.short());
     match brought {
         Ok(SetSyncOutcome { refused: Some(reason), .. }) => {
-            tracing::warn!(%node, set, reason, "the node does not take the hook set")
+            tracing::warn!(%node, set, reason, "the node rejected the hook set")
         }
         Ok(SetSyncOutcome { switched: true, files, bytes, .. }) => {
-            tracing::info!(%node, set, files, bytes, "the node was brought the cluster's hook set");
+            tracing::info!(%node, set, files, bytes, "sent the cluster's hook set to the node");
         }
-        Ok(_) => tracing::debug!(%node, set, "the node has the cluster's hook set"),
-        Err(error) => tracing::warn!(%node, set, %error, "the node was not brought the hook set"),
+        Ok(_) => tracing::debug!(%node, set, "the node already has the cluster's hook set"),
+        Err(error) => tracing::warn!(%node, set, %error, "could not send the hook set to the node"),
     }
 }
 
@@ -204,7 +204,7 @@ pub(crate) fn before_hooks(sets: std::sync::Weak<HookSets>) -> BeforeHooks {
             let Some(sets) = sets.filter(|sets| sets.handle.has_cluster()) else { return };
             let node = client.name().clone();
             if timeout(BEFORE_HOOKS_LIMIT, bring_before_hooks(sets, client)).await.is_err() {
-                tracing::warn!(%node, "hooks run with the set that the node has: bringing the newer one takes too long");
+                tracing::warn!(%node, "running hooks with the node's current hook set: sending the newer one is taking too long");
             }
         })
     })

@@ -30,7 +30,7 @@ pub(crate) enum SourceError {
         source: io::Error,
     },
     /// A name is no text.
-    #[error("{}: its name is not UTF-8 text", .0.display())]
+    #[error("{}: its name is not valid UTF-8", .0.display())]
     Name(PathBuf),
     /// A file, or all of them, by the rules for sets.
     #[error(transparent)]
@@ -44,7 +44,7 @@ pub(crate) enum SourceError {
     #[error("{0}: it is more than {DEPTH_MAX} directories deep")]
     Deep(String),
     /// The directory has nothing in it: that is a mistake rather than a set.
-    #[error("{} has no file: an empty set would take away every guard", .0.display())]
+    #[error("{} contains no files: an empty hook set would remove every guard", .0.display())]
     Empty(PathBuf),
     #[error(transparent)]
     Store(#[from] HookStoreError),

@@ -48,24 +48,22 @@ pub(crate) struct SyncRequest {
 #[non_exhaustive]
 pub(crate) enum SyncFailure {
     /// This master has none.
-    #[error(
-        "hooks_source is not set in masterd.toml on this host: it names the directory that is distributed"
-    )]
+    #[error("hooks_source is not set in masterd.toml on this host: set it to the directory to distribute")]
     NoSource,
     /// Another one goes on.
-    #[error("another sync of hooks is running: try again when it has ended")]
+    #[error("another hook sync is running: try again when it has finished")]
     Another,
     /// A node that nobody knows, or that can't be asked.
     #[error("{0}")]
     Node(String),
-    #[error("{dir} can't be distributed")]
+    #[error("cannot distribute {dir}")]
     Source {
         dir: String,
         #[source]
         source: SourceError,
     },
     /// The directory did not come.
-    #[error("{0} could not be read within 60 s")]
+    #[error("could not read {0} within 60 s")]
     Slow(String),
     /// Scripts that would not run.
     #[error("{dir} has errors: {errors}")]
@@ -74,13 +72,13 @@ pub(crate) enum SyncFailure {
         /// Each with its place.
         errors: String,
     },
-    #[error("{0} has changed since it was read for the rehearsal, so no node gets it")]
+    #[error("{0} has changed since it was read for the rehearsal, so it was not sent to any node")]
     Changed(String),
     /// The node on the master's own host speaks for the whole cluster.
-    #[error("the node on the master's own host refuses the set, so no node gets it: {0}")]
+    #[error("the node on the master's host rejected the hook set, so it was not sent to any node: {0}")]
     Refused(String),
     /// It could not be asked.
-    #[error("could not ask the node on the master's own host, so no node gets the set: {0}")]
+    #[error("could not query the node on the master's host, so the hook set was not sent to any node: {0}")]
     Unasked(String),
     #[error("{0}")]
     Stopping(String),
@@ -143,7 +141,7 @@ pub(crate) async fn sync(
         // Whatever the end was: what was read and is nobody's set does not stay.
         let pruned = sets.clone();
         if tokio::task::spawn_blocking(move || pruned.prune()).await.is_err() {
-            tracing::warn!("files of old hook sets were not looked over");
+            tracing::warn!("could not prune the files of old hook sets");
         }
     }
     done

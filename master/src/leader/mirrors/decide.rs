@@ -30,13 +30,13 @@ pub(super) struct Finding {
 impl Finding {
     /// In words, as the reason of a job.
     fn words(&self) -> String {
-        let copy = format!("the copy of {} on {}", self.disk.as_str(), self.node);
+        let copy = format!("the replica of {} on {}", self.disk.as_str(), self.node);
         match (self.state, self.mirror) {
-            (CopyState::Consistent, Some(MirrorStatus::Broken) | None) => format!("{copy} broke off"),
-            (_, Some(MirrorStatus::Syncing)) => format!("{copy} is being written over"),
+            (CopyState::Consistent, Some(MirrorStatus::Broken) | None) => format!("{copy} lost sync"),
+            (_, Some(MirrorStatus::Syncing)) => format!("{copy} is being overwritten"),
             (_, Some(MirrorStatus::Ready)) => format!("{copy} is in sync"),
             (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Broken) | None) => {
-                format!("{copy} misses writes")
+                format!("{copy} is out of sync")
             }
         }
     }
@@ -135,17 +135,17 @@ mod tests {
         use CopyState::{Consistent, Inconsistent, Stale};
         for (state, mirror, word, words) in [
             (Consistent, READY, "in order", ""),
-            (Consistent, SYNCING, "settle", "the copy of sda on node3 is being written over"),
-            (Consistent, BROKEN, "settle", "the copy of sda on node3 broke off"),
-            (Consistent, None, "settle", "the copy of sda on node3 broke off"),
-            (Inconsistent, READY, "settle", "the copy of sda on node3 is in sync"),
+            (Consistent, SYNCING, "settle", "the replica of sda on node3 is being overwritten"),
+            (Consistent, BROKEN, "settle", "the replica of sda on node3 lost sync"),
+            (Consistent, None, "settle", "the replica of sda on node3 lost sync"),
+            (Inconsistent, READY, "settle", "the replica of sda on node3 is in sync"),
             (Inconsistent, SYNCING, "syncing", ""),
-            (Inconsistent, BROKEN, "sync", "the copy of sda on node3 misses writes"),
-            (Inconsistent, None, "sync", "the copy of sda on node3 misses writes"),
-            (Stale, READY, "settle", "the copy of sda on node3 is in sync"),
-            (Stale, SYNCING, "settle", "the copy of sda on node3 is being written over"),
-            (Stale, BROKEN, "sync", "the copy of sda on node3 misses writes"),
-            (Stale, None, "sync", "the copy of sda on node3 misses writes"),
+            (Inconsistent, BROKEN, "sync", "the replica of sda on node3 is out of sync"),
+            (Inconsistent, None, "sync", "the replica of sda on node3 is out of sync"),
+            (Stale, READY, "settle", "the replica of sda on node3 is in sync"),
+            (Stale, SYNCING, "settle", "the replica of sda on node3 is being overwritten"),
+            (Stale, BROKEN, "sync", "the replica of sda on node3 is out of sync"),
+            (Stale, None, "sync", "the replica of sda on node3 is out of sync"),
         ] {
             let found = verdict([(state, mirror), (Consistent, READY)]);
             assert_eq!(found, (word, words.to_owned()), "{state:?} {mirror:?}");
@@ -156,14 +156,14 @@ mod tests {
     fn settling_comes_before_copying_and_copying_before_waiting() {
         use CopyState::{Consistent, Inconsistent, Stale};
         for (first, second, word, words) in [
-            ((Consistent, BROKEN), (Stale, BROKEN), "settle", "the copy of sda on node3 broke off"),
+            ((Consistent, BROKEN), (Stale, BROKEN), "settle", "the replica of sda on node3 lost sync"),
             (
                 (Consistent, BROKEN),
                 (Inconsistent, READY),
                 "settle",
-                "the copy of sda on node3 broke off; the copy of sdb on node3 is in sync",
+                "the replica of sda on node3 lost sync; the replica of sdb on node3 is in sync",
             ),
-            ((Inconsistent, SYNCING), (Stale, None), "sync", "the copy of sdb on node3 misses writes"),
+            ((Inconsistent, SYNCING), (Stale, None), "sync", "the replica of sdb on node3 is out of sync"),
             ((Inconsistent, SYNCING), (Consistent, READY), "syncing", ""),
             ((Consistent, READY), (Consistent, READY), "in order", ""),
         ] {

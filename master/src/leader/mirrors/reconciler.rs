@@ -251,14 +251,14 @@ impl Keeper {
         let submitted = submitted.map_err(|status| status.message().to_owned());
         match submitted.and_then(|result| result.map_err(|refusal| refusal.to_string())) {
             Ok(job) => {
-                tracing::info!(job, op_id, instance = %need.name, reason, "a mirror needs care");
+                tracing::info!(job, op_id, instance = %need.name, reason, "submitted a job to repair a mirror");
                 self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
                 self.refused = None;
                 true
             }
             Err(why) => {
                 if self.refused.is_none() {
-                    tracing::warn!(op_id, instance = %need.name, reason, why, "mirrors wait for care");
+                    tracing::warn!(op_id, instance = %need.name, reason, why, "could not submit a job to repair a mirror");
                 }
                 self.refused = Some(Instant::now() + REFUSED_PAUSE);
                 false
@@ -342,8 +342,9 @@ mod tests {
         }
     }
 
-    const SETTLE: &str = "OP_INSTANCE_MIRRORS_SETTLE(mail1): the copy of sda on node3 broke off; the copy of sdb on node3 broke off";
-    const SYNC: &str = "OP_INSTANCE_MIRRORS_SYNC(mail1): the copy of sda on node3 misses writes; the copy of sdb on node3 misses writes";
+    const SETTLE: &str = "OP_INSTANCE_MIRRORS_SETTLE(mail1): the replica of sda on node3 lost sync; the replica of sdb on node3 lost sync";
+    const SYNC: &str = "OP_INSTANCE_MIRRORS_SYNC(mail1): the replica of sda on node3 is out of sync; the replica of sdb on node3 is \
+        out of sync";
 
     #[test]
     fn mirrors_that_broke_off_are_settled_and_then_synced() {

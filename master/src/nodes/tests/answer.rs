@@ -122,5 +122,5 @@ async fn a_node_that_always_wants_facts_has_failed() {
     let registry = registry(&socket, patient());
     let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
     let failure = answered(&report).failure.as_deref().unwrap();
-    assert!(failure.contains("wants facts that it has got"), "{failure}");
+    assert!(failure.contains("requested facts that it has already received"), "{failure}");
 }

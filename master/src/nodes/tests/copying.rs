@@ -82,13 +82,13 @@ async fn a_source_that_breaks_off_leaves_no_image_that_counts_as_whole() {
         (Err(Status::unavailable("going down")), "not reached: node1: going down"),
         (
             chunk(9, b"ab"),
-            "failed: node1: the image was not copied whole: data from 9 to 11 does not follow 4 within 10 bytes",
+            "failed: node1: the image was not copied completely: data from 9 to 11 does not follow 4 within 10 bytes",
         ),
         (
             chunk(3, b"ab"),
-            "failed: node1: the image was not copied whole: data from 3 to 5 does not follow 4 within 10 bytes",
+            "failed: node1: the image was not copied completely: data from 3 to 5 does not follow 4 within 10 bytes",
         ),
-        (chunk(4, b""), "failed: node1: the image was not copied whole: a piece of it is empty"),
+        (chunk(4, b""), "failed: node1: the image was not copied completely: a chunk of it is empty"),
     ] {
         *pair.from.image.lock().unwrap() = vec![head(10), chunk(0, b"abcd"), broken];
         let text = match pair.copy(None).await {
@@ -109,7 +109,10 @@ async fn a_node_sends_no_more_than_the_disk_has() {
     *pair.from.image.lock().unwrap() = vec![head(4 << 40), chunk(0, b"abcd")];
     let answer = pair.copy(None).await;
     let CallAnswer::Failed(why) = answer else { panic!("{answer:?}") };
-    assert!(why.contains("it has 4398046511104 bytes there, and 1024 MiB in the configuration"), "{why}");
+    assert!(
+        why.contains("it has 4398046511104 bytes on the node, but 1024 MiB in the configuration"),
+        "{why}"
+    );
 }
 
 #[tokio::test]

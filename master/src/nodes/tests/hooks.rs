@@ -78,7 +78,7 @@ async fn a_run_that_takes_longer_than_its_scripts_may_is_ended() {
     let run = RunHooks { policy, ..pre("17/pre/1") };
     let report = within(registry.run_hooks(&name("node1"), &run, None)).await;
     let failure = answered(&report).failure.as_deref().unwrap();
-    assert!(failure.contains("which is more than their limits together"), "{failure}");
+    assert!(failure.contains("which exceeds the sum of their timeouts"), "{failure}");
     assert_eq!(node.calls(), ["hello", "run_hooks 17/pre/1", "list_hooks", "end_job 17"]);
 }
 

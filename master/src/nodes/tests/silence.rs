@@ -197,7 +197,7 @@ async fn a_greeting_without_answer_has_a_limit() {
     let _serving = node.serve(&socket);
     let registry = registry(&socket, short());
     let error = within(registry.local().hello(false)).await.unwrap_err();
-    assert_eq!(error, CallError::NotReached("no answer to the greeting within 3 s".to_owned()));
+    assert_eq!(error, CallError::NotReached("no answer to the handshake within 3 s".to_owned()));
 }
 
 #[tokio::test]
@@ -213,5 +213,5 @@ async fn the_end_of_a_job_has_a_limit_of_its_own() {
     let _serving = node.serve(&socket);
     let registry = registry(&socket, Limits { end_job: Duration::from_millis(500), ..patient() });
     let error = within(registry.end_job(&name("node1"), 4, &[])).await.unwrap_err();
-    assert_eq!(error, CallError::NotReached("the job's runs did not end within 500 ms".to_owned()));
+    assert_eq!(error, CallError::NotReached("the job's runs did not terminate within 500 ms".to_owned()));
 }

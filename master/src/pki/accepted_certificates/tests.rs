@@ -56,7 +56,9 @@ fn a_certificate_is_accepted_for_its_own_holder_only() {
     assert!(!is_accepted(&accepted, &node1, 1));
     accepted.apply(&cluster, [&ConfigPart::All]);
     assert_eq!(accepted.admit(&shown(&node1, 1)).unwrap(), Role::Node);
-    assert!(accepted.admit(&shown(&node1, 2)).unwrap_err().to_string().contains("another holder's"));
+    assert!(
+        accepted.admit(&shown(&node1, 2)).unwrap_err().to_string().contains("registered to another holder")
+    );
     assert!(accepted.admit(&shown(&node2, 3)).unwrap_err().to_string().contains("no longer"));
     let elsewhere = Identity { cluster: Uuid::from_u128(99), ..node1.clone() };
     assert!(!is_accepted(&accepted, &elsewhere, 1));

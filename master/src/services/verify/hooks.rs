@@ -11,13 +11,13 @@ fn skipped_unawares(entry: &v1::SkippedEntry) -> Option<&'static str> {
     match entry.reason() {
         v1::SkipReason::Disabled | v1::SkipReason::Directory | v1::SkipReason::Unspecified => None,
         _ if !is_meant_as_script(&entry.name) => None,
-        v1::SkipReason::BadName => Some("its name may only have letters, digits, _ and -: rename it"),
+        v1::SkipReason::BadName => Some("its name may only contain letters, digits, _ and -: rename it"),
         v1::SkipReason::NotExecutable => Some("it is not executable: chmod +x"),
         v1::SkipReason::NoExecMount => Some("its filesystem is mounted noexec"),
-        v1::SkipReason::DanglingLink => Some("it is a link to nothing"),
+        v1::SkipReason::DanglingLink => Some("it is a dangling symbolic link"),
         v1::SkipReason::NotAFile => Some("it is not a regular file"),
         v1::SkipReason::Shadowed => {
-            Some("it is of the cluster's hook set, and the node has an entry of its own with this name")
+            Some("it belongs to the cluster's hook set, and a local entry of the same name shadows it")
         }
     }
 }
@@ -41,7 +41,8 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
             findings.error("node", node, "ENODEHOOKS", format!("{}: {failure}", directory.name));
         }
         if directory.r#unsafe {
-            let text = format!("{} can be written by others than root and the daemon's user", directory.name);
+            let text =
+                format!("{} is writable by users other than root and the daemon's user", directory.name);
             findings.warning("node", node, "ENODEHOOKS", text);
         }
         let is_used = !hooks.unused.iter().any(|unused| unused.name == directory.name);
@@ -56,7 +57,7 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
         }
         for script in directory.scripts.iter().filter(|script| script.r#unsafe) {
             let path = format!("{}/{}", directory.name, script.name);
-            let text = format!("{path} can be written by others than root and the daemon's user");
+            let text = format!("{path} is writable by users other than root and the daemon's user");
             findings.warning("node", node, "ENODEHOOKS", text);
         }
     }
@@ -89,7 +90,7 @@ fn carriage_return_findings(hooks: &v1::NodeHooks, list: &v1::ListHooksResponse,
         let Finding { rule, surprise, right, .. } = Finding::carriage_return(found.line);
         let place = if found.from_cluster { "the cluster's hook set" } else { &list.hooks_dir };
         let text =
-            format!("{}:{} in {place}: [{}] {surprise}; right: {right}", found.path, found.line, rule.code());
+            format!("{}:{} in {place}: [{}] {surprise}; fix: {right}", found.path, found.line, rule.code());
         // A guard, and what it may source, can allow what it should deny.
         if is_library || directory.ends_with("-pre.d") {
             findings.error("node", &hooks.node, "ENODEHOOKS", text);

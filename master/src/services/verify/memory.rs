@@ -31,15 +31,11 @@ pub(super) fn memory_findings(cluster: &Cluster, memory: &BTreeMap<NodeName, u64
     for (node, total) in memory {
         let (up, all) = (of(&up, node), of(&all, node));
         if up > *total {
-            let text = format!(
-                "has {} of memory, and promises {} to the instances that run on it",
-                size(*total),
-                size(up)
-            );
+            let text = format!("has {} of memory, but its running instances need {}", size(*total), size(up));
             findings.error("node", node, "ENODEMEM", text);
         } else if all > *total {
             let text = format!(
-                "has {} of memory, and its instances need {} once all are started",
+                "has {} of memory, but its instances need {} once all are started",
                 size(*total),
                 size(all)
             );
@@ -52,7 +48,7 @@ pub(super) fn memory_findings(cluster: &Cluster, memory: &BTreeMap<NodeName, u64
         };
         if *needed > left {
             let text = format!(
-                "has no room for the instances of {failed} if that fails: they need {}, and {} is left",
+                "has too little memory for the instances of {failed} if that node fails: they need {}, but only {} is free",
                 size(*needed),
                 size(left)
             );

@@ -8,7 +8,7 @@ use muster_core::{
 use muster_proto::v1;
 use uuid::Uuid;
 
-use super::{Findings, busy::Busy};
+use super::{Findings, busy::Busy, listed};
 use crate::{
     leader::mirrors::{ObservedMirror, mirror_of},
     services::query::RunningGuests,
@@ -38,21 +38,19 @@ fn trouble(copy: &Mirror, mirror: Option<ObservedMirror>) -> Option<String> {
     let state = copy.state.as_str();
     match (copy.state, mirror.map(|mirror| mirror.status)) {
         (CopyState::Consistent, None | Some(MirrorStatus::Ready)) => None,
-        (CopyState::Consistent, Some(MirrorStatus::Broken)) => {
-            Some("does not follow the guest's writes any more".to_owned())
-        }
+        (CopyState::Consistent, Some(MirrorStatus::Broken)) => Some("is no longer in sync".to_owned()),
         (CopyState::Consistent, Some(MirrorStatus::Syncing)) => {
-            Some(format!("is being written over{percent}"))
+            Some(format!("is being overwritten{percent}"))
         }
         (CopyState::Inconsistent | CopyState::Stale, None) => Some(format!("is {state}")),
         (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Ready)) => {
-            Some(format!("is {state}, though it follows the guest's writes"))
+            Some(format!("is {state}, although it is now in sync"))
         }
         (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Broken)) => {
-            Some(format!("is {state} and does not follow the guest's writes"))
+            Some(format!("is {state} and is not being synced"))
         }
         (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Syncing)) => {
-            Some(format!("is {state} and is being brought in sync{percent}"))
+            Some(format!("is {state} and is being synced{percent}"))
         }
     }
 }
@@ -65,19 +63,22 @@ pub(super) fn served_findings(
     busy: &Busy,
     findings: &mut Findings,
 ) {
+    let mut orphans = Vec::new();
     for served in state.served_copies.iter().filter(|served| !busy.has_file(served)) {
         let Some(owner) = owner(cluster, served) else {
-            let text = format!("serves the copy {served}, which belongs to no instance");
-            findings.error("node", &node.name, "ENODEORPHAN", text);
+            orphans.push(served);
             continue;
         };
         let mut copies = owner.disks.iter().flat_map(|disk| &disk.mirrors);
         let is_copy = copies.any(|copy| copy.node == node.name && copy.uuid.to_string() == *served);
         if !is_copy && !busy.has_instance(owner) {
             let what = with_names(served, None, Some(cluster));
-            let text = format!("serves {what} as a copy, and should have no copy of it");
+            let text = format!("serves {what} as a replica, but should have no replica of it");
             findings.error("node", &node.name, "ENODEORPHAN", text);
         }
+    }
+    if let Some(text) = listed("serves replicas that belong to no instance", orphans) {
+        findings.error("node", &node.name, "ENODEORPHAN", text);
     }
 }
 
@@ -95,7 +96,7 @@ fn owner<'a>(cluster: &'a Cluster, file: &str) -> Option<&'a Instance> {
 pub(super) fn place_findings(instance: &Instance, guests: &RunningGuests, findings: &mut Findings) {
     for (node, generation) in guests.elsewhere(instance) {
         let text = format!(
-            "runs on {node} (generation {generation}), and its primary is {} (generation {})",
+            "runs on {node} (generation {generation}), but its primary is {} (generation {})",
             instance.primary, instance.generation
         );
         findings.error("instance", &instance.name, "EINSTANCEWRONGNODE", text);
@@ -150,18 +151,14 @@ mod tests {
         for (state, mirror, text) in [
             (Consistent, None, None),
             (Consistent, ready, None),
-            (Consistent, broken, Some("does not follow the guest's writes any more")),
-            (Consistent, syncing, Some("is being written over (45 %)")),
+            (Consistent, broken, Some("is no longer in sync")),
+            (Consistent, syncing, Some("is being overwritten (45 %)")),
             (Stale, None, Some("is stale")),
-            (Stale, ready, Some("is stale, though it follows the guest's writes")),
-            (Stale, broken, Some("is stale and does not follow the guest's writes")),
+            (Stale, ready, Some("is stale, although it is now in sync")),
+            (Stale, broken, Some("is stale and is not being synced")),
             (Inconsistent, None, Some("is inconsistent")),
-            (Inconsistent, syncing, Some("is inconsistent and is being brought in sync (45 %)")),
-            (
-                Inconsistent,
-                seen(MirrorStatus::Syncing, None),
-                Some("is inconsistent and is being brought in sync"),
-            ),
+            (Inconsistent, syncing, Some("is inconsistent and is being synced (45 %)")),
+            (Inconsistent, seen(MirrorStatus::Syncing, None), Some("is inconsistent and is being synced")),
         ] {
             let copy = Mirror { state, ..mail(&examples::in_sync("mail1")).disks[0].mirrors[0].clone() };
             assert_eq!(trouble(&copy, mirror).as_deref(), text, "{state:?} {mirror:?}");
@@ -180,7 +177,7 @@ mod tests {
             texts(&findings)
         };
         let text = |copy, disk| {
-            let what = "does not follow the guest's writes any more";
+            let what = "is no longer in sync";
             format!("warning instance mail1 EINSTANCEMIRROR: mirror {copy} of {disk} on node3 {what}")
         };
         assert_eq!(found(&cluster, v1::RunState::Running), [text(1, "sda"), text(2, "sdb")]);
@@ -203,7 +200,7 @@ mod tests {
             (guests.status(&cluster, mail), texts(&findings))
         };
         let text = |generation| {
-            let words = "and its primary is node2 (generation 4)";
+            let words = "but its primary is node2 (generation 4)";
             format!(
                 "error instance mail1 EINSTANCEWRONGNODE: runs on node3 (generation {generation}), {words}"
             )
@@ -231,11 +228,11 @@ mod tests {
         let idle = Busy::default();
         assert!(found("node3", &copy, &idle).is_empty());
         let orphan = |what: String| [format!("error node node3 ENODEORPHAN: serves {what}")];
-        let of_mail = orphan("sda of mail1 as a copy, and should have no copy of it".to_owned());
+        let of_mail = orphan("sda of mail1 as a replica, but should have no replica of it".to_owned());
         assert_eq!(found("node3", &disk, &idle), of_mail);
         assert_eq!(found("node2", &copy, &idle).len(), 1, "it is a copy elsewhere");
         let unknown = "00000000-0000-0000-0000-00000000aaaa";
-        let of_nobody = orphan(format!("the copy {unknown}, which belongs to no instance"));
+        let of_nobody = orphan(format!("replicas that belong to no instance: {unknown}"));
         assert_eq!(found("node3", unknown, &idle), of_nobody);
         // Roles are being turned.
         let busy = Busy::default().end(&View::default(), Vec::new(), &examples::cluster(), &cluster);

@@ -67,6 +67,12 @@ impl Findings {
     }
 }
 
+/// Puts all items with the same cause into one line, `cause: a, b`. Returns `None` if there are no items.
+pub(super) fn listed(cause: &str, items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    (!items.is_empty()).then(|| format!("{cause}: {}", items.join(", ")))
+}
+
 /// Checks everything; asks all nodes, one wait in all.
 ///
 /// # Errors
@@ -94,7 +100,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     cluster_findings(term, &cluster, &mut findings);
     hook_set_findings(&cluster, &sets, &mut findings);
     for node in cluster.nodes.values().filter(|node| node.offline) {
-        let text = "is marked offline: it is not checked, and its hooks are not asked".to_owned();
+        let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
         findings.warning("node", &node.name, "ENODEOFFLINE", text);
     }
     memory_findings(&cluster, &memory_of_nodes(&term.handle, &cluster), &mut findings);
@@ -129,13 +135,14 @@ fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findin
             let (id, what) = (view.job.id(), on_node(&call.text(), call.node()));
             let what = with_names(&what, None, Some(cluster));
             let text = format!(
-                "job {id} was killed and is blocked: no node confirmed the end of: {what}; `gnt-job repair {id}` gives it up"
+                "job {id} was killed and is blocked: no node confirmed that this step has stopped: {what}; to \
+                 abandon the job, run `gnt-job repair {id}`"
             );
             findings.error("cluster", &cluster.name, "EBLOCKED", text);
         }
         for undo in view.job.failed_undos.iter().filter(|undo| !undo.repaired) {
             let text = format!(
-                "job {id} could not undo: {}: {}; `gnt-job repair {id}` tries again",
+                "job {id} could not undo: {}: {}; to retry, run `gnt-job repair {id}`",
                 undo.what,
                 undo.error,
                 id = view.job.id()
@@ -171,27 +178,31 @@ fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) 
     let (days, keys) = (term.authority.days_left(wall_clock_ms()).unwrap_or(0), &term.authority);
     let again = "gnt-cluster renew-certs --new-ca";
     if days < CA_DAYS_MIN {
-        let text = format!("the certificate authority is valid for only {days} more days: {again}");
+        let text = format!(
+            "the certificate authority is valid for only {days} more days; to replace it, run {again}"
+        );
         findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
     }
-    for host in keys.left() {
-        let text = format!(
-            "{host} was a master candidate and may have the key of the certificate authority: {again} replaces it"
-        );
+    let left = keys.left();
+    if let Some(hosts) =
+        listed("former master candidates may have the key of the certificate authority", &left)
+    {
+        let text = format!("{hosts}; to replace it, run {again}");
         findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
     }
     if keys.replacing_ca(cluster).is_some() {
         let text =
-            format!("the old certificate authority is still accepted: {again} goes on with its replacement");
+            format!("the old certificate authority is still accepted; to finish replacing it, run {again}");
         findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
     }
     if keys.changed_since_saved() {
         let text =
-            "the cluster's keys have changed since they were saved: gnt-cluster export-keys FILE".to_owned();
+            "the cluster's keys have changed since they were exported; run gnt-cluster export-keys FILE"
+                .to_owned();
         findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
     }
     for node in keys.behind(cluster) {
-        let text = "obeys an old master key, which a removed host may have; it takes the new one as soon as it is reached";
+        let text = "obeys an old master key, which a removed host may have; it will get the new one as soon as it is reachable";
         findings.warning("node", node, "ENODECERT", text.to_owned());
     }
 }
@@ -206,7 +217,7 @@ fn node_findings(term: &LeaderState, cluster: &Cluster, node: &Node, busy: &Busy
             return findings.error("node", name, "ENODEVERSION", why);
         }
         let steps = lost_host_steps(cluster, name).map(|steps| format!("; {steps}")).unwrap_or_default();
-        return findings.error("node", name, "ENODEREACH", format!("could not be reached: {why}{steps}"));
+        return findings.error("node", name, "ENODEREACH", format!("is unreachable: {why}{steps}"));
     }
     let Some((state, _)) = term.handle.nodes.state(name) else {
         return findings.error("node", name, "ENODEREACH", "has not reported its state".to_owned());
@@ -216,14 +227,15 @@ fn node_findings(term: &LeaderState, cluster: &Cluster, node: &Node, busy: &Busy
         clock_findings(name, info.skew_ms, findings);
         if let Some(seen) = info.newer_serial() {
             let text = format!(
-                "has seen the configuration with serial {seen}, and the master's store had {} when it connected: commits may be lost",
+                "has seen the configuration with serial {seen}, but the master's store had {} when it connected: \
+                 commits may have been lost",
                 info.serial
             );
             findings.error("node", name, "ENODESERIAL", text);
         }
     }
     if state.epoch_seen > term.epoch() {
-        let text = format!("has seen epoch {}, this master has {}", state.epoch_seen, term.epoch());
+        let text = format!("has seen epoch {}, but this master has epoch {}", state.epoch_seen, term.epoch());
         findings.error("node", name, "ENODEEPOCH", text);
     }
     host_findings(cluster, node, &state, findings);
@@ -248,7 +260,7 @@ fn clock_findings(node: &NodeName, skew_ms: i64, findings: &mut Findings) {
 fn host_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findings: &mut Findings) {
     let host = state.host.clone().map(node_facts);
     let Some(lacking) = host.and_then(|host| host.lacks(&cluster.hypervisor)) else { return };
-    let text = format!("lacks what instances need: {lacking}");
+    let text = format!("cannot run instances: it lacks {lacking}");
     let has_instances = cluster
         .instances
         .values()
@@ -266,15 +278,16 @@ fn address_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findi
     };
     let ip = address.ip.ip().to_string();
     if state.host.as_ref().is_some_and(|host| host.addresses.contains(&ip)) {
-        let text =
-            format!("has the master address {ip}, which only the master's host may have: remove it there");
+        let text = format!(
+            "has the master address {ip}, which only the master's host may have: remove the address from this node"
+        );
         findings.error("node", &node.name, "ENODENET", text);
     }
 }
 
 fn certificate_findings(node: &Node, state: &v1::NodeState, findings: &mut Findings) {
     if state.certificate_days < 0 {
-        let text = "its certificate is no longer valid".to_owned();
+        let text = "its certificate has expired".to_owned();
         findings.error("node", &node.name, "ENODECERT", text);
     } else if state.certificate_days < CERTIFICATE_DAYS_MIN {
         let text = format!("its certificate is valid for only {} more days", state.certificate_days);
@@ -309,38 +322,28 @@ fn file_findings(
         }
     }
     let there: BTreeSet<&str> = state.disks.iter().map(|disk| disk.uuid.as_str()).collect();
-    for (uuid, what) in &wanted {
-        if !there.contains(uuid.as_str()) && !busy.has_file(uuid) {
-            findings.error("node", &node.name, "ENODEDISK", format!("the file of {what} is missing"));
-        }
+    let missing = wanted.iter().filter(|(uuid, _)| !there.contains(uuid.as_str()) && !busy.has_file(uuid));
+    if let Some(text) = listed("missing disk files", missing.map(|(_, what)| what)) {
+        findings.error("node", &node.name, "ENODEDISK", text);
     }
     let exports = cluster.exports.values().filter(|export| export.node == node.name);
     let exports: BTreeMap<String, &InstanceName> =
         exports.map(|export| (export.uuid.to_string(), &export.instance)).collect();
-    for (export, instance) in &exports {
-        if !state.exports.contains(export) && !busy.has_file(export) {
-            findings.error("node", &node.name, "ENODEEXPORT", format!("the export of {instance} is missing"));
-        }
+    let missing = exports.iter().filter(|(uuid, _)| !state.exports.contains(uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("missing exports", missing.map(|(_, instance)| instance)) {
+        findings.error("node", &node.name, "ENODEEXPORT", text);
     }
     // What nobody knows has no other name than its file's.
-    for uuid in there.iter().filter(|uuid| !wanted.contains_key(**uuid) && !busy.has_file(uuid)) {
-        findings.error(
-            "node",
-            &node.name,
-            "ENODEORPHAN",
-            format!("the disk file {uuid} belongs to no instance"),
-        );
+    let orphans = there.iter().filter(|uuid| !wanted.contains_key(**uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("disk files that belong to no instance", orphans) {
+        findings.error("node", &node.name, "ENODEORPHAN", text);
     }
-    for uuid in state.exports.iter().filter(|uuid| !exports.contains_key(*uuid) && !busy.has_file(uuid)) {
-        findings.error("node", &node.name, "ENODEORPHAN", format!("the export {uuid} is not known"));
+    let orphans = state.exports.iter().filter(|uuid| !exports.contains_key(*uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("unknown exports", orphans) {
+        findings.error("node", &node.name, "ENODEORPHAN", text);
     }
-    for file in &state.unknown_files {
-        findings.warning(
-            "node",
-            &node.name,
-            "ENODEORPHAN",
-            format!("{file} does not belong to this cluster"),
-        );
+    if let Some(text) = listed("files that do not belong to this cluster", &state.unknown_files) {
+        findings.warning("node", &node.name, "ENODEORPHAN", text);
     }
 }
 
@@ -350,16 +353,16 @@ fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison, findings:
     let hookset::SetComparison { answer: sets, unsettled } = sets;
     if let Some(problem) = &sets.problem {
         let text =
-            format!("the master can't bring the cluster's hook set to a node: {problem}; run gnt-hooks sync");
+            format!("the master cannot distribute the cluster's hook set: {problem}; run gnt-hooks sync");
         findings.error("cluster", &cluster.name, "EHOOKSET", text);
     }
     for set in sets.nodes.iter().filter(|set| set.not_reached.is_none()) {
         let settled = !unsettled.contains(&set.node);
-        let refused = set.refused.as_ref().map(|why| format!(" (not taken: {why})")).unwrap_or_default();
+        let refused = set.refused.as_ref().map(|why| format!(" (rejected: {why})")).unwrap_or_default();
         let text = match (&set.wanted, &set.used) {
-            (Some(wanted), None) => format!("has no hook set, and should have {}{refused}", short(wanted)),
+            (Some(wanted), None) => format!("has no hook set, but should have {}{refused}", short(wanted)),
             (Some(wanted), Some(used)) if wanted != used => {
-                format!("uses the hook set {}, and should use {}{refused}", short(used), short(wanted))
+                format!("uses the hook set {}, but should use {}{refused}", short(used), short(wanted))
             }
             (None, Some(used)) => {
                 format!("uses the hook set {}, which the master does not know", short(used))
@@ -374,7 +377,8 @@ fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison, findings:
             findings.error("node", &set.node, "ENODEHOOKSET", text);
         }
         if set.own {
-            let text = "has a hook set that is not the cluster's: it was named in a sync".to_owned();
+            let text =
+                "has its own hook set instead of the cluster's, because a sync named this node".to_owned();
             findings.warning("node", &set.node, "ENODEHOOKSET", text);
         }
     }
@@ -398,12 +402,12 @@ fn instance_findings(handle: &ClusterHandle, cluster: &Cluster, busy: &Busy, fin
             "ERROR_nodeoffline" if !instance.up => {}
             // Somebody in the guest did that on purpose, or it goes on by itself.
             "USER_down" | "paused" => {
-                let text = format!("is {status} on {}, and should be up", instance.primary);
+                let text = format!("is {status} on {}, but should be up", instance.primary);
                 findings.warning("instance", &instance.name, "EINSTANCESTATE", text);
             }
             _ => {
                 let wanted = if instance.up { "up" } else { "down" };
-                let text = format!("is {status} on {}, and should be {wanted}", instance.primary);
+                let text = format!("is {status} on {}, but should be {wanted}", instance.primary);
                 findings.error("instance", &instance.name, "EINSTANCESTATE", text);
             }
         }
@@ -416,8 +420,8 @@ fn instance_findings(handle: &ClusterHandle, cluster: &Cluster, busy: &Busy, fin
         let unknown = |guest: &&v1::GuestState| {
             !known.contains(&guest.instance_uuid) && !busy.has_file(&guest.instance_uuid)
         };
-        for guest in state.guests.iter().filter(unknown) {
-            let text = format!("the guest {} belongs to no instance", guest.instance_uuid);
+        let orphans = state.guests.iter().filter(unknown).map(|guest| &guest.instance_uuid);
+        if let Some(text) = listed("guests that belong to no instance", orphans) {
             findings.error("node", node, "ENODEORPHAN", text);
         }
     }
@@ -459,10 +463,10 @@ mod tests {
         let mut findings = Findings::default();
         file_findings(&cluster, &node, &v1::NodeState::default(), &Busy::default(), &mut findings);
         let found = texts(findings);
-        let text = format!("{} ENODEEXPORT: the export of {} is missing", node.name, export.instance);
+        let text = format!("{} ENODEEXPORT: missing exports: {}", node.name, export.instance);
         assert!(found.contains(&text), "{found:?}");
-        let disks: Vec<_> = found.iter().filter(|line| line.contains("ENODEDISK: the file of sd")).collect();
-        assert!(!disks.is_empty() && disks.iter().all(|line| line.ends_with("1 is missing")), "{found:?}");
+        let disks: Vec<_> = found.iter().filter(|line| line.contains("ENODEDISK")).collect();
+        assert_eq!(disks, ["node2 ENODEDISK: missing disk files: sda of mail1, sdb of mail1"]);
     }
 
     #[test]
@@ -474,7 +478,7 @@ mod tests {
         let mut findings = Findings::default();
         let compared = hookset::SetComparison { answer, unsettled: BTreeSet::new() };
         hook_set_findings(&cluster, &compared, &mut findings);
-        let text = "node2 ENODEHOOKSET: uses the hook set 010101010101, and should use 020202020202";
+        let text = "node2 ENODEHOOKSET: uses the hook set 010101010101, but should use 020202020202";
         assert_eq!(texts(findings), [text]);
     }
 }

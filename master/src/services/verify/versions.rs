@@ -18,8 +18,8 @@ pub(super) fn version_findings(
     findings: &mut Findings,
 ) {
     for (daemon, release) in daemon_releases(state, is_candidate).filter(|(_, release)| *release != VERSION) {
-        let whom = if is_older_release(VERSION, release) { "the master" } else { node };
-        let text = format!("{daemon} runs version {release}, and the master runs {VERSION}: upgrade {whom}");
+        let whom = if is_older_release(VERSION, release) { "the master" } else { "this node" };
+        let text = format!("{daemon} runs version {release}, but the master runs {VERSION}: upgrade {whom}");
         findings.warning("node", node, "ENODEVERSION", text);
     }
 }
@@ -29,26 +29,25 @@ pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings
     let copies = term.candidate.copies();
     for node in cluster.nodes.values().filter(|node| node.master_candidate && !node.offline) {
         if !copies.contains_key(node.name.as_str()) {
-            let text = format!(
-                "is marked as a master candidate, but has no copy of the configuration: gnt-node modify --master-candidate yes {}",
-                node.name
-            );
-            findings.warning("node", &node.name, "ENODECOPY", text);
+            let text = "is marked as a master candidate, but has no store replica; \
+                        run gnt-node modify --master-candidate yes NODE";
+            findings.warning("node", &node.name, "ENODECOPY", text.to_owned());
         }
     }
     for (node, copy) in copies {
         if !copy.answers {
             let text = match is_outdated(term, cluster, &node) {
                 true => {
-                    "its copy of the configuration is not being updated until muster-masterd is upgraded and running there"
+                    "its store replica will not be updated until muster-masterd is upgraded and running there"
                 }
                 false => {
-                    "muster-masterd does not answer there, so its copy of the configuration is not being updated; if the host is up, run there: systemctl start muster-masterd"
+                    "muster-masterd is not responding there, so its store replica is not being updated; if the host \
+                     is up, run there: systemctl start muster-masterd"
                 }
             };
             findings.error("node", &node, "ENODECOPY", text.to_owned());
         } else if copy.behind > COPY_BEHIND_MAX {
-            let text = format!("its copy of the configuration lacks {} changes", copy.behind);
+            let text = format!("its store replica is {} changes behind", copy.behind);
             findings.warning("node", &node, "ENODECOPY", text);
         }
     }

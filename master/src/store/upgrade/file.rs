@@ -93,7 +93,7 @@ fn convert_archive(
                     tables::replace_archived(transaction, meta, (&key, &sum), &convert(&key, value)?)
                         .map_err(error)?;
                 }
-                Err(key) => tracing::warn!(key, "an archived record is damaged and is not migrated"),
+                Err(key) => tracing::warn!(key, "an archived record is damaged and was not migrated"),
             }
         }
     }
