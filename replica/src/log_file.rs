@@ -40,7 +40,7 @@ pub enum LogError {
         #[source]
         source: io::Error,
     },
-    #[error("the end of log {path} is missing: it had {noted} writes, and has {found}", path = .path.display())]
+    #[error("the end of log {path} is missing: {noted} writes were recorded, but it has {found}", path = .path.display())]
     Lost { path: PathBuf, noted: u64, found: u64 },
     #[error("log {path} is damaged: {what}", path = .path.display())]
     Damaged { path: PathBuf, what: String },

@@ -64,7 +64,7 @@ impl Replica {
             if known.is_none() {
                 self.change(
                     ChangeMembers::RemoveNodes([MemberId(id)].into()),
-                    "take out a member that is not in step",
+                    "remove a member that did not catch up",
                 )
                 .await?;
             }
@@ -124,10 +124,15 @@ impl Replica {
             let other = voters.iter().find(|id| **id != self.id()).copied().unwrap_or(self.id());
             voters.remove(&other);
             voters.insert(to);
-            self.change(ChangeMembers::ReplaceAllVoters(member_ids(&voters)), "move a vote").await?;
+            self.change(ChangeMembers::ReplaceAllVoters(member_ids(&voters)), "transfer a vote").await?;
         }
         if voters.contains(&self.id()) {
-            self.0.raft.trigger().transfer_leader(MemberId(to)).await.map_err(refused("hand over"))?;
+            self.0
+                .raft
+                .trigger()
+                .transfer_leader(MemberId(to))
+                .await
+                .map_err(refused("transfer leadership"))?;
         }
         let mut state = self.watch();
         let taken = timeout(HAND_OVER_LIMIT, state.wait_for(|state| state.leader == Some(to))).await;
@@ -163,7 +168,7 @@ impl Replica {
         if after == before {
             return Ok(());
         }
-        self.change(ChangeMembers::ReplaceAllVoters(member_ids(&after)), "change who votes").await
+        self.change(ChangeMembers::ReplaceAllVoters(member_ids(&after)), "change the voters").await
     }
 
     async fn change(

@@ -42,16 +42,16 @@ async fn begin_anew(log: &Log, store: &Store, own: Contact) -> Result<u64, Repli
     let Some(last) = rest.last().map(|entry| entry.log_id).or(applied).filter(|_| !missing) else {
         let reason = match missing {
             true => {
-                format!("the store ends before entry {next}, but the log begins later: entries are missing")
+                format!("the store ends before entry {next}, but the log starts later: entries are missing")
             }
             false => "there is no configuration on this host to recover".to_owned(),
         };
-        return Err(refused("recover the group")(reason));
+        return Err(refused("recover the Raft group")(reason));
     };
     let id = Uuid::new_v4();
     let members =
         openraft::Membership::new(vec![[MemberId(id)].into()], BTreeMap::from([(MemberId(id), own)]));
-    let members = members.map_err(refused("make a group of one"))?;
+    let members = members.map_err(refused("create a single-member Raft group"))?;
     let position: Position = (Some(last), Membership::new(Some(last), members));
     let data: Vec<Vec<u8>> = rest.into_iter().filter_map(data_of).collect();
     store.apply(data, &position).map_err(files("apply the rest of the log"))?;
@@ -59,7 +59,7 @@ async fn begin_anew(log: &Log, store: &Store, own: Contact) -> Result<u64, Repli
     store.snapshot().map_err(files("flush the store"))?;
     let voted = log.clone().read_vote().await.map_err(files("read the vote"))?;
     let term = voted.map_or(0, |vote| vote.leader_id.term).max(last.committed_leader_id().term);
-    log.begin_anew(id, Vote::new(term, MemberId(id)), last).await.map_err(files("cut the log"))?;
+    log.begin_anew(id, Vote::new(term, MemberId(id)), last).await.map_err(files("truncate the log"))?;
     Ok(last.index())
 }
 

@@ -43,19 +43,19 @@ pub enum ReplicaError {
         #[source]
         source: io::Error,
     },
-    #[error("this member does not lead the group")]
+    #[error("this member is not the Raft leader")]
     NotLeader,
-    #[error("the leader can't be removed: another member has to lead first")]
+    #[error("cannot remove the leader: transfer leadership to another member first")]
     Leads,
-    #[error("{0} is not a member of the group")]
+    #[error("{0} is not a member of the Raft group")]
     NotMember(Uuid),
     #[error("member {0} did not catch up in time")]
     NotInStep(Uuid),
     /// Members change only while the others can hear of it.
-    #[error("these members do not answer: {}", .0.join(", "))]
+    #[error("these members are not responding: {}", .0.join(", "))]
     Away(Vec<String>),
     /// The change may still be made when they are back.
-    #[error("there is no quorum: too few members answer")]
+    #[error("there is no quorum: too few members are responding")]
     NoMajority,
     #[error("member {0} did not become the leader in time")]
     NotTaken(Uuid),
@@ -67,7 +67,7 @@ pub enum ReplicaError {
 /// the same.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
-    #[error("this member does not lead the group in this term")]
+    #[error("this member is not the Raft leader in this term")]
     NotLeader,
     #[error("the entry may be lost: {0}")]
     Failed(String),
@@ -129,13 +129,13 @@ impl Replica {
         wire: Arc<dyn Wire>,
     ) -> Result<Self, ReplicaError> {
         let log = Log::open(&directory.join(LOG_FILE))?;
-        let copies = Copies::new(directory).map_err(files("remove old copies of the store"))?;
+        let copies = Copies::new(directory).map_err(files("remove old snapshots of the store"))?;
         let (id, format) = (log.id(), machine.format());
         let store = Store::new(machine);
         let state_machine =
             StateMachine::new(store.clone(), copies.clone()).map_err(files("read the store's position"))?;
         let (sender, state) = watch::channel(State::default());
-        let settings = settings().validate().map_err(refused("use the settings"))?;
+        let settings = settings().validate().map_err(refused("apply the Raft settings"))?;
         let network = Network { format, wire: wire.clone(), copies: copies.clone(), state: state.clone() };
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
@@ -161,7 +161,7 @@ impl Replica {
         });
         if voters == [MemberId(id)] {
             let elected = inner.raft.trigger().elect(false).await;
-            elected.map_err(refused("elect the only member that votes"))?;
+            elected.map_err(refused("elect the only voter"))?;
         }
         Ok(Self(inner))
     }
@@ -172,7 +172,7 @@ impl Replica {
 
     /// Makes a group of this member alone, and returns when it leads it.
     pub async fn found(&self, own: Contact) -> Result<(), ReplicaError> {
-        let doing = "found a group";
+        let doing = "create a Raft group";
         self.0.raft.initialize(BTreeMap::from([(MemberId(self.0.id), own)])).await.map_err(refused(doing))?;
         self.0.raft.trigger().elect(false).await.map_err(refused(doing))?;
         let mut state = self.watch();
@@ -216,7 +216,7 @@ impl Replica {
                 }
                 Ok(Err(ClientWriteError::ForwardToLeader(_))) => return Err(CommitError::NotLeader),
                 Ok(Err(error)) => return Err(CommitError::Failed(error.to_string())),
-                Err(_) => return Err(CommitError::Failed("the member has ended".to_owned())),
+                Err(_) => return Err(CommitError::Failed("the member has stopped".to_owned())),
             }
         }
     }

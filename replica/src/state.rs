@@ -17,7 +17,7 @@ use crate::types::{Contact, MemberId, Types};
 /// as the commit.
 const PUBLISH_PAUSE: Duration = Duration::from_millis(10);
 
-const PANICKED: &str = "the replication of the configuration has panicked; the log above says where";
+const PANICKED: &str = "store replication panicked; see the log above for the location";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {

@@ -107,7 +107,9 @@ impl Store {
         let Some(position) = position else { return Ok(()) };
         let applied =
             catch_unwind(AssertUnwindSafe(|| machine.apply(&entries, &encode_versioned(&position))));
-        applied.unwrap_or_else(|_| Err(io::Error::other("the store has panicked; the log above says where")))
+        applied.unwrap_or_else(|_| {
+            Err(io::Error::other("the store panicked; see the log above for the location"))
+        })
     }
 
     fn is_gone(&self) -> io::Error {

@@ -185,7 +185,7 @@ impl MemberLink {
 
     async fn send_copy(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotResponse<Types>> {
         let CopyData::Made(copy) = snapshot.snapshot else {
-            return Err(io::Error::other("a received copy was to be sent on"));
+            return Err(io::Error::other("cannot forward a received snapshot"));
         };
         // An older member would refuse the copy only after receiving all of it, again and again.
         last_entry_of(&*self.wire, (self.to, &self.contact()), Some(self.format)).await?;

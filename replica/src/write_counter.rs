@@ -55,7 +55,7 @@ impl WriteCounter {
         let text = format!("v{VERSION} {}", note(writes));
         let written = self.file().and_then(|file| file.write_all_at(text.as_bytes(), 0));
         if let Err(error) = written {
-            tracing::warn!(path = %self.path.display(), %error, "could not note a write of the log");
+            tracing::warn!(path = %self.path.display(), %error, "could not update the log's write counter");
         }
     }
 
