@@ -1,4 +1,4 @@
-//! muster-masterd: reads its configuration and serves until it is told to stop.
+//! muster-masterd: reads its configuration and serves until it is stopped.
 
 use std::{
     os::unix::process::CommandExt,

@@ -1,4 +1,5 @@
-//! What a daemon serves now: one thing while it waits, another once it is the master. Connections stay.
+//! The gRPC routes currently served: one set on a standby, another once the daemon is the master. Connections survive
+//! the switch.
 
 use std::{convert::Infallible, pin::Pin, sync::Arc, task};
 
@@ -11,7 +12,7 @@ use tonic::{
 };
 use tower::{Service, ServiceExt};
 
-/// What is served besides what every daemon has, and what candidates say to each other. Clones share it.
+/// The routes served in addition to those of every daemon and those between candidates. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct ActiveRoutes(Arc<ArcSwap<Serving>>);
 

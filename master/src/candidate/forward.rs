@@ -1,4 +1,4 @@
-//! What is asked on this host is passed on to the master, so that every command works on every candidate.
+//! Forwarding of local requests to the master, so that every command works on every master candidate.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! An answer that comes from the master through this daemon, and ends when that one is the master no longer: one that is frozen
-//! keeps its connections, and whoever follows a job would wait for ever.
+//! A response forwarded from the master. It ends when that host loses leadership: a frozen master keeps its connections
+//! open, so a client that watches a job would otherwise wait forever.
 
 use std::{
     pin::Pin,

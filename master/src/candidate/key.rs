@@ -1,4 +1,4 @@
-//! The key by which the other candidates know this daemon, and clients the host that they have reached.
+//! This daemon's own key, which identifies it to the other master candidates and identifies its host to clients.
 
 use std::{net::IpAddr, path::Path};
 
@@ -14,7 +14,7 @@ use crate::pki::cluster_keys::moment;
 /// The file in the master's directory.
 pub(super) const FILE: &str = "member.key";
 
-/// Why a daemon has no key of its own.
+/// An error in loading or creating this daemon's key.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OwnKeyError {
@@ -29,6 +29,7 @@ pub enum OwnKeyError {
     Tls(#[from] TlsError),
 }
 
+/// This daemon's private key.
 pub(crate) struct OwnKey {
     key: PrivateKeyPem,
     pub(crate) fingerprint: Fingerprint,

@@ -1,4 +1,4 @@
-//! The users of this host, by the system's database.
+//! Lookup of this host's users in the system's user database.
 
 use std::{
     collections::BTreeMap,

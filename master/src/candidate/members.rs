@@ -1,4 +1,4 @@
-//! Changes of the group, which the master makes.
+//! Membership changes of the Raft group, made by the master.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -42,7 +42,7 @@ impl MasterDaemon {
     }
 }
 
-/// Another host's copy of the configuration, or this one's.
+/// The state of one host's store replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CopyState {
     /// Changes that it has.
@@ -53,7 +53,7 @@ pub(crate) struct CopyState {
     pub(crate) answers: bool,
 }
 
-/// Why the group could not be changed.
+/// An error in changing the membership of the Raft group.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MemberError {
     /// The daemon does not answer, or says no.

@@ -1,9 +1,18 @@
-//! This host as a master candidate: its copy of the configuration, and its part in the group that keeps all copies alike.
+//! This host as a master candidate ([`Candidate`]): its store replica and its membership of the Raft group that keeps
+//! all replicas in sync.
 //!
-//! - Before there is a cluster there is no group, and nothing on the disk. [`Candidate::found`] makes both.
-//! - A daemon whose host is a node waits to be invited; from then on it has a copy, and may be elected.
-//! - A host that lost its disk comes back as another member, with a new key: nobody takes it for what it was.
-//! - Without a majority an admin can have one host continue alone: [`new_group`].
+//! - Until there is a cluster, there is no Raft group and nothing on disk. [`Candidate::found`] creates both.
+//! - A daemon whose host is a node waits to be invited; from then on it has a store replica and can be elected.
+//! - A host that lost its disk returns as a new member with a new key, so it is never mistaken for the old one.
+//! - Without a quorum, an admin can make one host continue alone: [`new_group`].
+//!
+//! | modules | contents |
+//! |---|---|
+//! | `members`, `new_group` | membership changes, and recovery without a quorum |
+//! | `service`, `wire` | the server and the client for messages between candidates |
+//! | `standby`, `forward`, `forwarded_response` | serving while another host is the master |
+//! | `active_routes`, `tcp_port` | the routes currently served, and the port for other hosts |
+//! | `key`, `local_users`, `node_membership` | this host's key, its users, and the cluster that its node belongs to |
 
 pub(crate) mod active_routes;
 mod forward;
@@ -59,7 +68,7 @@ const LOG: &str = "log.db";
 /// Where this host's node reads who this daemon is.
 const MEMBER: &str = "member.json";
 
-/// Why this host can't be a master candidate.
+/// An error that keeps this host from being a master candidate.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CandidateError {
@@ -71,7 +80,7 @@ pub enum CandidateError {
     File(#[from] FileError),
 }
 
-/// Why a master daemon has no certificate to show.
+/// An error in creating the daemon's server certificate.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertifyError {
@@ -101,6 +110,7 @@ struct OnDisk {
     epoch: u64,
 }
 
+/// This host as a master candidate.
 pub struct Candidate {
     name: NodeName,
     /// Where others reach this daemon, if that is known.

@@ -1,7 +1,8 @@
-//! When the master candidates have no majority any more, an admin can have one of them continue alone, as a new group. The others
-//! then belong to a group of the past: each gives way as soon as it hears of the new one.
+//! Recovery from the loss of the quorum: an admin can make one master candidate continue alone, as a new Raft group.
+//! The others then belong to an obsolete group, and each steps aside as soon as it learns of the new one.
 //!
-//! Both are noted on the disk, and done by the next process before all else: one that is killed leaves nothing half done.
+//! Both transitions are recorded on disk and carried out first thing by the next process, so a crash leaves nothing
+//! half done.
 
 use std::path::{Path, PathBuf};
 

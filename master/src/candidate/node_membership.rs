@@ -1,4 +1,5 @@
-//! What this host's node knows of its cluster: a master whose store is gone must not begin anew as if there had never been one.
+//! The cluster membership recorded by this host's node. A master that lost its store must not start as if there had
+//! never been a cluster.
 
 use std::{fs, path::Path};
 

@@ -1,4 +1,4 @@
-//! What the other master candidates ask of this one.
+//! The gRPC service that the other master candidates call.
 
 use std::sync::Arc;
 
@@ -23,6 +23,7 @@ pub(crate) fn server(candidate: &Arc<Candidate>) -> MasterServiceServer<Messages
         .max_encoding_message_size(usize::MAX)
 }
 
+/// The gRPC service for the other master candidates.
 pub(crate) struct Messages(Arc<Candidate>);
 
 impl Messages {

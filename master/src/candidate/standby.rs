@@ -1,4 +1,5 @@
-//! What a master candidate does that is not the master: it says who is, and passes on what is asked on its own host.
+//! Standby mode of a master candidate that is not the master: it reports which host is, and forwards local requests
+//! there.
 
 use std::{convert::Infallible, pin::Pin, sync::Arc, task, time::Duration};
 
@@ -27,7 +28,7 @@ const FIRST_PERIOD: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_millis(900);
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
 
-/// Answers every method, as long as this daemon is not the master.
+/// The service that handles every method while this daemon is not the master.
 #[derive(Clone)]
 pub(crate) struct Standby {
     pub(crate) candidate: Arc<Candidate>,

@@ -1,4 +1,5 @@
-//! The port for other hosts: what this daemon shows there, and whether it is open. Who serves there is told when it opens.
+//! The TCP port for other hosts: the certificate presented there, and whether the port is open. Its server is notified
+//! when it opens.
 
 use std::{io, net::SocketAddr, sync::Mutex, time::SystemTime};
 
@@ -7,7 +8,7 @@ use muster_proto::transport::TlsState;
 use tokio::{net::TcpListener, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-/// The port can't be opened.
+/// An error in opening the TCP port.
 #[derive(Debug, thiserror::Error)]
 #[error("could not listen on {address}")]
 pub struct ListenError {

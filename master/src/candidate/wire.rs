@@ -1,4 +1,4 @@
-//! Messages to other master candidates.
+//! The client for messages to other master candidates.
 
 use std::{
     collections::HashMap,

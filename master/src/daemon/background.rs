@@ -1,4 +1,4 @@
-//! What the master does by itself: tries left-over cleanups again, renews certificates that are due, repairs mirrors.
+//! The master's periodic tasks: retrying pending cleanups, renewing certificates that are due, and repairing mirrors.
 
 use std::{sync::Arc, time::Duration};
 

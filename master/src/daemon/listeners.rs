@@ -1,5 +1,5 @@
-//! How others reach this daemon: a socket for this host, a port for the others. What is served there changes when the daemon
-//! becomes the master; connections stay.
+//! The daemon's listeners: a Unix socket for this host and a TCP port for the others. Their routes change when the
+//! daemon becomes the master; connections survive the change.
 
 use std::{net::IpAddr, sync::Arc};
 

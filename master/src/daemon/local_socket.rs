@@ -1,4 +1,5 @@
-//! The socket for callers on this host. It outlives a daemon that begins anew: who connects meanwhile is served by the next one.
+//! The Unix socket for local callers. It stays open while the daemon restarts, so a client that connects meanwhile is
+//! served by the next process.
 
 use std::{
     io,
@@ -17,7 +18,7 @@ use super::start_error::{StartError, system};
 /// Who may connect; what a caller may do is decided by its credentials.
 const MODE: u32 = 0o660;
 
-/// Open as long as this value exists, whether or not anybody accepts.
+/// The listening Unix socket. It is open as long as this value exists, whether or not anything accepts.
 #[derive(Debug)]
 pub struct LocalSocket {
     path: PathBuf,

@@ -1,4 +1,13 @@
-//! The life cycle of `muster-masterd`: restore, upgrade, listeners, promotion to master, periodic tasks and restart.
+//! The life cycle of `muster-masterd`.
+//!
+//! | modules | contents |
+//! |---|---|
+//! | [`serve`] | the main loop: standby, master, restart; start reading here |
+//! | `upgrade`, [`restore`] | migration of an older release's state, and `--restore` |
+//! | `listeners`, [`local_socket`] | the Unix socket and the TCP port |
+//! | `promotion` | construction of the master's state after an election |
+//! | `background` | the master's periodic tasks |
+//! | `start_error` | the errors that keep the daemon from starting or continuing |
 
 pub(crate) mod background;
 pub(crate) mod listeners;

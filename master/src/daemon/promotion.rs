@@ -1,4 +1,4 @@
-//! How a daemon begins to be the master: from what its store holds, all that a master has is made at once.
+//! Promotion to master: builds all of the master's state at once from the store.
 
 use std::{
     net::SocketAddr,
@@ -47,7 +47,7 @@ use crate::{
 /// How often the master notes that it runs.
 pub(crate) const ALIVE_PERIOD_MS: u64 = 60_000;
 
-/// What a master is made of.
+/// The inputs from which a master is built.
 pub(crate) struct Promotion<'a> {
     pub(crate) config: &'a Config,
     pub(crate) candidate: &'a Arc<Candidate>,

@@ -1,5 +1,4 @@
-//! `muster-masterd --restore FILE`: a backup becomes this host's store, and the operator is told what it is and what to
-//! do next.
+//! `muster-masterd --restore FILE`: makes a backup this host's store, then prints what it contains and what to do next.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +21,7 @@ use crate::{
     store::{self, RestoreError, Restored, StoreError, encode},
 };
 
-/// Why nothing, or not all, was restored.
+/// The reason why a restore failed or is incomplete.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreFailure {

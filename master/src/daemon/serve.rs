@@ -1,9 +1,9 @@
-//! The daemon's life: it waits, may become the master once, and begins anew when it is that no longer.
+//! The daemon's main loop: it waits as a standby, may become the master once, and restarts when it loses leadership.
 //!
 //! ```text
-//! no cluster on this host ------> master, of nothing yet: an init makes the cluster, and this host its first candidate
-//! a copy, or a node's host -----> waits --elected--> master --another one leads, or a commit failed--> begins anew
-//!                                    ^--------------- no candidate any more, or the only one: changes its copy, begins anew
+//! no cluster on this host --> master without a cluster: init creates one, with this host as its first candidate
+//! a store replica, or a node's host --> standby --elected--> master --another leader, or a failed commit--> restart
+//!                                       standby --no longer a candidate, or the only one--> change the store, restart
 //! ```
 
 use std::{os::unix::net::UnixListener, sync::Arc, time::Duration};

@@ -1,4 +1,4 @@
-//! Why a master daemon can't begin, or go on.
+//! Errors that keep the master daemon from starting or continuing.
 
 use muster_host::FileError;
 
@@ -11,7 +11,7 @@ use crate::{
     store::{ClusterRecordError, StoreError, ValueError},
 };
 
-/// Why a daemon can't serve.
+/// An error that keeps the daemon from serving.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {

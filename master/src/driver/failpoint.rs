@@ -1,4 +1,4 @@
-//! Named places at which the daemon kills itself, to show what a crash there leaves behind.
+//! Failpoints: named points at which the daemon kills itself, to test what a crash there leaves behind.
 //!
 //! `muster-masterd --failpoints` lists them; `MUSTER_FAILPOINT=NAME[:N]` arms one for its N-th pass. With `NAME:panic` the
 //! thread that passes it panics instead.
@@ -33,7 +33,7 @@ pub const NAMES: &[&str] = &[
     "done.after",
 ];
 
-/// What the environment says does not name a failpoint.
+/// The error for an environment variable that names no failpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("MUSTER_FAILPOINT={0:?} is not one of: {names}", names = NAMES.join(", "))]
 pub struct UnknownFailpoint(String);

@@ -1,5 +1,5 @@
-//! Jobs that a job's commit asks for: their numbers and fresh values are drawn in the same breath, so that one flush makes all
-//! of it durable.
+//! Follow-up jobs requested by a job's commit. Their ids and generated values are assigned along with that commit, so
+//! one flush makes everything durable.
 
 use muster_core::{
     engine::{FollowUps, Input},

@@ -1,4 +1,4 @@
-//! How far the hook scripts of a job's present phase are, node by node: shown to whoever watches, and kept nowhere.
+//! Per-node progress of the hook scripts in a job's current phase. It is sent to watchers and never stored.
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -8,7 +8,7 @@ use muster_core::{
 };
 use muster_proto::v1;
 
-/// A phase that runs, or that has just ended.
+/// The progress of a hook phase that is running or has just finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HookProgress {
     phase: HookPhase,
@@ -25,7 +25,7 @@ struct NodeGoing {
     is_over: bool,
 }
 
-/// What is heard of a node on its way.
+/// A progress report from one node during a hook phase.
 #[derive(Debug)]
 pub enum HookUpdate<'a> {
     /// The scripts that it runs.

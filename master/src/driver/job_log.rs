@@ -1,8 +1,8 @@
-//! Jobs in the log, under the target `muster.job.timing`, and in the files of `last/`: the last failure's message, and the nodes
-//! that the last successful job worked on.
+//! Logging of jobs under the target `muster.job.timing`, and the files in `last/`: the message of the last failure, and
+//! the nodes that the last successful job worked on.
 //!
-//! A thread of its own writes both, behind the driver: a slow disk delays no job. Its queue is bounded, what does not fit is
-//! left out and counted; of several jobs that ended within a moment, the files have the last.
+//! A dedicated thread writes both after the driver, so a slow disk delays no job. Its queue is bounded: entries that do
+//! not fit are dropped and counted. If several jobs finish in quick succession, the files describe the last.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -39,7 +39,7 @@ const FAILURE: &str = "last-failure-message";
 /// The name of the file of nodes.
 const UPDATED: &str = "last-updated-nodes";
 
-/// Where jobs are told. Clones share the thread.
+/// The handle to the thread that logs jobs. Clones share the thread.
 #[derive(Clone)]
 pub(crate) struct JobLog {
     /// None when it is closed.

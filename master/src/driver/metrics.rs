@@ -1,4 +1,5 @@
-//! What this master has counted since it began, for monitoring: how long jobs waited, took and wrote, and what hook scripts did.
+//! Monitoring counters since this master started: how long jobs waited, ran and wrote, and the outcomes of hook
+//! scripts.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +26,7 @@ struct Series {
     sum_ms: u64,
 }
 
-/// Clones count together.
+/// The master's counters. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Metrics(Arc<Mutex<BTreeMap<(&'static str, Labels), Series>>>);
 

@@ -1,8 +1,16 @@
-//! The loop around the engine: plain synchronous code, generic over store, clock and ids.
+//! The driver: the synchronous loop around the job engine, generic over store, clock and ids.
 //!
-//! Commands are handled in the order they come; all that wait are made durable in one transaction (group commit); then
-//! their replies and effects are released in order. A store error is returned and ends the process: the memory is ahead
-//! of the disk then, and a restart from the disk is the way back.
+//! [`Driver`] handles commands in order of arrival, makes all pending ones durable in one transaction (group commit),
+//! then releases their replies and effects in order. A store error is returned and terminates the process: memory is
+//! then ahead of the disk, and the way to recover is to restart from the disk.
+//!
+//! | modules | contents |
+//! |---|---|
+//! | `submit`, `follow_up` | creation of jobs, for clients and for other jobs' commits |
+//! | `queue` | draining, pausing and archiving |
+//! | [`view`], [`hook_progress`] | the committed state and the hook progress that clients read |
+//! | `job_log`, `metrics` | job log lines, the files in `last/`, and counters |
+//! | [`failpoint`] | crash injection for tests |
 
 pub mod failpoint;
 mod follow_up;
@@ -34,13 +42,13 @@ use crate::{
     store::{Batch, Store, StoreError, encode, keys, records_of},
 };
 
-/// Where the driver gets the time.
+/// The driver's source of time.
 pub trait Clock {
     /// Wall and monotonic clock.
     fn now(&self) -> Now;
 }
 
-/// Where the driver gets values that nobody may guess or share.
+/// The driver's source of unique, unguessable values.
 pub trait Ids {
     /// A new uuid.
     fn uuid(&mut self) -> Uuid;
@@ -48,26 +56,26 @@ pub trait Ids {
     fn mac(&mut self) -> String;
 }
 
-/// Called with a submission's job id once it is durable, or with why it is not taken.
+/// A callback for a submission's job id once it is durable, or for its refusal.
 pub type SubmitReply = Box<dyn FnOnce(Result<u64, SubmitRefusal>) + Send>;
-/// Called with what a cancel did, or why it did nothing.
+/// A callback for the result of a cancel, or the reason why it did nothing.
 pub type CancelReply = Box<dyn FnOnce(Result<String, String>) + Send>;
-/// Called when a write is durable.
+/// A callback for a write that has become durable.
 pub type WriteReply = Box<dyn FnOnce() + Send>;
-/// Called with what each waiting job waits for.
+/// A callback for the wait reason of each waiting job.
 pub type WaitingReply = Box<dyn FnOnce(Waiting) + Send>;
-/// What each waiting job waits for; `None` for one that waits for a free slot only.
+/// The wait reason of each waiting job; `None` for one that only waits for a free slot.
 pub type Waiting = BTreeMap<u64, Option<WaitReason>>;
-/// Called when a job may be followed, or with why its script would wait for ever.
+/// A callback for the permission to watch a job, or the reason why its script would wait forever.
 pub type FollowReply = Box<dyn FnOnce(Result<(), String>) + Send>;
-/// Called with how the queue is, once that is durable.
+/// A callback for the state of the queue, once that is durable.
 pub type QueueReply = Box<dyn FnOnce(QueueFacts) + Send>;
-/// Called with what was archived, once that is durable.
+/// A callback for the archived jobs, once that is durable.
 pub type ArchiveReply = Box<dyn FnOnce(Archived) + Send>;
-/// Called with a job, if there is one, or with why it can't be read.
+/// A callback for a stored job, if it exists, or the reason why it cannot be read.
 pub type StoredJobReply = Box<dyn FnOnce(Result<Option<Box<Job>>, String>) + Send>;
 
-/// Everything that the driver can be asked.
+/// A request to the driver.
 pub enum Command {
     Input(Input),
     /// A client asks for an operation.
@@ -93,7 +101,7 @@ pub enum Command {
     Waiting(WaitingReply),
 }
 
-/// What the shell does after a flush, in order.
+/// The actions that the shell performs after a flush, in order.
 #[derive(Default)]
 pub struct Released {
     /// Jobs as they are now on disk.
@@ -121,7 +129,7 @@ impl Released {
     }
 }
 
-/// What a store holds for a driver.
+/// The driver's initial state, loaded from a store.
 pub struct Loaded {
     pub cluster: Option<Cluster>,
     pub jobs: Vec<Job>,
@@ -134,6 +142,7 @@ pub struct Loaded {
     pub alive_ms: u64,
 }
 
+/// The loop that feeds commands to the engine and commits its changes.
 pub struct Driver<S, C, I> {
     engine: Engine,
     store: S,

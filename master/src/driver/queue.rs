@@ -1,4 +1,4 @@
-//! The queue as an operator handles it: drained, paused, archived.
+//! Operator controls of the job queue: drain, pause and archive.
 
 use muster_core::engine::{Job, JobPhase, QUEUED_MAX, RUNNING_MAX, Stage};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Clock, Driver, Ids};
 use crate::store::{Store, encode, keys};
 
-/// What an operator said of the queue; one record of the store.
+/// The operator's settings for the queue; one record of the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueState {
     /// New jobs are refused.
@@ -43,7 +43,7 @@ pub struct QueueFacts {
     pub running_max: usize,
 }
 
-/// Which jobs are to be archived.
+/// A selection of jobs to archive.
 #[derive(Debug, Clone)]
 pub enum ArchiveWhich {
     Ids(Vec<u64>),

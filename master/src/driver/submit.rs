@@ -1,4 +1,4 @@
-//! A submission: what it needs is drawn, who it waits for is looked at, and only then it is a job.
+//! Job submission: generates the values that the operation needs and checks its dependencies before creating the job.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,7 @@ impl Request {
     }
 }
 
-/// Why a submission is not taken.
+/// The reason why a submission is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitRefusal {
     /// The queue is full.

@@ -1,4 +1,4 @@
-//! What clients see: jobs and configuration as they are on disk, never ahead of it.
+//! The state that clients read: jobs and configuration as committed to disk, never ahead of it.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use super::hook_progress::{HookProgress, HookUpdate};
 /// Changes that a slow watcher may lag behind; then it is told that all may have changed.
 const CHANGES_MAX: usize = 1024;
 
-/// How far the present step of a job is; volatile.
+/// The progress of a job's current step; not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     /// The step in words.
@@ -32,7 +32,7 @@ pub struct Progress {
     pub percent: Option<u32>,
 }
 
-/// A job as it is on disk, and how far its present step is.
+/// A job as it is on disk, with the progress of its current step.
 #[derive(Debug, Clone)]
 pub struct JobView {
     pub job: Arc<Job>,
@@ -42,7 +42,7 @@ pub struct JobView {
     pub hooks: Option<Arc<HookProgress>>,
 }
 
-/// Something that clients can see is different now.
+/// A notification that something visible to clients has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Changed {
     /// The configuration.
@@ -66,7 +66,7 @@ impl Changes {
     }
 }
 
-/// Shared by all services; written by the driver's thread alone (progress excepted).
+/// The committed state, shared by all services. Only the driver's thread writes it, except for progress.
 #[derive(Debug, Default)]
 pub struct View {
     cluster: RwLock<Option<Arc<Cluster>>>,

@@ -1,4 +1,4 @@
-//! Calls that change who keeps the configuration, and who is the master.
+//! Calls that change the set of master candidates or move the master role.
 
 use std::{net::IpAddr, time::Duration};
 

@@ -1,4 +1,5 @@
-//! What the parts of a master work with: the cluster as it is on disk, its nodes, and the driver, which alone changes it.
+//! The handle shared by the master's subsystems: the committed configuration, the nodes, and the driver, which alone
+//! changes the configuration.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +21,7 @@ use crate::{
     store::{Batch, RecordWriter, WriteError, encode, keys},
 };
 
-/// The way to the driver. Clones share it.
+/// The channel to the driver. Clones share it.
 #[derive(Clone)]
 pub struct Commands(mpsc::Sender<Command>);
 
@@ -46,7 +47,7 @@ impl RecordWriter for Commands {
     }
 }
 
-/// Clones share everything.
+/// Shared access to the configuration, the nodes and the driver. Clones share everything.
 #[derive(Clone)]
 pub struct ClusterHandle {
     pub(crate) commands: Commands,

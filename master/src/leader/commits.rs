@@ -1,5 +1,5 @@
-//! What follows in this daemon from a change of the configuration that is durable: who is accepted, who is dialled, what nodes
-//! and scripts are told.
+//! This daemon's reactions to a committed configuration change: updating the accepted certificates and the node
+//! connections, and notifying nodes and scripts.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

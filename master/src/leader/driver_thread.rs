@@ -1,4 +1,4 @@
-//! The asynchronous shell around the driver: one thread owns it; effects are performed as tasks, and their answers come
+//! The asynchronous shell around the driver. One thread owns the driver; effects run as tasks, and their results come
 //! back as commands.
 
 use std::{

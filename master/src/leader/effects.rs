@@ -1,4 +1,4 @@
-//! What follows from a flush, performed as tasks whose answers come back as commands.
+//! Execution of the effects that a flush releases. Each runs as a task whose result comes back as a command.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,5 @@
-//! A change of master that nobody asked for: the site's scripts are told of it as of one that somebody did.
+//! The job that reports an unrequested change of master, so that the site's hooks run as they do for a requested
+//! failover.
 
 use std::sync::Arc;
 

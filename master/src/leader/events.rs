@@ -1,8 +1,8 @@
-//! Hooks of events that are no operation: a changed configuration, a node that asks to join, a node's new facts.
+//! Hooks for events that are not operations: a configuration change, a join request, new facts of a node.
 //!
-//! Whoever sees an event pushes it and goes on. One task takes them in order, one at a time, and runs `PREFIX-post.d` on the
-//! master's own node; what the scripts do is logged by tracing and changes nothing. Nothing is kept over a restart: an
-//! event tells of something that can be asked for.
+//! The code that detects an event queues it and continues. One task takes the events in order, one at a time, and runs
+//! `PREFIX-post.d` on the master's own node; the scripts' results are logged through tracing and change nothing. Events
+//! do not survive a restart: each reports state that can also be queried.
 //!
 //! To add an event: name it in [`EVENT_POINTS`], which documents it and makes its directory known, and push it.
 
@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A run of an event is no job's.
 const NO_JOB: u64 = 0;
 
-/// Something that scripts are told of.
+/// An event for which hook scripts run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Event {
     prefix: &'static str,

@@ -1,7 +1,8 @@
-//! What nodes say of their hosts: the last word of each, kept durably, so that a restarted master shows it with its age.
+//! The facts that each node last reported about its host, stored so that a restarted master can show them with their
+//! age.
 //!
-//! A node's state brings facts; what is new goes to memory at once and to the store soon after, in the order of arrival. The
-//! record goes with the node.
+//! Facts arrive with a node's state. Changes go to memory immediately and to the store soon after, in order of arrival.
+//! The record is removed with the node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,7 +37,7 @@ pub struct StoredFacts {
     pub at_ms: u64,
 }
 
-/// A node's facts became others.
+/// A change in a node's facts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FactsChange {
     pub node: NodeName,

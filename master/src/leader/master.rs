@@ -1,4 +1,4 @@
-//! What a master daemon consists of.
+//! [`Master`]: the top-level structure that owns the parts of a running master.
 
 use std::sync::{Arc, Mutex};
 
@@ -25,7 +25,7 @@ use crate::{
 /// The port of node daemons, where the local node's is not known otherwise.
 const NODE_PORT: u16 = 1811;
 
-/// For submissions, and what follows from commits. All else is given what it uses.
+/// The whole master, for submissions and reactions to commits. Other code receives only the parts that it uses.
 pub struct Master {
     pub(crate) config: Config,
     /// The uuid of the cluster that an init would make; drawn once.

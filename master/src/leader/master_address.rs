@@ -1,5 +1,5 @@
-//! The master address (M8). This host's node daemon has it as long as this daemon asks for that every second, which it does while a
-//! majority of the master candidates follows it.
+//! The master address (M8). This host's node daemon holds it as long as this daemon renews the request every second,
+//! which it does while it leads a quorum of the master candidates.
 
 use std::{
     sync::{Arc, Mutex},

@@ -1,4 +1,4 @@
-//! Calls that the master carries out itself; each may come twice and then gives the same answer.
+//! Calls that the master executes itself. Each may be delivered twice and then returns the same result.
 
 use std::{
     net::{IpAddr, SocketAddr},

@@ -1,10 +1,14 @@
-//! The parts that run only on the elected master. No module uses one in a later line:
+//! The subsystems that run only on the elected master. No module uses one in a later row:
 //!
-//! - [`cluster_handle`]: shared access to the configuration, the nodes and the driver.
-//! - `events`, `hookset`, `mirrors`, `master_address`, [`enrol`], [`host_facts`]: independent subsystems.
-//! - `state`, [`master`]: the structures that own them.
-//! - `candidate_calls`, `master_calls`, `effects`, `commits`: execution of the engine's effects.
-//! - [`driver_thread`]: the thread that owns the driver.
+//! | modules | contents |
+//! |---|---|
+//! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
+//! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
+//! | `hookset`, `mirrors` | distribution of the hook set, and repair of mirrors |
+//! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
+//! | `state`, [`master`] | the structures that own the subsystems above |
+//! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
+//! | [`driver_thread`] | the thread that owns the driver |
 
 pub(crate) mod candidate_calls;
 pub mod cluster_handle;

@@ -1,4 +1,4 @@
-//! What a daemon has as the master, and only then. It is complete when it is made, and ends with the process.
+//! The state that a daemon has only as the master. It is complete when constructed and lasts until the process exits.
 
 use std::{
     net::IpAddr,
@@ -27,6 +27,7 @@ use crate::{
     pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyManager},
 };
 
+/// The state of one term of leadership.
 pub(crate) struct LeaderState {
     pub(crate) handle: ClusterHandle,
     pub(crate) candidate: Arc<Candidate>,

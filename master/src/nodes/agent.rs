@@ -1,4 +1,5 @@
-//! The short calls to a node's agent: greeting, end of a job, certificates, leaving, what hooks and OS definitions there are.
+//! Short calls to a node's agent: handshake, end of a job, certificates, leaving the cluster, and listing hooks and OS
+//! definitions.
 
 use std::{future::Future, sync::Arc, time::Duration};
 

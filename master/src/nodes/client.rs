@@ -1,7 +1,7 @@
-//! One node's client: its connection, made when it is first needed and again when it was lost.
+//! The client for one node. It connects on first use and reconnects after a loss.
 //!
-//! States of the connection: down -> dialling -> up -> down. All who need it share one dialling, so that many callers
-//! of a silent node wait one limit and not one after another.
+//! Connection states: down -> dialling -> up -> down. All callers share one connection attempt, so many callers of an
+//! unresponsive node wait for one timeout together, not for one each.
 
 use std::{
     collections::BTreeMap,
@@ -43,7 +43,7 @@ const CONNECTIONS_BURST: Duration = CONNECTION_COST.saturating_mul(20);
 /// No facts are known to be on the node.
 pub(super) const FACTS_UNKNOWN: u64 = u64::MAX;
 
-/// A node as the master reaches it. Cheap to clone; clones share the connection.
+/// The master's client for one node. Cheap to clone; clones share the connection.
 #[derive(Clone)]
 pub struct NodeClient {
     pub(super) inner: Arc<Inner>,
@@ -70,7 +70,7 @@ pub(super) struct Inner {
     pub(super) set_gate: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// What is known of the node.
+/// The last known state of the node.
 #[derive(Default)]
 pub(super) struct Observed {
     pub(super) state: Option<(Arc<v1::NodeState>, Instant)>,
@@ -109,7 +109,7 @@ struct Lost {
     reason: String,
 }
 
-/// What a call has been through: whether to probe first, and what it lost.
+/// The retry state of a call: whether to probe first, and what it lost.
 pub(super) struct Attempts {
     probe: bool,
     short_connections: u32,

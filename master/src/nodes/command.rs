@@ -1,5 +1,5 @@
-//! Commands on a node and files copied to it. Neither is asked for again when the connection is lost: a command could run
-//! twice.
+//! Runs commands on a node and copies files to it. Neither is retried after a lost connection, because a command could
+//! run twice.
 
 use std::{sync::Arc, time::Duration};
 

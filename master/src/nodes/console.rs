@@ -1,4 +1,4 @@
-//! A guest's console on its node: input goes there, output comes back.
+//! The stream to a guest's console on its node, for input and output.
 
 use futures::{Stream, StreamExt, stream};
 use muster_proto::v1::{self, console_input::Input};

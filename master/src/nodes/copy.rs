@@ -1,4 +1,4 @@
-//! Copies an image from a node to a node through this master, piece by piece with a bounded buffer.
+//! Copies an image from one node to another through this master, in chunks with a bounded buffer.
 
 use muster_core::calls::{CallAnswer, Image, Output};
 use muster_proto::v1::{self, write_image_request::Part};

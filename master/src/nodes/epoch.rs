@@ -1,4 +1,4 @@
-//! The number by which nodes tell a newer master from an older one.
+//! The epoch: the number by which nodes distinguish a newer master from an older one.
 
 /// Bits that count the masters of one group; above them is how often a group was made anew of what was left.
 const TERM_BITS: u32 = 32;

@@ -1,4 +1,4 @@
-//! Tells a node that was not reached from one that answered "no", and puts both into words.
+//! Errors of node calls: distinguishes an unreachable node from one that refused, and builds the message for each.
 
 use std::{error::Error, time::Duration};
 
@@ -13,7 +13,7 @@ const BROKEN_OFF: [&str; 2] = ["missing grpc-status trailer", "Unexpected EOF de
 /// What makes a node obey this master again, run there as root.
 pub const TRUST_COMMAND: &str = "muster-noded trust-master KEY (gnt-cluster info shows KEY)";
 
-/// Why a call brought no result.
+/// The reason why a call returned no result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// No connection, or it was lost, or no answer in time (hook rule R3).

@@ -1,4 +1,4 @@
-//! Has a node carry out one call of an operation; that may take hours.
+//! Executes one call of an operation on a node, which may take hours.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{
     read_to_end::read_to_end,
 };
 
-/// How far a call is.
+/// The progress of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     pub text: String,
@@ -24,7 +24,7 @@ pub struct Progress {
     pub percent: Option<u32>,
 }
 
-/// Told of a call's progress.
+/// A callback for a call's progress.
 pub type OnProgress = Arc<dyn Fn(Progress) + Send + Sync>;
 
 impl NodeClient {

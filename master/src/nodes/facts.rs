@@ -1,5 +1,5 @@
-//! Copies of the cluster's facts on the nodes: brought where scripts wait for them, else in the background. Only the newest
-//! are ever sent; one push to a node at a time.
+//! Distribution of the cluster's facts to nodes: immediately when scripts are waiting for them, otherwise in the
+//! background. Only the newest facts are sent, with one push per node at a time.
 
 use std::{
     sync::{Arc, atomic::Ordering},

@@ -1,4 +1,5 @@
-//! Fencing: the node daemon of the master's host runs the command, for as long as the master says that it is one.
+//! Fencing: the node daemon on the master's host runs the fence command for as long as the master confirms its
+//! leadership.
 
 use futures::{StreamExt, stream};
 use muster_proto::{

@@ -1,4 +1,4 @@
-//! Runs a hook directory on a node and collects what its scripts did.
+//! Runs a hook directory on a node and collects the results of its scripts.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +33,7 @@ use super::{
 /// Scripts of a directory that are named when their node is not reached.
 const GUARDS_TOLD_MAX: usize = 10;
 
-/// Told of what the node says on its way.
+/// A callback for a node's progress reports during a hook phase.
 pub type OnHookUpdate = Arc<dyn Fn(HookUpdate<'_>) + Send + Sync>;
 
 /// A hook call; the same for all nodes of a phase.

@@ -1,4 +1,4 @@
-//! Brings the cluster's own hook set to a node, and asks it what of the set in use has changed.
+//! Sends the cluster's hook set to a node, and queries the node for local changes to the set in use.
 
 use std::{
     convert::Infallible,
@@ -43,10 +43,10 @@ const ENTRIES_AT_ONCE: usize = 500;
 /// Bytes of a file in a message.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
 
-/// Called with a node that is about to run hooks: whether it has the newest set may be looked at then.
+/// A callback for a node that is about to run hooks, which may check that it has the newest hook set.
 pub type BeforeHooks = Arc<dyn Fn(NodeClient) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// A set, and where its files are.
+/// A hook set and the location of its files.
 #[derive(Debug, Clone)]
 pub struct SetOffer {
     pub digest: Digest,
@@ -54,7 +54,7 @@ pub struct SetOffer {
     pub store: HookStore,
 }
 
-/// How a set is brought.
+/// Options for sending a hook set.
 #[derive(Debug, Clone)]
 pub struct SetSyncOptions {
     /// All files are sent, also those that the node has.
@@ -65,7 +65,7 @@ pub struct SetSyncOptions {
     pub env: Env,
 }
 
-/// What became of a set on a node.
+/// The result of sending a hook set to a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SetSyncOutcome {
     /// It uses another set than before.
@@ -78,14 +78,14 @@ pub struct SetSyncOutcome {
     pub warnings: Vec<String>,
 }
 
-/// What a node said that it uses.
+/// The hook set that a node reported using.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UsedSet {
     /// None where it has no set.
     pub digest: Option<String>,
 }
 
-/// What is remembered of bringing a set to a node.
+/// The record of an attempt to send a hook set to a node.
 #[derive(Debug, Clone)]
 pub struct SetAttempt {
     pub tried: Digest,

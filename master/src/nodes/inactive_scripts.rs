@@ -1,4 +1,5 @@
-//! Scripts of a node that do not run because their directories belong to the other version of the hook interface.
+//! Detection of a node's scripts that do not run because their directories belong to the other version of the hook
+//! interface.
 
 use muster_core::{
     hooks::HooksVersion,
@@ -9,7 +10,7 @@ use muster_proto::{convert::hooks::version_to_wire, v1};
 /// Most directories that are named.
 const NAMED_MAX: usize = 3;
 
-/// What an operator should know of such scripts.
+/// A report for the operator on scripts that do not run.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InactiveScripts {
     /// Some of them would be asked before an operation.

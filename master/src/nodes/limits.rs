@@ -1,11 +1,11 @@
-//! How long the master waits for nodes.
+//! Timeouts for calls to nodes.
 
 use std::time::Duration;
 
 use muster_core::text;
 use muster_proto::transport::{CONNECT_LIMIT, Keepalive, NODE_RECONNECT_LIMIT, PROBE_LIMIT};
 
-/// All limits of waiting for a node, in one place.
+/// All timeouts for calls to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Making a connection: TCP, TLS and HTTP/2 settings together; never more than the transport's own limit.
@@ -69,7 +69,7 @@ pub(super) fn words(duration: Duration) -> String {
 mod tests {
     use super::*;
 
-    /// What the guide promises: 8 s for a node that has stopped answering, and 1 s from then on.
+    /// As docs/nodes.md promises: 8 s for a node that has stopped answering, and 1 s from then on.
     #[test]
     fn r3_a_silent_node_costs_8_s_once_and_then_1_s() {
         let Limits { keepalive, reconnect, probe, again, .. } = Limits::default();

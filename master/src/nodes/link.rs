@@ -1,5 +1,5 @@
-//! One connection to a node, greeted and watched. It is never made again: a lost one is replaced by a new one, so that
-//! each connection begins with a greeting.
+//! One monitored connection to a node. It never reconnects: a lost link is replaced by a new one, so that every
+//! connection starts with a handshake.
 
 use std::{
     net::SocketAddr,
@@ -37,7 +37,7 @@ use super::{
 /// No healthy node says more of itself: that is room for 10,000 guests, each with a disk.
 const STATE_BYTES_MAX: usize = 1024 * 1024;
 
-/// What a node said of itself when it was greeted.
+/// The information that a node reported in the handshake.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeInfo {
     pub version: String,
@@ -67,14 +67,14 @@ impl NodeInfo {
     }
 }
 
-/// Where a node's daemon is.
+/// The address of a node's daemon.
 #[derive(Debug, Clone)]
 pub(super) enum Target {
     Unix(PathBuf),
     Tls { address: SocketAddr, node: Uuid, accepted: Pins },
 }
 
-/// A connection that was greeted.
+/// A connection that has completed the handshake.
 pub(super) struct Link {
     channel: PacedChannel,
     /// The answer to its greeting.

@@ -1,12 +1,20 @@
-//! The master's side of node traffic: one kept connection a node, and every call that goes over it.
+//! Clients of the node daemons: one persistent connection per node, and every call that uses it.
 //!
-//! - [`NodeRegistry`]: the nodes of the committed configuration, by name. Clones share everything.
-//! - [`NodeClient`]: one node. It holds at most one connection ([`link`]); each new one starts with a greeting.
-//! - [`hooks`], [`execute`], [`copy`], [`console`], [`fence`], [`address`], [`agent`]: the calls. [`watch`], [`facts`]: what goes on in the background.
+//! | modules | contents |
+//! |---|---|
+//! | `registry`, `shared` | [`NodeRegistry`]: the nodes of the committed configuration, by name; clones share everything |
+//! | `client`, `link`, `paced_channel` | [`NodeClient`]: one node, with at most one connection; each starts with a handshake |
+//! | `execute`, `copy`, `fence` | the steps of operations |
+//! | `hooks`, `script`, `rehearse`, `hookset` | running and rehearsing hook scripts, and sending the hook set |
+//! | `phase_limit`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
+//! | `agent`, `command`, `console`, `address` | the other calls |
+//! | `watch`, `facts` | background tasks: receiving the node's state, sending the cluster's facts |
+//! | `epoch`, `stale_master` | detection of a newer master or of lost commits |
+//! | `error`, `limits`, `read_to_end` | errors, timeouts, and draining of response streams |
 //!
-//! A call whose connection is lost reconnects once and asks again by its call id: the node joins it to the run, or
-//! repeats the first answer. Only then does the node count as not reached. Nodes share nothing but read-only settings,
-//! so that a slow one delays no other.
+//! A call that loses its connection reconnects once and retries with the same call id: the node attaches it to the
+//! running call, or repeats the first response. Only if that fails does the node count as unreachable. Clients share
+//! only read-only settings, so a slow node delays no other.
 
 mod address;
 mod agent;

@@ -1,5 +1,6 @@
-//! A connection on which a node is not read faster than it has any need to talk: one that answers without end waits, by the connection's
-//! flow control, and leaves the master's processors to others. A message with too many list items fails before it is decoded.
+//! A channel that limits the rate at which a node's responses are read. A node that sends endlessly is held back by
+//! flow control, which leaves the master's CPUs free for other work. A message with too many list items fails before it
+//! is decoded.
 
 use std::{
     pin::Pin,

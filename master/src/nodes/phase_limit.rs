@@ -1,5 +1,5 @@
-//! Ends a phase of hooks on a node that goes on for longer than all of its scripts may: the node would have ended them itself, so
-//! it does not do what it says.
+//! Terminates a hook phase that runs on a node for longer than the sum of its scripts' timeouts. A correct node would
+//! have killed the scripts itself, so this one is misbehaving.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Reads an answer's stream to its end once its last event is there.
+//! Drains a response stream after its last event has arrived.
 //!
-//! A stream that is dropped before its end is reset. The library bears about a thousand resets that cross with what the
-//! other side sends, and then gives up the whole connection, with every call that is going on it.
+//! A stream that is dropped early is reset. The library tolerates about a thousand resets that cross with data from the
+//! peer, then closes the whole connection, with every call in progress on it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! All nodes of the cluster, by name, as the committed configuration has them.
+//! The registry of node clients, by name, which follows the committed configuration.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

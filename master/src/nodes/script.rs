@@ -1,4 +1,5 @@
-//! One script on a node, for an admin: the same call as a directory's, with the same ways of being lost and joined again.
+//! Runs a single script on a node for an admin. It uses the same call as a hook directory, with the same handling of
+//! lost connections and reattachment.
 
 use std::sync::Arc;
 

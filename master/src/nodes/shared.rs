@@ -1,4 +1,5 @@
-//! What all nodes' clients share: who this master is, its certificate, the newest facts, whom to tell of trouble.
+//! State shared by all node clients: this master's identity and certificate, the newest facts, and where to report
+//! problems.
 
 use std::{
     path::PathBuf,
@@ -18,10 +19,10 @@ use uuid::Uuid;
 use super::{BeforeHooks, Limits, facts::facts_of};
 use crate::driver::view::View;
 
-/// Told each state that a node pushes.
+/// A callback for each state that a node pushes.
 pub type OnNodeState = Arc<dyn Fn(&NodeName, &v1::NodeState) + Send + Sync>;
 
-/// What a registry is made with.
+/// The settings of a registry.
 #[derive(Clone)]
 pub struct Settings {
     /// The node on this master's own host.
@@ -34,7 +35,7 @@ pub struct Settings {
     pub host_told: OnNodeState,
 }
 
-/// What every call tells the node of this master.
+/// The master's identity, sent with every call to a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The cluster; unset before there is one.

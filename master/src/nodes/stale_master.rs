@@ -1,7 +1,8 @@
-//! What nodes say of a newer master than this one, or of commits that its store lacks.
+//! Handling of nodes that report a newer master than this one, or commits that its store lacks.
 //!
-//! One node may lie, or its record may be damaged: it is named, and the master goes on without it. More than half of the nodes
-//! that are not marked offline are believed: a master does not start against them, and takes no jobs while they refuse it.
+//! A single node may lie or have a damaged record: it is reported, and the master continues without it. A majority of
+//! the nodes that are not marked offline is trusted: a master does not start against it, and accepts no jobs while it
+//! is rejected.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ const EPOCH_TRIES: u32 = 3;
 /// Nobody restores a cluster so often: an epoch that is so many generations away is not followed.
 const GENERATIONS_MAX: u64 = 1_000;
 
-/// Why a master must not start from its store.
+/// The reason why a master must not start from its store.
 #[derive(Debug, thiserror::Error)]
 pub enum StaleStore {
     #[error(

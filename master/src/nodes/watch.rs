@@ -1,4 +1,4 @@
-//! Keeps the last known state of a node: subscribes to it, and again after a loss.
+//! Caches the last known state of a node by subscribing to it, and resubscribes after a lost connection.
 
 use std::{
     sync::Arc,

@@ -1,8 +1,9 @@
-//! The certificates that are accepted now, each for one holder: asked at every request, changed with every commit.
+//! The certificates currently accepted, each for one holder. The set is checked on every request and updated on every
+//! commit.
 //!
-//! Accepted are those of the configuration, those of pending hosts that are being added, and those of a renewal that is
-//! under way. What leaves the set is out at once: its connections are closed. A certificate that
-//! is in no group is refused, however well it is signed.
+//! It contains the certificates in the configuration, those of pending hosts that are being added, and those of a
+//! renewal in progress. Removal takes effect immediately and closes the certificate's connections. Any other
+//! certificate is rejected, even if its signature is valid.
 //!
 //! With a commit: add [`AcceptedCertificates::settled`] to its deletes, and call [`AcceptedCertificates::apply`] once it is durable.
 

@@ -1,8 +1,8 @@
-//! What the master signs: certificates of nodes and clients, and its own.
+//! Certificate signing by the master: for nodes, for clients, and for itself.
 //!
-//! Every signature is recorded durably before the certificate leaves this module's caller: [`Unrecorded`] gives the
-//! certificate only to who writes its record. So what was given out is always known, and pinned, after a crash too. Data
-//! certificates are the exception: no service accepts them, so that there is nothing to pin or withdraw.
+//! Every signature is stored before the certificate leaves this module's caller: [`Unrecorded`] releases the
+//! certificate only to code that writes its record. Every issued certificate is therefore known and pinned, even after
+//! a crash. Data certificates are the exception: no service accepts them, so there is nothing to pin or revoke.
 
 use std::net::IpAddr;
 

@@ -1,10 +1,11 @@
-//! The keys of the cluster: the master key, which nodes obey, and the CA, by which clients and QEMU processes know whom they
-//! have reached.
+//! The cluster's keys: the master key, which nodes obey, and the CA, with which clients and QEMU processes authenticate
+//! their peers.
 //!
-//! They are one record of the store, the only one with private keys: every master candidate may have it, and backups leave it
-//! out. When a host is no candidate any more, the master key is replaced at once. Nodes take the new one in their next
-//! greeting, from the holder of the one that they obey: so old ones are kept as long as a node may need them. The CA is
-//! replaced when an admin says so (`gnt-cluster renew-certs --new-ca`); the old one is believed until all know the new one.
+//! They form one record of the store, the only one with private keys: every master candidate may hold it, and backups
+//! omit it. When a host stops being a candidate, the master key is replaced immediately. A node accepts the new key in
+//! its next handshake, from the holder of the key that it obeys, so old keys are retained as long as a node may need
+//! them. The CA is replaced on an admin's request (`gnt-cluster renew-certs --new-ca`); the old one is trusted until
+//! everyone has the new one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +31,7 @@ use crate::store::{Batch, RecordWriter, Records, ValueError, WriteError, decode,
 /// Master keys of before that are kept though no node is known to need them. They open nothing on a node that has the new one.
 const OLD_KEYS_KEPT: usize = 3;
 
-/// Why the cluster's keys could not be used or changed.
+/// An error in using or changing the cluster's keys.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
@@ -51,7 +52,7 @@ pub enum KeyError {
     Write(#[from] WriteError),
 }
 
-/// The record.
+/// The stored record of the cluster's keys.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClusterKeys {
     pub cluster: Uuid,
@@ -211,7 +212,7 @@ impl ClusterKeys {
     }
 }
 
-/// Who still needs the old CA.
+/// The nodes and clients that still need the old CA.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct NeedOldCa {
     /// They have certificates by it.
@@ -258,7 +259,7 @@ struct Seen {
 /// The master candidates, by the uuids of their nodes.
 type Candidates = BTreeMap<Uuid, NodeName>;
 
-/// Keeps the record, and changes it.
+/// The owner of the key record, through which all changes go.
 pub struct KeyManager {
     writer: Arc<dyn RecordWriter>,
     held: RwLock<Option<Arc<LoadedKeys>>>,

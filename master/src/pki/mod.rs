@@ -1,4 +1,8 @@
-//! The cluster's keys, the certificates that the master signs, and the set of certificates that it accepts.
+//! The cluster's public key infrastructure.
+//!
+//! - `cluster_keys`: the master key and the CA, with their rotation and export.
+//! - [`ca`]: signing of certificates for nodes, clients and the master.
+//! - [`accepted_certificates`]: the certificates that the master currently accepts.
 
 pub mod accepted_certificates;
 pub mod ca;

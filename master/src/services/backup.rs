@@ -1,4 +1,5 @@
-//! `gnt-cluster backup`: a copy of the store, made beside the driver's work, examined, and sent; and the keys that it lacks.
+//! `gnt-cluster backup`: copies the store while the driver keeps working, checks the copy and sends it. Also exports
+//! the keys, which backups omit.
 
 use std::{
     path::{Path, PathBuf},

@@ -1,4 +1,4 @@
-//! Who calls, in the words of a job's record, and what that caller may submit.
+//! The caller's identity as recorded in a job, and the check of what that caller may submit.
 
 use muster_core::{names::NodeName, ops::Submitter};
 use muster_proto::transport::{Gateway, IdentityKind, Peer, Role};

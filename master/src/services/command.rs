@@ -1,5 +1,5 @@
-//! `gnt-cluster command` and `copyfile`: for admins, and only what the cluster's parameters list. This list is the authority:
-//! nodes get no command line that it does not hold.
+//! `gnt-cluster command` and `copyfile`: for admins only, and limited to the allow lists in the cluster's parameters.
+//! These lists are authoritative: nodes never receive a command line that is not listed.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! `gnt-instance console`: the stream of a guest's node, handed on. It ends with either side.
+//! `gnt-instance console`: relays the console stream of the guest's node until either side closes it.
 
 use std::{pin::Pin, time::Duration};
 

@@ -1,5 +1,6 @@
-//! `gnt-hooks explain`: what hook scripts an operation would run now. Checked against the configuration as it is, made with
-//! the engine's own functions, and shown with what each node says of its directory. No job, no lock, no change.
+//! `gnt-hooks explain`: the hook scripts that an operation would run now. The operation is checked against the current
+//! configuration and planned with the engine's own functions, and each node reports the contents of its directory. It
+//! creates no job, takes no lock and changes nothing.
 
 use std::collections::BTreeMap;
 

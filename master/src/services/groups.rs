@@ -1,4 +1,4 @@
-//! Groups of nodes, networks and tags, by the configuration alone.
+//! Queries of node groups, networks and tags, answered from the configuration alone.
 
 use muster_core::{
     groups::Group,

@@ -1,4 +1,4 @@
-//! The search behind `gnt-hooks history`: present jobs and those that are finished, archived or not, the newest first, within bounds of
+//! The search behind `gnt-hooks history`: current and finished jobs, archived or not, newest first, with limits on
 //! rows, jobs and time.
 
 use std::{

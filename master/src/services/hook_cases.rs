@@ -1,4 +1,4 @@
-//! The recorded cases of hook directories, part by part: a caller asks again until there are no more.
+//! The recorded cases of hook directories, paginated: a caller repeats the request until there are no more.
 
 use std::{
     collections::HashMap,

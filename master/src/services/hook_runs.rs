@@ -1,5 +1,5 @@
-//! `gnt-hooks run`, `history`, `cases` and `rehearse`: one script again with a job's environment, for real; what scripts did for
-//! jobs; what they were given; and what others would do with that.
+//! `gnt-hooks run`, `history`, `cases` and `rehearse`: re-running a script for real with a job's environment, the
+//! results of past runs, their recorded inputs, and rehearsing other scripts on those inputs.
 
 use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Jobs: shown, followed, canceled, archived; and their queue.
+//! The job service: shows, watches, cancels and archives jobs, and controls the queue.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 

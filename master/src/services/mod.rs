@@ -1,4 +1,16 @@
-//! The gRPC services for clients: they read the view, hand commands to the driver, and hold no rule of an operation.
+//! The gRPC services for clients. They read the view and send commands to the driver; no rule of an operation lives
+//! here.
+//!
+//! | modules | contents |
+//! |---|---|
+//! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
+//! | `job` | watching, canceling and archiving jobs, and the queue |
+//! | `query`, `groups`, `oses`, `watch` | lists, details and change notifications |
+//! | `verify` | `gnt-cluster verify` |
+//! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
+//! | `hook_runs`, `history`, `hook_cases`, `rehearse` | `gnt-hooks run`, `history`, `cases` and `rehearse` |
+//! | `backup`, `command`, `console` | backups and key export, commands and file copies on nodes, guest consoles |
+//! | `permits` | concurrency limits for expensive requests |
 
 mod backup;
 mod caller;

@@ -1,4 +1,4 @@
-//! Submission: parsed, checked for the caller's role, made durable, and only then answered.
+//! The submission service: parses an operation, checks the caller's role, and responds only once the job is durable.
 
 use std::sync::Arc;
 

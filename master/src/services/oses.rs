@@ -1,4 +1,4 @@
-//! `gnt-os`: the OS definitions of the nodes, asked for in parallel.
+//! `gnt-os`: queries the nodes in parallel for their OS definitions.
 
 use muster_core::model::Node;
 use muster_proto::v1;

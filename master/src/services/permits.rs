@@ -1,4 +1,4 @@
-//! Callers that wait for one another.
+//! Concurrency limits that make callers wait for one another.
 
 use std::time::Duration;
 

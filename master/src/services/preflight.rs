@@ -1,5 +1,5 @@
-//! What a node lacks for an operation, asked before it becomes a job: nobody is asked for permission, and no disk is made, for
-//! what can't work. A node that does not answer is not waited for: the job will say so.
+//! Checks that the nodes have what an operation needs before it becomes a job, so that no guard runs and no disk is
+//! created for an operation that cannot succeed. It does not wait for an unresponsive node: the job will report that.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

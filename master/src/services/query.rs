@@ -1,4 +1,4 @@
-//! Lists and infos: the configuration from the view, the nodes' state from the cache.
+//! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -261,7 +261,7 @@ pub(crate) fn millis(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What nodes say of each guest, from the cache.
+/// The cached state of each guest, as reported by the nodes.
 #[derive(Default)]
 pub(crate) struct RunningGuests {
     guests: BTreeMap<String, Vec<GuestSaid>>,

@@ -1,4 +1,4 @@
-//! Tells clients that something has changed, so that they need not ask all the time.
+//! Notifies clients of changes, so that they need not poll.
 
 use std::{collections::BTreeSet, pin::Pin, time::Duration};
 

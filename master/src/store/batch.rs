@@ -1,4 +1,4 @@
-//! What a store does, and why it may fail.
+//! The [`Store`] trait, its batches of changes, and its errors.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -120,7 +120,7 @@ fn advice(error: &ReplicaError) -> String {
     if is_gone { format!("; {RESTORE}") } else { String::new() }
 }
 
-/// Why a store can't be used any more.
+/// An error after which a store cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {

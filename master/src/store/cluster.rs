@@ -24,7 +24,7 @@ use super::{
     value::{ValueError, decode, encode},
 };
 
-/// Why records are no configuration.
+/// The reason why a set of records is not a valid configuration.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterRecordError {

@@ -1,4 +1,4 @@
-//! The files of a store: its directory's lock, making and removing them durably.
+//! The store's files: locking their directory, and creating and removing them durably.
 
 use std::{
     ffi::OsString,

@@ -1,4 +1,4 @@
-//! The store's record of itself, and the checksums of records.
+//! The store's metadata record, and the checksums of records.
 
 use muster_host::{hex_bytes, hex_of};
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ impl TryFrom<String> for Sum {
     }
 }
 
-/// The store's record of itself, written with each commit.
+/// The store's metadata record, written with each commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Meta {
     pub(super) format: u32,

@@ -1,4 +1,4 @@
-//! The archive read backwards while the driver writes: by a connection of its own, a few records at a time.
+//! Reads the archive backwards while the driver writes, on a separate connection and a few records at a time.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! The store as the group's log is applied to it: the same on every master candidate.
+//! The store as the Raft state machine: applying the log gives the same contents on every master candidate.
 
 use std::{
     io,

@@ -1,8 +1,9 @@
-//! The master's store: in memory until there is a cluster, then with all master candidates, until the cluster is gone.
+//! The master's store: in memory until there is a cluster, then replicated to all master candidates until the cluster
+//! is destroyed.
 //!
-//! So a denied `init` leaves nothing on disk. The commit that first holds the cluster's record makes the group, and is its first
-//! entry, with all that was in memory; the commit that deletes that record ends the group, archived jobs included, and only those
-//! that are listed stay, in memory.
+//! A denied `init` therefore leaves nothing on disk. The first commit that contains the cluster's record creates the
+//! Raft group and becomes its first entry, along with everything that was in memory. The commit that deletes that
+//! record dissolves the group and drops the archived jobs; only the listed jobs remain, in memory.
 
 use super::{
     batch::{Batch, Records, Store, StoreError},
@@ -11,7 +12,7 @@ use super::{
     memory::MemoryStore,
 };
 
-/// Makes the store of a new cluster, and removes it.
+/// A factory that creates the store of a new cluster, and removes it.
 pub trait StoreFactory: Send {
     /// An empty store, which keeps what is committed.
     ///

@@ -1,8 +1,8 @@
-//! A store in memory: the master's before there is a cluster, and the simulator's.
+//! An in-memory store, used by the master before there is a cluster, and by the simulator.
 
 use super::batch::{Batch, Records, Store, StoreError};
 
-/// Keeps records as long as the process lives.
+/// A store whose records last as long as the process.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemoryStore {
     records: Records,

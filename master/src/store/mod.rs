@@ -1,16 +1,16 @@
-//! The store: records by key, committed many at a time.
+//! The store: records by key, committed in batches.
 //!
-//! - [`Store`], [`Batch`]: what a store does. [`SqliteStore`] is a file, [`StoreMachine`] applies the group's log to it, and
-//!   [`ReplicatedStore`] is how the master writes that log. [`MasterStore`] is in memory until there is a cluster, so that a denied
-//!   init leaves nothing on disk.
-//! - [`keys`]: the records that there are.
+//! - [`Store`], [`Batch`]: the interface. [`SqliteStore`] is a file, [`StoreMachine`] applies the Raft log to it, and
+//!   [`ReplicatedStore`] is how the master writes that log. [`MasterStore`] is in memory until there is a cluster, so that a
+//!   denied init leaves nothing on disk.
+//! - [`keys`]: the kinds of records.
 //! - [`encode`], [`decode`]: a value is JSON text with a version.
 //! - [`records_of`], [`cluster_from`]: the configuration as records; a commit writes what its edits touched.
-//! - [`snapshot`], [`restore`]: a copy of a running master's store, and such a copy put into its place.
+//! - [`snapshot`], [`restore`]: taking a backup of a running master's store, and restoring one.
 //! - `upgrade`: the formats of all releases, and how their records are migrated.
-//! - [`RecordWriter`]: how the rest of the master has records written; the driver's thread owns the store.
+//! - [`RecordWriter`]: how the rest of the master writes records; the driver's thread owns the store.
 //!
-//! A store's error is fatal: what was being committed may or may not be durable, and only a restart can tell.
+//! A store error is fatal: the commit in progress may or may not be durable, and only a restart can determine which.
 
 mod batch;
 mod cluster;

@@ -1,4 +1,4 @@
-//! What can be read of a store's file, by a connection that writes nothing.
+//! Read-only access to a store's file, on a separate connection.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use super::{
     upgrade::FORMAT_VERSION,
 };
 
-/// Reads the file as it is at each call.
+/// A read-only connection that sees the file's current contents at each call.
 pub struct Reader {
     path: PathBuf,
     connection: Connection,

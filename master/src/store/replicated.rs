@@ -1,4 +1,5 @@
-//! The store as the master writes it: a commit is on the disks of a majority of the master candidates when it returns.
+//! The replicated store that the master writes: a commit returns once it is on the disks of a quorum of the master
+//! candidates.
 
 use std::path::Path;
 
@@ -11,8 +12,8 @@ use super::{
     reader::Reader,
 };
 
-/// For as long as this member leads in one term: after that, and after any error, nobody knows whether the last batch is
-/// committed, and the process must begin anew.
+/// The master's handle for replicated commits, valid while this member leads in one term. After that, and after any
+/// error, it is unknown whether the last batch was committed, and the process must restart.
 pub struct ReplicatedStore {
     replica: Replica,
     term: u64,

@@ -1,4 +1,4 @@
-//! Puts a backup into the place of the store, when no master runs.
+//! Replaces the store with a backup while no master is running.
 //!
 //! ```text
 //! FILE --copy--> cluster.db.restore --examine, migrate--> (bad: removed, nothing else was touched)
@@ -7,7 +7,8 @@
 //! cluster.db.restore --rename--> cluster.db
 //! ```
 //!
-//! A process that dies between the last two leaves no store: the next start says so, and a repeated restore goes on.
+//! A crash between the last two steps leaves no store: the next start reports that, and repeating the restore completes
+//! it.
 
 use std::{
     fs::{self, OpenOptions},
@@ -44,7 +45,7 @@ const SUFFIX_EARLIER: &str = ".replaced-";
 /// Names under which a store that is replaced can be kept at one moment; more restores within a second are a loop.
 const NAMES_MAX: u32 = 100;
 
-/// Why a backup was not put into place. Unless it says otherwise, nothing was changed.
+/// An error in restoring a backup. Unless it states otherwise, nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {

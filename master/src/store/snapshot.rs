@@ -1,4 +1,4 @@
-//! Copies of a store's file: made while the store is written, and examined as a whole.
+//! Snapshots of a store's file: taken while the store is being written, and checked in full.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ use super::{
     upgrade::FORMAT_VERSION,
 };
 
-/// What an examined file holds.
+/// The contents of a checked store file.
 #[derive(Debug)]
 pub struct Contents {
     pub format: u32,

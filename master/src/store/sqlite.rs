@@ -1,7 +1,7 @@
-//! A store in one SQLite file: an operator can look into it, and copy it, with tools that he knows.
+//! A store in one SQLite file, which an operator can inspect and copy with standard tools.
 //!
-//! What a power failure takes from the end of it is still in the log of the group that keeps the configuration, and is applied
-//! again from there. So nothing is flushed at a commit, and the log is cut only up to what [`SqliteStore::sync`] has flushed.
+//! Commits that a power failure removes from the file are still in the Raft log and are re-applied from there. So a
+//! commit does not flush, and the log is truncated only up to what [`SqliteStore::sync`] has flushed.
 
 use std::{
     fs::File,

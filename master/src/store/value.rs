@@ -1,4 +1,4 @@
-//! Values: JSON text with a version of its own, so that a record says by itself how it is to be read.
+//! Record values: JSON text with its own version, so that each record identifies its format.
 
 use muster_host::{JsonFormat, decode_whole};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 /// The version that is written.
 pub const VALUE_VERSION: u32 = 1;
 
-/// Why a value can't be read.
+/// An error in decoding a value.
 pub type ValueError = muster_host::FormatError;
 
 #[derive(Serialize, Deserialize)]

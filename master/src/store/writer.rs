@@ -1,13 +1,13 @@
-//! How the rest of the master has records written: the thread of the driver owns the store.
+//! The interface through which the rest of the master writes records; the driver's thread owns the store.
 
 use super::batch::Batch;
 
-/// The driver is ending; whether the records were written is for the next start to find out.
+/// The error for a write while the driver is stopping. Only the next start shows whether the records were written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the master is stopping and accepts no more writes")]
 pub struct WriteError;
 
-/// Has records written by whoever owns the store.
+/// A writer that passes records to the owner of the store.
 ///
 /// A write waits its turn behind those before it; its limit is the life of the owner, which ends at the first error of
 /// the store.

@@ -27,7 +27,7 @@ use crate::{
     },
 };
 
-/// Why the state of an older release was not migrated. The older release can still use it.
+/// An error in migrating the state of an older release. The older release can still use that state.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum UpgradeError {

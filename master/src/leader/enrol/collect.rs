@@ -1,4 +1,4 @@
-//! A pending host waits for what is decided about it.
+//! The call in which a pending host waits for the decision on its join request.
 
 use std::{sync::Arc, time::Duration};
 

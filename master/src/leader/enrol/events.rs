@@ -1,4 +1,4 @@
-//! What scripts are told of hosts that ask to join.
+//! Hook events for hosts that request to join.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! How hosts become nodes: tokens, hosts that are pending, and their certificates.
+//! Enrolment of new nodes: join tokens, pending hosts, and their certificates.
 //!
 //! ```text
 //! CreateToken -> token (once, 1 h) -Enrol-> pending (24 h) -sign_pending-> signed -commit, follow-> node
@@ -8,8 +8,8 @@
 //! A host collects its certificate when it is signed, and can use it as long as it is pinned: from `sign_pending` to
 //! `withdraw`, or for good when the commit has put it into the configuration.
 //!
-//! [`Enrolment`] holds all tokens and pending hosts in memory as their records say. Changes are made one at a time: the
-//! record first, then the accepted certificates and memory, then whoever waits is told.
+//! [`Enrolment`] holds all tokens and pending hosts in memory, matching their records. Changes are made one at a time:
+//! first the record, then the accepted certificates and memory, then waiters are notified.
 
 mod collect;
 mod events;

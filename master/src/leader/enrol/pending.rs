@@ -1,4 +1,4 @@
-//! Hosts that asked to join: what they said, checked and bounded.
+//! Pending hosts: their join requests, validated and limited in size.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -24,7 +24,7 @@ pub const FACTS_MAX: usize = 32;
 /// The longest text among a host's facts, and its version.
 const TEXT_BYTES_MAX: usize = 256;
 
-/// A host that asked to join.
+/// A host that has requested to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingHost {
     /// Names the request in Collect; another one for each request.

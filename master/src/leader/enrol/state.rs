@@ -1,4 +1,4 @@
-//! All tokens and pending hosts, and every change of them.
+//! The enrolment state: all tokens and pending hosts, and the operations on them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,7 +31,7 @@ use crate::{
 /// The wall clock: milliseconds since 1970.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Why a host can't be enrolled or signed for.
+/// An error in enrolling a host or signing its certificate.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnrolError {

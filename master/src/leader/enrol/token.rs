@@ -1,4 +1,4 @@
-//! Tokens: 128 random bits that let one host ask to join, once. Only their SHA-256 is kept.
+//! Join tokens: 128 random bits that allow one host to make one join request. Only their SHA-256 is stored.
 
 use std::{net::SocketAddr, time::Duration};
 

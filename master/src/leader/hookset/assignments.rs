@@ -1,4 +1,4 @@
-//! Which set each node is to have, and where its files are.
+//! The hook set assigned to each node, and the location of its files.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ use crate::{
 /// Nodes that get a set at the same time: for each of them a whole file is in memory.
 const BROUGHT_AT_ONCE_MAX: usize = 16;
 
-/// Which set the nodes are to have, as the store keeps it.
+/// The stored record of the hook sets assigned to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HookSetRecord {
     /// The cluster's; none before the first sync.
@@ -83,7 +83,7 @@ impl HookSetRecord {
     }
 }
 
-/// Keeps the cluster's set, and brings it to the nodes.
+/// The manager that stores the cluster's hook set and distributes it to the nodes.
 pub(crate) struct HookSets {
     pub(crate) handle: ClusterHandle,
     /// The directory that is distributed, where the configuration file names one.

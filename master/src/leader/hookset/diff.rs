@@ -1,4 +1,4 @@
-//! `gnt-hooks diff`: what the nodes use against what they are to use, their files looked at.
+//! `gnt-hooks diff`: compares the hook set that each node uses, including its files, with the assigned one.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -1,16 +1,23 @@
-//! The cluster's own hook set: read from `hooks_source` when it is asked for, kept, and brought to the nodes.
+//! The cluster's hook set: read from `hooks_source` on request, stored, and distributed to the nodes.
 //!
 //! ```text
-//! hooks_source --read, checked--> master/hooks (HookStore) --> this host's node: may refuse it for all
+//! hooks_source --read, checked--> master/hooks (HookStore) --> this host's node: may reject it for all
 //!                                                          --> record `hook_set` (durable: the cluster's set from now on)
-//!                                                          --> all other nodes, side by side
+//!                                                          --> all other nodes, in parallel
 //! ```
 //!
-//! What is edited in `hooks_source` is of no effect before the next sync. A node that has another set than it should is
-//! brought the recorded one when it is connected to, before hooks run on it, and every half an hour.
+//! Edits in `hooks_source` have no effect until the next sync. A node with the wrong set is sent the recorded one when
+//! the master connects to it, before hooks run on it, and every half hour.
 //!
-//! The record travels with the office; the files do not. A new master takes them from its own host's node, which has
-//! them as any node does; where that one is behind, `gnt-cluster verify` says so until the next sync.
+//! The record moves with leadership; the files do not. A new master fetches them from its own host's node, which has
+//! them like any other node. If that node is out of date, `gnt-cluster verify` reports it until the next sync.
+//!
+//! | modules | contents |
+//! |---|---|
+//! | `assignments` | the record of each node's set, and the stored files |
+//! | `source`, `watch` | reading `hooks_source`, and polling it for changes |
+//! | `sync`, `diff` | `gnt-hooks sync` and `gnt-hooks diff` |
+//! | `reconciler` | sending the assigned set to nodes that lack it |
 
 mod assignments;
 mod diff;

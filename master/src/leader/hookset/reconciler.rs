@@ -1,4 +1,4 @@
-//! Brings nodes the set that they are to have: when they are connected to, before hooks run on them, and every now and then.
+//! The hook set reconciler: sends each node its assigned set on connection, before hooks run on it, and periodically.
 
 use std::{
     sync::Arc,

@@ -1,4 +1,4 @@
-//! Reads `hooks_source` into a list, its files into the store. Blocks.
+//! Reads `hooks_source` into a list of files, and their contents into the hook store. Blocking.
 
 use std::{
     ffi::OsString,
@@ -18,7 +18,7 @@ use muster_host::{HookStore, HookStoreError, make_private_dir, sync_all_below};
 const DEPTH_MAX: usize = 32;
 const ANY_EXECUTE: u32 = 0o111;
 
-/// Why there is no set.
+/// An error in reading `hooks_source`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum SourceError {

@@ -1,4 +1,4 @@
-//! `gnt-hooks sync`: makes what is in `hooks_source` the cluster's set, or that of some nodes.
+//! `gnt-hooks sync`: makes the contents of `hooks_source` the hook set of the cluster, or of selected nodes.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -43,7 +43,7 @@ pub(crate) struct SyncRequest {
     pub(crate) user: String,
 }
 
-/// Why a sync did not go on to the nodes.
+/// The reason why a sync stopped before distribution to the nodes.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum SyncFailure {

@@ -1,4 +1,4 @@
-//! Watches `hooks_source`, by looking at it, and syncs after a change.
+//! Polls `hooks_source` and syncs after a change.
 
 use std::{
     fs,
@@ -26,7 +26,7 @@ const LOOKED_AT_MAX: usize = 50_000;
 /// Who asks where nobody did.
 const USER: &str = "muster-masterd (hooks_on_change)";
 
-/// What the directory looked like when it was last synced.
+/// The state of the directory at its last sync, for detecting changes.
 pub(crate) struct Changes {
     dir: PathBuf,
     seen: Option<Digest>,

@@ -1,4 +1,4 @@
-//! What the keeper did for each instance, and when it may do the same again. Pure: the time is an input.
+//! The reconciler's last action for each instance, and when it may be repeated. Pure: the time is an input.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ const PAUSE_FIRST: Duration = Duration::from_secs(10);
 /// Pauses double up to this: a node that comes back is not waited for much longer, and the list of jobs stays short.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
-/// What was done, by the instance's uuid.
+/// The reconciler's past actions, by instance UUID.
 #[derive(Debug, Default)]
 pub(super) struct Backoff(BTreeMap<Uuid, Done>);
 

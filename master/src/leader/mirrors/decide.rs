@@ -1,4 +1,5 @@
-//! What an instance's copies need: the configuration against what the primary says of the mirrors. Pure.
+//! Decides what an instance's replicas need by comparing the configuration with the mirror states that the primary
+//! reports. Pure.
 //!
 //! | configuration \ mirror | ready | syncing | broken, or not there |
 //! |---|---|---|---|
@@ -6,7 +7,7 @@
 //! | inconsistent | settle | wait | sync |
 //! | stale | settle | settle | sync |
 //!
-//! Settling comes first: what the configuration says decides whether a failover is safe.
+//! Settling comes first, because the state in the configuration decides whether a failover is safe.
 
 use muster_core::{
     calls::MirrorStatus,
@@ -17,7 +18,7 @@ use uuid::Uuid;
 
 use super::observed::ObservedMirrors;
 
-/// A copy that is not what it should be.
+/// A replica that is not in the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
     disk: DiskName,
@@ -48,7 +49,7 @@ pub(super) fn reason(findings: &[Finding]) -> String {
     words.join("; ")
 }
 
-/// What an instance's copies need.
+/// The action that an instance's replicas need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// Nothing: all follow.

@@ -1,11 +1,13 @@
-//! Mirrors of running guests as the master sees them, and the keeper that repairs them.
+//! The master's view of the mirrors of running guests, and the reconciler that repairs them.
 //!
-//! The primary's node mirrors; the configuration says which copies may be relied on. Where the two differ, a small job brings
-//! them together: OP_INSTANCE_MIRRORS_SETTLE says in the configuration what the mirrors do, OP_INSTANCE_MIRRORS_SYNC copies
-//! anew what misses writes.
+//! The primary node does the mirroring; the configuration records which replicas can be relied on. Where the two
+//! differ, a small job reconciles them: OP_INSTANCE_MIRRORS_SETTLE records the mirrors' actual state in the
+//! configuration, and OP_INSTANCE_MIRRORS_SYNC re-copies replicas that are out of sync.
 //!
-//! - [`seen`]: what nodes say of mirrors. [`decide`]: what an instance needs, a pure function of that and the configuration.
-//! - [`memory`]: what was tried, and when it may be tried again. [`keeper`]: the loop.
+//! - [`observed`]: the mirror states that nodes report.
+//! - [`decide`]: what an instance needs, as a pure function of those states and the configuration.
+//! - [`backoff`]: what was tried, and when it may be retried.
+//! - [`reconciler`]: the loop.
 
 mod backoff;
 mod decide;

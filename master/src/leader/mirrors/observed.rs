@@ -1,4 +1,4 @@
-//! What a primary says of its guest's mirrors.
+//! The state of a guest's mirrors, as reported by its primary node.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ impl ObservedMirror {
     }
 }
 
-/// Mirrors by their copy's uuid.
+/// Mirrors by the UUID of their replica.
 pub(crate) type ObservedMirrors = BTreeMap<Uuid, ObservedMirror>;
 
 /// The mirrors of a guest. What can't be read is not there.

@@ -1,8 +1,8 @@
-//! The keeper: looks at all mirrors once a second, and whenever a node says something new of one, and submits jobs for what
-//! is not in order.
+//! The mirror reconciler: checks all mirrors once a second and whenever a node reports a change, and submits jobs for
+//! those that need repair.
 //!
-//! It looks twice: what seems wrong is asked of the nodes once more before a job is made of it, since a job of that instance
-//! may have ended after the nodes spoke. An instance that a job works on, or waits for, is left alone.
+//! It checks twice: before submitting a job it queries the nodes again, because another job on that instance may have
+//! finished after they reported. It skips an instance that a job is working on or waiting for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,9 +1,10 @@
-//! What jobs change while a verification looks: nothing can be said of it.
+//! The instances and files that jobs change during a verification, which therefore cannot be checked.
 //!
-//! The configuration, the jobs and what nodes say are read one after the other, with waits in between. So what any job
-//! had in its hands at any time of the verification is left out: the jobs at work at the beginning, those of the end, those
-//! that came and went in between, and what differs between the configuration before and after. A job that waits, for its
-//! scripts too, or whose scripts are told what it did, changes nothing: it may be there for hours, and hides nothing.
+//! The configuration, the jobs and the nodes' states are read one after another, with waits in between. So everything
+//! that a job worked on at any time during the verification is skipped. That covers jobs running at the start or at the
+//! end, jobs that started and finished in between, and any difference between the configuration before and after. A job
+//! that is waiting, also for its scripts, or that is running its post hooks changes nothing: it may stay for hours, and
+//! hides nothing.
 
 use std::{collections::BTreeSet, iter::once, sync::Arc};
 
@@ -15,6 +16,7 @@ use muster_core::{
 
 use crate::driver::view::View;
 
+/// The instances and files that jobs worked on during a verification.
 #[derive(Debug, Default)]
 pub(super) struct Busy {
     files: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! `gnt-cluster verify`: what is wrong in a node's hook directories.
+//! Checks of a node's hook directories.
 
 use muster_core::lint::Finding;
 use muster_proto::v1;

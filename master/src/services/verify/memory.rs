@@ -1,4 +1,4 @@
-//! Whether nodes have the memory that their instances are promised, also when another node fails.
+//! Checks that nodes have enough memory for their instances, including after the failure of another node.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What `gnt-cluster verify` says of copies, of who serves them, and of guests that run where they should not.
+//! Checks of disk replicas, of the nodes that serve them, and for guests that run on the wrong node.
 
 use muster_core::{
     calls::MirrorStatus,

@@ -1,4 +1,4 @@
-//! Findings of `gnt-cluster verify` about releases and about the master candidates' copies, which an old release does not get.
+//! Checks of daemon releases and of the master candidates' store replicas, which are not updated on an old release.
 
 use muster_core::model::Cluster;
 use muster_host::{VERSION, is_older_release};

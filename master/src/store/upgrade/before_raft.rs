@@ -1,7 +1,7 @@
-//! Records of format 2 (release 5759b74) as records of format 1 (release 8560023).
+//! Converts records of format 2 (release 5759b74) to format 1 (release 8560023).
 //!
-//! Fields that are new get the value that means what the old release did. A record that lacks an expected part is passed on as it
-//! is, and refused when it is decoded.
+//! New fields get the value that matches the old release's behaviour. A record that lacks an expected part is passed on
+//! unchanged, and rejected when it is decoded.
 
 use serde_json::{Map, Value, json};
 

@@ -23,7 +23,7 @@ pub const FORMAT_BEFORE_RAFT: u32 = 2;
 /// The format of release 8560023, whose log entries do not name it.
 pub(super) const FORMAT_FIRST_RAFT: u32 = 1;
 
-/// Converts a record's value, given its key and value.
+/// A function that converts a record's value, given its key and value.
 pub(super) type Convert = fn(&str, &str) -> Result<String, ValueError>;
 
 /// The migration from one format to the next.
