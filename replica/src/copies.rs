@@ -1,5 +1,5 @@
-//! Files of copies that are on their way to another member. They are gone when they were sent; a start removes what a crash
-//! has left.
+//! Snapshot files that are being sent to another member. They are deleted once sent; those left by a crash are removed
+//! at startup.
 
 use std::{
     fs, io,
@@ -14,7 +14,7 @@ use crate::machine::StoreCopy;
 
 const PREFIX: &str = "copy-";
 
-/// A file that ends with this value.
+/// A snapshot file that is deleted when this value is dropped.
 pub(crate) struct CopyFile(PathBuf);
 
 impl CopyFile {

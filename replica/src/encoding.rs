@@ -1,4 +1,4 @@
-//! The bytes of log entries, votes, positions and messages.
+//! The binary encoding of log entries, votes, positions and messages.
 //!
 //! Only types of this file are serialised, with postcard, and openraft is built without its `serde` feature: an update of the
 //! library can break the conversions here, but can't change what is on disk. Postcard has no field names, so a layout never
@@ -409,7 +409,7 @@ impl Encoded for AppendEntriesResponse<Types> {
     }
 }
 
-/// Each variant has the expected value, then the actual one.
+/// The layout of a leadership transfer error. Each variant has the expected value, then the actual one.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum TransferErrorLayout {
     VoteChanged((VoteLayout, VoteLayout)),

@@ -1,22 +1,22 @@
-//! One store on several hosts, kept alike by Raft: what was committed is on the disks of a majority of the members, and at
-//! most one member leads in a term.
+//! A store replicated across hosts with Raft: every commit is on the disks of a majority of the members, and at most
+//! one member leads in a term.
 //!
-//! The Raft library is not seen outside: the store ([`Machine`]) and the connections ([`Wire`]) are the caller's, the log is
-//! this crate's. All of the library's generic code is compiled here, once.
+//! The Raft library is not exposed: the caller provides the store ([`Machine`]) and the connections ([`Wire`]), and
+//! this crate provides the log. All of the library's generic code is compiled here, once.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `replica` | the member, as its caller sees it |
-//! | `members` | who belongs to the group, who votes, who leads |
-//! | `survey` | which members answer now, and whether they can elect a leader |
-//! | `recover` | a new group from what one member has left |
-//! | `state` | what is known of the group, made from the library's metrics |
-//! | `machine`, `store` | what the caller's store has to do, and how the library gets at it |
-//! | `copies` | files of copies that are being sent |
-//! | `log`, `log_file`, `witness` | the log, its file, and the proof that its end is not missing |
-//! | `wire` | messages between members, and their time limits |
-//! | `types` | what the library has to know of ours |
-//! | `encoding` | the bytes of everything that is stored or sent, and their version |
+//! | `replica` | the public API of one member |
+//! | `members` | membership, voters and leadership transfer |
+//! | `survey` | which members respond now, and whether they can elect a leader |
+//! | `recover` | creation of a new group from one member's data |
+//! | `state` | the group's state, derived from the library's metrics |
+//! | `machine`, `store` | the trait for the caller's store, and its adapter for the library |
+//! | `copies` | snapshot files that are being sent |
+//! | `log`, `log_file`, `write_counter` | the log, its file, and the check that its end is not missing |
+//! | `wire` | messages between members, and their timeouts |
+//! | `types` | the library's type configuration |
+//! | `encoding` | the versioned encoding of everything that is stored or sent |
 
 mod copies;
 mod encoding;

@@ -1,5 +1,5 @@
-//! The Raft log, as the library asks for it. One thread writes its file: what is queued while a commit is being flushed shares
-//! the next one, so a commit costs one flush, whoever waits for it.
+//! The Raft log storage that openraft requires. One thread writes its file: writes queued during a flush share the next
+//! one, so a commit costs one flush however many callers wait for it.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,5 @@
-//! The file of the log: entries, the vote and the member's id. Each row carries a checksum, and the number of the write that
-//! made it, by which [`WriteCounter`] knows whether the end is missing.
+//! The log's SQLite file: entries, the vote and the member's id. Each row carries a checksum and the number of the
+//! write that created it, from which [`WriteCounter`] detects a missing end.
 //!
 //! SQLite's `user_version` is the version of the rows' encoding. Release 8560023 left it at 0, which means 1.
 
@@ -30,7 +30,7 @@ const GROUP_MAX: usize = 64;
 /// A reader holds up nobody for longer than it takes to read a portion.
 const BUSY_LIMIT: Duration = Duration::from_secs(5);
 
-/// Why a member's log can't be used.
+/// An error that makes a member's log unusable.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
@@ -63,14 +63,14 @@ impl LogError {
 pub(crate) type Write = Box<dyn FnOnce(&Connection, u64) -> rusqlite::Result<()> + Send>;
 pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// What the log's thread is asked for.
+/// A request to the log's thread.
 pub(crate) enum Request {
     Write(Write, Done),
     /// Closes the file. What was asked before is done by then, and nothing comes after it.
     Close(Done),
 }
 
-/// What was found in a file.
+/// The state read from a log file.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub(crate) id: Uuid,

@@ -1,8 +1,8 @@
-//! What a member's owner provides: the store that entries go into.
+//! The traits that a member's owner implements: the store to which entries are applied.
 
 use std::{io, path::Path};
 
-/// What the log is applied to. Called by one thread at a time; may block.
+/// The state machine to which the log is applied. Called by one thread at a time; may block.
 ///
 /// After any error the member ends, and [`State::failed`](crate::State::failed) tells why.
 pub trait Machine: Send + 'static {

@@ -1,7 +1,7 @@
-//! Who belongs to the group, who votes, and who leads. One member is added or removed at a time.
+//! Membership, voters and leadership of the Raft group. Members are added or removed one at a time.
 //!
-//! An odd number of members: all vote. An even number: all but one, which is not the leader. It has a copy, but with two votes
-//! for two hosts, either one's reboot would stop the group.
+//! With an odd number of members, all vote. With an even number, one member other than the leader has a store replica
+//! but no vote: with two voters on two hosts, rebooting either would stop the group.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

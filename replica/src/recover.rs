@@ -1,4 +1,5 @@
-//! A new group from what one member has left, when there is no majority any more, and a new member from a damaged one.
+//! Recovery: creates a new Raft group from one member's data after the quorum is lost, and a new member from a damaged
+//! one.
 
 use std::{collections::BTreeMap, io, path::Path};
 

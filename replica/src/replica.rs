@@ -1,4 +1,4 @@
-//! One member of the group, as its caller sees it.
+//! The public API of one member of the Raft group.
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ const FOUND_LIMIT: Duration = Duration::from_secs(30);
 /// Until a leader that has no majority is asked again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why a member could not do what it was asked for.
+/// An error in an operation on a member.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicaError {
@@ -63,8 +63,8 @@ pub enum ReplicaError {
     Refused { doing: &'static str, reason: String },
 }
 
-/// Why an entry was not committed, as far as known. Unless this member did not lead from the beginning, it may be committed all
-/// the same.
+/// The reason why an entry is not known to be committed. Unless this member was not the leader to start with, the entry
+/// may still have been committed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
     #[error("this member is not the Raft leader in this term")]
@@ -73,7 +73,7 @@ pub enum CommitError {
     Failed(String),
 }
 
-/// A member of the group. Copies are the same member.
+/// A member of the Raft group. Clones are the same member.
 #[derive(Clone)]
 pub struct Replica(pub(crate) Arc<Inner>);
 

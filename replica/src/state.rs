@@ -1,4 +1,4 @@
-//! What is known of the group: a small part of the library's metrics, published when it changes.
+//! The state of the Raft group: a small subset of the library's metrics, published when it changes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,8 +1,8 @@
-//! The store, as the library asks for it: committed entries go into it in their order, and copies of it go out to members that
-//! are too far behind for the log.
+//! The state machine adapter that openraft requires: it applies committed entries to the store in order, and provides
+//! snapshots for members that are too far behind for the log.
 //!
-//! The log has them already, so they are written a few at a time: that costs much less than one transaction for each, and after a
-//! crash the log gives again what is missing.
+//! Entries are already durable in the log, so they are applied in batches. That costs much less than one transaction
+//! each, and after a crash the missing ones are replayed from the log.
 
 use std::{
     io,
@@ -37,7 +37,7 @@ const WRITE_PAUSE: Duration = Duration::from_millis(250);
 /// Bytes of entries that wait; who brings more writes them.
 const WAITING_MAX: usize = 8 << 20;
 
-/// A copy on its way to or from another member.
+/// A snapshot in transit to or from another member.
 pub(crate) enum CopyData {
     Made(Box<dyn StoreCopy>),
     Received(PathBuf),
@@ -178,7 +178,7 @@ impl Store {
     }
 }
 
-/// The store, as the library asks for it.
+/// The store's adapter to openraft's state machine interface.
 pub(crate) struct StateMachine {
     store: Store,
     copies: Copies,

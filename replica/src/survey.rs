@@ -1,4 +1,4 @@
-//! Which members answer now, and whether they can elect a leader.
+//! A survey of which members respond now, and whether they can elect a leader.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{replica::Replica, types::LogId, wire::last_entry_of};
 /// A member that is up answers within this time, also on a busy host.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// What the other members answered a moment ago. Nodes are those of [`Contact`](crate::Contact).
+/// The recent responses of the other members. Nodes are those of [`Contact`](crate::Contact).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Survey {
     /// Whether more than half of those that vote are there, this one included.

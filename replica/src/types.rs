@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-/// How the others reach a member, and by what they know it. Stands in the group's membership.
+/// A member's address and identity, stored in the group's membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
     /// The cluster node that it runs on.
@@ -18,7 +18,7 @@ pub struct Contact {
     pub key: String,
 }
 
-/// A member's id, as the library wants it.
+/// A member's id in the form that openraft requires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct MemberId(pub(crate) Uuid);
 

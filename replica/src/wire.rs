@@ -1,4 +1,4 @@
-//! Messages between members: how they are written, on which connection they go, and how long an answer may take.
+//! Messages between members: their encoding, the connection that each uses, and their timeouts.
 //!
 //! A request carries its sender's store format. A member answers older members and refuses newer ones, so it never gets an entry
 //! or a copy that it can't read. An upgraded member therefore follows an old leader, but leads only with a majority of upgraded
@@ -31,7 +31,8 @@ use crate::{
 /// heartbeat's interval: a long entry would be sent again for ever.
 const ENTRIES_LIMIT: Duration = Duration::from_secs(10);
 
-/// Which messages share a connection. What is long must not delay heartbeats, or a healthy leader is replaced.
+/// A class of messages that share a connection. Long messages must not delay heartbeats, or a healthy leader is
+/// replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
     /// Heartbeats, votes and what else is short.
@@ -40,8 +41,8 @@ pub enum Lane {
     Copies,
 }
 
-/// The way to the other members. This crate limits the time of each call and drops those that take too long; an error of the
-/// kind `ConnectionRefused` says that nobody listens there, so the member is left alone for a while.
+/// The transport to the other members. This crate applies a timeout to each call and drops those that exceed it. An
+/// error of the kind `ConnectionRefused` means that nothing is listening, so the member is not contacted for a while.
 #[async_trait::async_trait]
 pub trait Wire: Send + Sync + 'static {
     /// Hands `message` to [`Replica::receive`](crate::Replica::receive) of member `to`, and returns what that returned.
@@ -119,7 +120,7 @@ pub(crate) async fn answer_copy(
     Ok(answer_of(raft.install_full_snapshot(vote, snapshot).await))
 }
 
-/// Makes the ways to the others.
+/// The factory of links to the other members.
 pub(crate) struct Network {
     /// The format of this member's store.
     pub(crate) format: u32,
@@ -144,7 +145,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// The way to one member.
+/// The link to one member.
 pub(crate) struct MemberLink {
     to: Uuid,
     format: u32,

@@ -1,10 +1,10 @@
-//! How many writes the log's file has had, noted beside it.
+//! The write counter: the number of writes to the log's file, recorded in a file next to it.
 //!
-//! SQLite reads its write-ahead log up to the first page that is damaged and takes that for the end: all later writes are gone
-//! without an error. A member that forgot entries or a vote must not vote any more. The note is written after each write, and
-//! never flushed, so that it costs no time. It survives the death of the process; after a loss of power it may be behind the
-//! file, but never ahead of it, since a write is on the disk before it is noted. So a file with fewer writes than the note
-//! says has lost some.
+//! SQLite reads its write-ahead log up to the first damaged page and treats that as the end, so all later writes are
+//! lost without an error. A member that has lost entries or a vote must no longer vote. The counter is updated after
+//! each write and never flushed, so it costs no time. It survives a crash of the process; after a power failure it may
+//! be behind the file but never ahead of it, because a write is on disk before it is counted. A file with fewer writes
+//! than the counter has therefore lost some.
 
 use std::{
     fs::{self, File, OpenOptions},
