@@ -13,7 +13,9 @@ pub struct DirectoryName(String);
 
 /// A text is no directory prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a hook directory prefix: lower-case letters, digits and hyphens, at most 100 characters")]
+#[error(
+    "invalid hook directory prefix: expected lower-case letters, digits and hyphens, at most 100 characters"
+)]
 pub struct PrefixError;
 
 impl DirectoryName {

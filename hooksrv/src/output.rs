@@ -93,9 +93,9 @@ impl OutputStore {
                 let aside = self.root.join(format!("{}.{}", call.file_name(), uuid::Uuid::new_v4()));
                 fs::rename(&path, aside)
                     .and_then(|()| private_directory().create(&path))
-                    .map_err(failed("make directory", &path))?;
+                    .map_err(failed("create directory", &path))?;
             }
-            Err(error) => return Err(failed("make directory", &path)(error)),
+            Err(error) => return Err(failed("create directory", &path)(error)),
         }
         self.lock().active.insert(path.clone());
         Ok(CallOutput { store: Arc::clone(self), path })
@@ -231,7 +231,7 @@ impl CallOutput {
             && store.is_prune_due()
             && let Err(error) = store.prune(SystemTime::now())
         {
-            tracing::warn!(error = error_chain(&error), "old hook output stays");
+            tracing::warn!(error = error_chain(&error), "cannot remove old hook output");
         }
     }
 }

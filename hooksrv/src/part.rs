@@ -45,7 +45,7 @@ impl HookPart {
         match self.sets.current() {
             Ok(made) => made.map(|made| made.digest.to_string()),
             Err(error) => {
-                tracing::error!(error = error_chain(&error), "the cluster's hook set can't be told");
+                tracing::error!(error = error_chain(&error), "cannot determine the current hook set");
                 None
             }
         }

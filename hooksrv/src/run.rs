@@ -124,8 +124,12 @@ impl Plan {
     pub(crate) fn hold_set(&mut self) -> io::Result<()> {
         let Some(set) = &self.set else { return Ok(()) };
         let held = SetInUse::hold(set)?;
-        let gone =
-            || io::Error::new(io::ErrorKind::NotFound, format!("the hook set {} is gone", set.display()));
+        let gone = || {
+            io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("the hook set {} no longer exists", set.display()),
+            )
+        };
         self.in_use = Some(Arc::new(held.ok_or_else(gone)?));
         Ok(())
     }
@@ -221,7 +225,7 @@ impl RunnerError {
 pub enum PlanError {
     #[error(transparent)]
     Scan(#[from] ScanError),
-    #[error("the cluster's hook set can't be used")]
+    #[error("cannot use the cluster's hook set")]
     Set(#[from] HookStoreError),
 }
 
@@ -349,7 +353,7 @@ impl HookRunner {
         let (_files, files_env) = match RunFiles::make(output.path(), &request.extras.files) {
             Ok(made) => made,
             Err(error) => {
-                return RunPart::Whole(failure(format!("could not make a file for the scripts: {error}")));
+                return RunPart::Whole(failure(format!("cannot create a file for the scripts: {error}")));
             }
         };
         let set = plan.set.clone();
@@ -398,7 +402,7 @@ impl HookRunner {
             let name = directory.name_of(&script.name);
             if run.cancel.is_cancelled() {
                 // Else a run that was ended between two scripts would look like one that passed.
-                result.failure = Some(format!("the run was ended before {name}"));
+                result.failure = Some(format!("the run was canceled before {name}"));
                 return Next::End;
             }
             if let Some(budget) = budget.filter(Budget::is_used_up) {

@@ -32,10 +32,10 @@ pub(crate) enum ScriptError {
     #[error("could not start a process for {name}")]
     Spawn { name: String, source: io::Error },
     /// The process was started and could not be watched.
-    #[error("could not wait for the end of {name}")]
+    #[error("could not wait for {name} to exit")]
     Wait { name: String, source: io::Error },
     /// A value can't stand in an environment.
-    #[error("the environment can't be handed to scripts")]
+    #[error("cannot pass the environment to scripts")]
     Environment(#[from] muster_core::hooks::EnvError),
 }
 

@@ -162,7 +162,7 @@ fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
         }
     };
     if request.files.len() > FILES_MAX {
-        return Err(invalid(format!("at most {FILES_MAX} files are expected")));
+        return Err(invalid(format!("too many files: at most {FILES_MAX} are allowed")));
     }
     let mut files = BTreeMap::new();
     for file in std::mem::take(&mut request.files) {
@@ -176,7 +176,7 @@ fn variable_name(name: &str) -> Result<&str, Status> {
     let fine = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.');
     let bare = name.strip_prefix(VARIABLE_PREFIX);
     let bare = bare.filter(|name| !name.is_empty() && name.bytes().all(fine));
-    bare.ok_or_else(|| invalid(format!("{name:?} is not the name of a hook variable")))
+    bare.ok_or_else(|| invalid(format!("{name:?} is not a valid hook variable name")))
 }
 
 /// Reads the variables, each of which must have the prefix, once.

@@ -29,12 +29,12 @@ impl Admission for NodeAdmission {
             .into()),
             IdentityKind::Master { .. } if certificate.key == member.master_key => Ok(Role::Master),
             IdentityKind::Master { .. } => Err(NotAdmitted::from(format!(
-                "this node knows another master key, {}. If the caller is the right master, run there, as root: \
-                 muster-noded trust-master KEY (gnt-cluster info shows it)",
+                "this node trusts a different master key, {}. If the caller is the legitimate master, run on \
+                 this node, as root: muster-noded trust-master KEY (gnt-cluster info shows KEY)",
                 member.master_key
             ))
             .with_epoch_seen(member.epoch_seen)),
-            IdentityKind::Node { .. } => Err("nodes don't call nodes".into()),
+            IdentityKind::Node { .. } => Err("a node does not accept calls from other nodes".into()),
             IdentityKind::Client { .. } => match self.0.facts().client(&certificate.fingerprint) {
                 Some(role) => Ok(role.into()),
                 None => Err("it is not, or no longer, accepted".into()),

@@ -226,7 +226,7 @@ impl Agent {
     /// FAILED_PRECONDITION when a newer master has called; UNAVAILABLE when this daemon stops.
     pub fn ensure_current_master(&self, context: &MasterContext) -> Result<(), Status> {
         if !self.is_current(context) {
-            return Err(Status::failed_precondition("epoch: a newer master has called"));
+            return Err(Status::failed_precondition("epoch: a newer master has contacted this node"));
         }
         if self.stopping().is_cancelled() {
             return Err(Status::unavailable("the node daemon is stopping"));
@@ -329,7 +329,10 @@ impl Agent {
         });
         let greeted = greeted.await.map_err(|error| Status::internal(error.to_string()))?;
         greeted.map_err(|error| {
-            Status::unavailable(format!("a guest of the past may still be here: {}", error_chain(&*error)))
+            Status::unavailable(format!(
+                "a stale guest may still be running on this node: {}",
+                error_chain(&*error)
+            ))
         })
     }
 
@@ -347,7 +350,9 @@ impl Agent {
         let turn = self.admit(peer, context, access).await?;
         match self.greeted.load(Ordering::Acquire) {
             true => Ok(turn),
-            false => Err(Status::unavailable("this daemon was started and has not heard from a master yet")),
+            false => Err(Status::unavailable(
+                "the node daemon has just started and is waiting for a master's handshake",
+            )),
         }
     }
 
@@ -393,7 +398,7 @@ impl Agent {
         blocking(move || agent.members.trust(master_key)).await?;
         self.leases.end(|_| true).await;
         self.close_masters(None);
-        tracing::warn!(%master_key, "root on this host has named another master key");
+        tracing::warn!(%master_key, "root on this host changed the trusted master key");
         Ok(())
     }
 
@@ -420,7 +425,7 @@ impl Agent {
         match ends.iter().map(|end| end.left).sum::<usize>() {
             0 => Ok(leases + ends.iter().map(|end| end.told).sum::<usize>()),
             left => Err(Status::deadline_exceeded(format!(
-                "{left} runs of job {job} were told to end and have not"
+                "{left} runs of job {job} are still active after being canceled"
             ))),
         }
     }
@@ -515,7 +520,7 @@ impl Agent {
         Enrolment::remove(&self.enrolment_path())?;
         self.credentials.activate(checked)?;
         self.host.look_soon();
-        tracing::info!(%cluster, %node, "this host is a node now");
+        tracing::info!(%cluster, %node, "this host joined the cluster");
         Ok(())
     }
 

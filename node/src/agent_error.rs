@@ -19,7 +19,7 @@ pub enum AgentError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// Another node daemon runs on this state.
-    #[error("{} is in use: another node daemon runs on this host", .0.display())]
+    #[error("{} is in use: another node daemon is running on this host", .0.display())]
     InUse(PathBuf),
     /// The membership.
     #[error(transparent)]
@@ -31,13 +31,13 @@ pub enum AgentError {
     #[error(transparent)]
     Enrolment(#[from] EnrolmentError),
     /// The calls' journal.
-    #[error("the journal of calls can't be used")]
+    #[error("cannot use the call journal")]
     Calls(#[from] CallError),
     /// A part of the daemon.
     #[error(transparent)]
     Part(#[from] PartError),
     /// A thread died.
-    #[error("a task was given up")]
+    #[error("a background task failed")]
     Task(#[from] JoinError),
 }
 

@@ -32,7 +32,7 @@ fn node_name(text: &str) -> Result<NodeName, Status> {
 /// An instance and its generation.
 fn present(wire: &v1::InstanceGeneration) -> Result<(Uuid, u64), Status> {
     let instance = wire.instance_uuid.parse();
-    let instance = instance.map_err(|_| Status::invalid_argument("the uuid of an instance is not valid"))?;
+    let instance = instance.map_err(|_| Status::invalid_argument("invalid instance uuid"))?;
     Ok((instance, wire.generation))
 }
 
@@ -80,7 +80,9 @@ impl AgentService for AgentGrpc {
         let calls = request.call_ids.iter().map(|id| CallId::parse(id)).collect::<Result<Vec<_>, _>>();
         let calls = calls.map_err(|error| Status::invalid_argument(error.to_string()))?;
         if calls.len() > END_CALLS_MAX {
-            return Err(Status::invalid_argument(format!("at most {END_CALLS_MAX} call ids are expected")));
+            return Err(Status::invalid_argument(format!(
+                "too many call ids: at most {END_CALLS_MAX} are allowed"
+            )));
         }
         let ended = self.0.end_job(request.job_id, &calls).await?;
         Ok(Response::new(v1::EndJobResponse { ended: u32::try_from(ended).unwrap_or(u32::MAX) }))
@@ -156,7 +158,9 @@ impl AgentService for AgentGrpc {
         let is_local = matches!(Peer::of(&request)?, Peer::Unix { .. });
         let key = parse_key(&request.into_inner().master_key)?;
         if !is_local {
-            return Err(Status::failed_precondition("only root on this host can name another master key"));
+            return Err(Status::failed_precondition(
+                "only root on this host can change the trusted master key",
+            ));
         }
         if self.0.membership().is_none() {
             return Err(Status::failed_precondition("this host is not in a cluster"));
@@ -172,14 +176,15 @@ impl AgentService for AgentGrpc {
         let peer = Peer::of(&request)?.clone();
         let mut messages = request.into_inner();
         let first = timeout(LEASE_LIMIT, messages.message()).await;
-        let first = first.map_err(|_| Status::deadline_exceeded("the first message did not come"))??;
+        let first =
+            first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
         let start = first.and_then(|first| first.start);
         let start =
-            start.ok_or_else(|| Status::invalid_argument("the first message says what is to be fenced"))?;
+            start.ok_or_else(|| Status::invalid_argument("the first message must name the node to fence"))?;
         let (context, job) = (MasterContext::parse(start.context.clone())?, start.job_id);
         let what = Fencing::parse(start)?;
         let turn = self.0.admit(&peer, context, Access::Write).await?;
-        tracing::info!(job, node = %what.node, command = what.command, %peer, "the fence command is run");
+        tracing::info!(job, node = %what.node, command = what.command, %peer, "running the fence command");
         let lease = self.0.leases().begin(context, job);
         let agent = Arc::clone(&self.0);
         // Spawned: what the caller does not wait for is ended in order.
@@ -190,7 +195,7 @@ impl AgentService for AgentGrpc {
         drop(turn);
         let fenced = fencing.await.map_err(|error| Status::internal(error.to_string()))?;
         let failure = fenced.err().map(|error| error_chain(&error));
-        tracing::info!(job, failure, "the fence command has ended");
+        tracing::info!(job, failure, "the fence command has finished");
         Ok(Response::new(v1::FenceResponse { failure }))
     }
 

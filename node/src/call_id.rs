@@ -18,7 +18,8 @@ pub struct CallId(String);
 /// A text is no call id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not a call id: lower-case letters, digits and hyphens, in parts with / between, at most 120 characters"
+    "invalid call id: expected lower-case letters, digits and hyphens, in parts separated by /, \
+     at most 120 characters"
 )]
 pub struct CallIdError;
 

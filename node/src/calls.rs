@@ -31,10 +31,10 @@ const ENDED_WAIT_MAX: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub enum CallError {
     /// The id stands for another request.
-    #[error("call {0} was made before with other content")]
+    #[error("call {0} was already made with different content")]
     OtherContent(CallId),
     /// The id is unknown, or was said to be; it will not start any more.
-    #[error("call {0} is not known here and will not be started")]
+    #[error("call {0} is unknown to this node and will not be started")]
     Unknown(CallId),
     /// The journal failed: nothing was started.
     #[error("the call was not started")]
@@ -43,10 +43,10 @@ pub enum CallError {
     #[error("cannot open {}", .0.display())]
     Open(PathBuf, #[source] JournalError),
     /// A thread died.
-    #[error("a task of the call registry was given up")]
+    #[error("a task of the call registry failed")]
     Task(#[source] tokio::task::JoinError),
     /// Whether the work of an earlier daemon goes on can't be seen.
-    #[error("the calls of an earlier daemon could not be looked at")]
+    #[error("cannot inspect the calls of a previous daemon")]
     Lost(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
@@ -129,7 +129,7 @@ where
         Self::open_with(dir, async |lost| {
             let ended = blocking(move || {
                 if let Some(Err(error)) = lost.output_dir.as_deref().map(end_writers) {
-                    tracing::error!(call = %lost.id, %error, "processes of a lost call could not be ended");
+                    tracing::error!(call = %lost.id, %error, "cannot kill the processes of a lost call");
                 }
             });
             ended.await?;
@@ -260,7 +260,7 @@ where
                 Ok(Some(answer)) => End::Answer(answer),
                 Ok(None) => End::Lost,
                 Err(error) => {
-                    tracing::error!(call = %id, %error, "the work of a call was given up");
+                    tracing::error!(call = %id, %error, "the task of a call failed");
                     End::Lost
                 }
             };
@@ -334,7 +334,7 @@ where
 
     async fn end_where(&self, is_meant: impl Fn(&CallId, u64) -> bool + Send + 'static) -> usize {
         let runs = self.meant(is_meant).await.unwrap_or_else(|error| {
-            tracing::error!(error = error_chain(&error), "it can't be told which runs are to end");
+            tracing::error!(error = error_chain(&error), "cannot determine which runs to cancel");
             Vec::new()
         });
         for run in &runs {
@@ -342,7 +342,7 @@ where
         }
         let ends = runs.iter().map(|run| CallStream::running(Arc::clone(run)).end());
         if tokio::time::timeout(ENDED_WAIT_MAX, futures::future::join_all(ends)).await.is_err() {
-            tracing::error!("some runs did not end in {ENDED_WAIT_MAX:?} although they were told to");
+            tracing::error!("some runs are still active {ENDED_WAIT_MAX:?} after being canceled");
         }
         runs.len()
     }
@@ -372,7 +372,7 @@ where
             .await;
         if let Err(error) = journaled {
             // Those who listen hear the answer still; whoever asks later hears that the call is lost.
-            tracing::error!(call = %id, error = error_chain(&error), "an answer could not be journaled");
+            tracing::error!(call = %id, error = error_chain(&error), "cannot write the answer of a call to the journal");
         }
         running.finish(end);
     }
@@ -422,7 +422,7 @@ fn stream_of<E, A: DeserializeOwned>(
         CallState::Answered(text) => Ok(CallStream::ended(match serde_json::from_str(&text) {
             Ok(answer) => CallItem::Answer(answer),
             Err(error) => {
-                tracing::error!(call = %id, %error, "a journaled answer is damaged: the call counts as lost");
+                tracing::error!(call = %id, %error, "an answer in the journal is damaged; treating the call as lost");
                 CallItem::Lost
             }
         })),

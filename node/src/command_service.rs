@@ -38,7 +38,7 @@ impl CommandGrpc {
         let permit = Arc::clone(&self.permits).try_acquire_owned();
         permit.map_err(|_| {
             Status::resource_exhausted(format!(
-                "{AT_ONCE_MAX} commands and copies are under way here already"
+                "{AT_ONCE_MAX} commands and file copies are already in progress on this node"
             ))
         })
     }
@@ -65,11 +65,14 @@ fn new_file(start: v1::FileStart) -> Result<NewFile, Status> {
 /// The next part of a file.
 async fn next_part(parts: &mut Streaming<v1::PutFilePart>) -> Result<Option<Part>, Status> {
     let next = timeout(PART_LIMIT, parts.message()).await;
-    let next = next.map_err(|_| Status::deadline_exceeded("the file's next part did not come"))??;
+    let next =
+        next.map_err(|_| Status::deadline_exceeded("timed out waiting for the next part of the file"))??;
     match next {
         None => Ok(None),
         Some(v1::PutFilePart { part: Some(part) }) => Ok(Some(part)),
-        Some(v1::PutFilePart { part: None }) => Err(Status::invalid_argument("a part is empty")),
+        Some(v1::PutFilePart { part: None }) => {
+            Err(Status::invalid_argument("received an empty part of the file"))
+        }
     }
 }
 
@@ -80,15 +83,19 @@ async fn receive(
     size: u64,
 ) -> Result<(), Status> {
     while let Some(part) = next_part(parts).await? {
-        let Part::Data(data) = part else { return Err(Status::invalid_argument("the file begins twice")) };
+        let Part::Data(data) = part else {
+            return Err(Status::invalid_argument("received a second start message for the file"));
+        };
         if file.content.len() + data.len() > COPY_BYTES_MAX {
-            return Err(Status::invalid_argument("the file is larger than it was said to be"));
+            return Err(Status::invalid_argument("the file is larger than its declared size"));
         }
         file.content.extend(data);
     }
     match u64::try_from(file.content.len()) {
         Ok(received) if received == size => Ok(()),
-        Ok(_) | Err(_) => Err(Status::invalid_argument("the file has another size than it was said to have")),
+        Ok(_) | Err(_) => {
+            Err(Status::invalid_argument("the size of the file differs from its declared size"))
+        }
     }
 }
 
@@ -105,11 +112,11 @@ impl NodeCommandService for CommandGrpc {
         let given_up = CancellationToken::new();
         let _guard = given_up.clone().drop_guard();
         let turn = self.agent.admit(&peer, context, Access::Write).await?;
-        tracing::info!(user, argv = ?line.argv(), %peer, "a command is run");
+        tracing::info!(user, argv = ?line.argv(), %peer, "running a command");
         let task = tokio::spawn(run(dir, line, Duration::from_millis(timeout_ms), given_up));
         drop(turn);
         let result = task.await.map_err(|error| Status::internal(error.to_string()))?;
-        tracing::info!(user, end = ?result.end, output_bytes = result.output_bytes, "a command has ended");
+        tracing::info!(user, end = ?result.end, output_bytes = result.output_bytes, "a command has finished");
         Ok(Response::new(result))
     }
 
@@ -121,11 +128,12 @@ impl NodeCommandService for CommandGrpc {
         let _permit = self.permit()?;
         let mut parts = request.into_inner();
         let Some(Part::Start(start)) = next_part(&mut parts).await? else {
-            return Err(Status::invalid_argument("the first message describes the file"));
+            return Err(Status::invalid_argument("the first message must describe the file"));
         };
         let v1::PutFileStart { context, file, user } = start;
         let context = MasterContext::parse(context)?;
-        let wire = file.ok_or_else(|| Status::invalid_argument("the first message describes the file"))?;
+        let wire =
+            file.ok_or_else(|| Status::invalid_argument("the first message must describe the file"))?;
         let size = wire.size;
         let mut file = new_file(wire)?;
         // Nothing is received of a master that is out of office; whether it still is one is asked again before the writing.
@@ -137,12 +145,12 @@ impl NodeCommandService for CommandGrpc {
         let written = tokio::task::spawn_blocking(move || put(&Protected::of(agent.config()), &file)).await;
         match written.map_err(|error| Status::internal(error.to_string()))? {
             Ok(()) => {
-                tracing::info!(user, %path, size, %peer, "a file was copied here");
+                tracing::info!(user, %path, size, %peer, "a file was copied to this node");
                 Ok(Response::new(v1::PutFileResponse {}))
             }
             Err(error) => {
                 let error = error_chain(&error);
-                tracing::warn!(user, %path, %peer, error, "a file was not copied here");
+                tracing::warn!(user, %path, %peer, error, "cannot copy a file to this node");
                 Err(Status::failed_precondition(error))
             }
         }

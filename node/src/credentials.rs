@@ -25,16 +25,16 @@ use crate::data_certificate::DataCertificate;
 #[non_exhaustive]
 pub enum CredentialError {
     /// No key could be made.
-    #[error("could not make a key")]
+    #[error("could not generate a key")]
     Key(#[from] PkiError),
     /// A file can't be used.
     #[error(transparent)]
     File(#[from] FileError),
     /// There is no key for it.
-    #[error("a data certificate came that this node has not asked for")]
+    #[error("received a data certificate that this node did not request")]
     DataNotAsked,
     /// The certificate does not fit the key, or is none.
-    #[error("the certificate can't be used")]
+    #[error("cannot use the certificate")]
     Tls(#[from] TlsError),
     /// The certificate is somebody else's.
     #[error("the certificate is for {found}, not for {expected}")]

@@ -145,7 +145,7 @@ impl DataCertificate {
     fn link(&self, version: &str) -> Result<(), FileError> {
         let new = self.path(LINK_NEW);
         remove_file(&new)?;
-        symlink(version, &new).map_err(failed("make", &new))?;
+        symlink(version, &new).map_err(failed("create", &new))?;
         fs::rename(&new, self.path(LINK)).map_err(failed("rename", &new))?;
         sync_dir(&self.folder)
     }

@@ -56,7 +56,7 @@ fn index_of(netdev: &str) -> io::Result<u32> {
 /// # Errors
 /// When there is no such device, it has the address, or this process is not root.
 pub(crate) fn add(address: &MasterAddress, lifetime: Duration) -> io::Result<()> {
-    let is_there = || io::Error::other(format!("{} has this address already", address.netdev));
+    let is_there = || io::Error::other(format!("{} already has this address", address.netdev));
     let added = change(RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL, address, lifetime);
     added.map_err(|error| if error.kind() == io::ErrorKind::AlreadyExists { is_there() } else { error })
 }
@@ -93,7 +93,7 @@ fn change(kind: u16, flags: u16, address: &MasterAddress, lifetime: Duration) ->
         Some(0) => Ok(()),
         Some(error) => Err(io::Error::from_raw_os_error(-error)),
         None => {
-            Err(io::Error::new(io::ErrorKind::InvalidData, "the kernel's answer is not an acknowledgement"))
+            Err(io::Error::new(io::ErrorKind::InvalidData, "the kernel's reply is not an acknowledgement"))
         }
     }
 }

@@ -138,15 +138,15 @@ enum Outcome {
 /// Why an attempt gave nothing.
 #[derive(Debug, thiserror::Error)]
 enum CollectError {
-    #[error("the master was not reached")]
+    #[error("the master is unreachable")]
     Dial(#[from] DialError),
     #[error("the master did not answer: {0}")]
     Call(String),
-    #[error("the master has not answered for {} s", SILENCE_MAX.as_secs())]
+    #[error("the master has been unresponsive for {} s", SILENCE_MAX.as_secs())]
     Silent,
-    #[error("the answer makes no sense: {0}")]
+    #[error("invalid response from the master: {0}")]
     Answer(&'static str),
-    #[error("the certificate could not be taken")]
+    #[error("cannot install the certificate")]
     Enter(#[source] AgentError),
     #[error(transparent)]
     File(#[from] EnrolmentError),
@@ -170,9 +170,9 @@ pub(crate) async fn enter_when_decided(agent: &Agent) {
             Ok(Outcome::Entered) => return,
             Ok(Outcome::Replaced) => pause = RETRY_PAUSE,
             Ok(Outcome::Gone(why)) => {
-                tracing::warn!(why, "the master no longer has this host's request; join again");
+                tracing::warn!(why, "the master no longer has this host's join request; join again");
                 if let Err(error) = Enrolment::remove(&path) {
-                    tracing::error!(error = error_chain(&error), "the request to join stays");
+                    tracing::error!(error = error_chain(&error), "cannot remove the join request");
                     sleep(RETRY_PAUSE_MAX).await;
                 }
             }
@@ -181,7 +181,7 @@ pub(crate) async fn enter_when_decided(agent: &Agent) {
                 if words != said {
                     tracing::warn!(
                         error = words,
-                        "could not ask whether this host may join; will keep trying"
+                        "cannot query the status of the join request; will keep trying"
                     );
                     said = words;
                 }
@@ -209,7 +209,7 @@ async fn collect(agent: &Agent, enrolment: &Enrolment) -> Result<Outcome, Collec
             Some(Event::Pending(_)) => {}
             Some(Event::Gone(why)) => return Ok(Outcome::Gone(why)),
             Some(Event::Issued(issued)) => return enter(agent, enrolment, issued).await,
-            None => return Err(CollectError::Answer("the events ended without a decision")),
+            None => return Err(CollectError::Answer("the event stream ended without a decision")),
         }
     }
 }
@@ -222,7 +222,7 @@ async fn request_replaced(agent: &Agent, enrolment: &Enrolment) {
             Ok(Some(on_disk)) if on_disk == *enrolment => {}
             Ok(Some(_) | None) => return,
             Err(error) => {
-                tracing::debug!(error = error_chain(&error), "the request to join is not readable")
+                tracing::debug!(error = error_chain(&error), "cannot read the join request")
             }
         }
     }
@@ -230,7 +230,7 @@ async fn request_replaced(agent: &Agent, enrolment: &Enrolment) {
 
 async fn enter(agent: &Agent, enrolment: &Enrolment, issued: v1::Issued) -> Result<Outcome, CollectError> {
     // The token's digest has proved who says this.
-    let trust = Trust::parse(issued.trust).map_err(|_| CollectError::Answer("it names no master key"))?;
+    let trust = Trust::parse(issued.trust).map_err(|_| CollectError::Answer("it contains no master key"))?;
     let node = issued.node_uuid.parse().map_err(|_| CollectError::Answer("the node's uuid is not valid"))?;
     let name = NodeName::parse(&issued.node_name)
         .map_err(|_| CollectError::Answer("the node's name is not valid"))?;

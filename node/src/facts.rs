@@ -67,7 +67,7 @@ impl Facts {
     /// # Errors
     /// INVALID_ARGUMENT when a part is not what it must be.
     pub fn parse(wire: Option<v1::Facts>) -> Result<Self, Status> {
-        let wire = wire.ok_or_else(|| wrong("they are missing"))?;
+        let wire = wire.ok_or_else(|| wrong("missing from the request"))?;
         let ip =
             |text: &str| text.parse::<IpAddr>().map_err(|_| wrong(format!("{text:?} is not an address")));
         let node = |node: &v1::NodeFact| {
@@ -265,7 +265,7 @@ impl FactStore {
         }
         let new = self.data_dir.join(format!("{MASTER_SOCKET}.new"));
         remove_file(&new)?;
-        std::os::unix::fs::symlink(&self.master_socket, &new).map_err(failed("make", &new))?;
+        std::os::unix::fs::symlink(&self.master_socket, &new).map_err(failed("create", &new))?;
         fs::rename(&new, &path).map_err(failed("rename", &new))
     }
 

@@ -114,16 +114,16 @@ pub(crate) async fn fence(
     let (ended, still_there) = process.finish(&limits, killed).await.map_err(not_run)?;
     if let Some(error) = still_there {
         // It is found when the daemon starts again.
-        tracing::error!(%error, "a fence command could not be ended");
+        tracing::error!(%error, "cannot kill a fence command");
     }
     let how = match ended {
         End::Exit(Exit::Code(0)) => return Ok(()),
         End::Exit(Exit::Code(code)) => format!("failed with exit code {code}"),
-        End::Exit(Exit::Signal(signal)) => format!("was ended by signal {signal}"),
-        End::TimedOut => format!("did not end within {} s and was killed", limit.as_secs()),
+        End::Exit(Exit::Signal(signal)) => format!("was killed by signal {signal}"),
+        End::TimedOut => format!("did not finish within {} s and was killed", limit.as_secs()),
         End::TooMuchOutput => format!("wrote more than {OUTPUT_BYTES_MAX} bytes and was killed"),
         End::Cancelled => {
-            format!("was killed, because {}", end.map(|end| end.to_string()).unwrap_or_default())
+            format!("was killed because {}", end.map(|end| end.to_string()).unwrap_or_default())
         }
     };
     let output = spawn_blocking(move || tail(&output)).await.unwrap_or_default();
@@ -282,7 +282,7 @@ mod tests {
         let error = Site::new("exit 1").fence(FENCE_LIMIT).await.unwrap_err();
         assert_eq!(error, "the fence command COMMAND for node2 failed with exit code 1");
         let error = Site::new("kill -9 $$").fence(FENCE_LIMIT).await.unwrap_err();
-        assert_eq!(error, "the fence command COMMAND for node2 was ended by signal 9");
+        assert_eq!(error, "the fence command COMMAND for node2 was killed by signal 9");
     }
 
     #[tokio::test]
@@ -290,7 +290,7 @@ mod tests {
         let site = Site::new("echo asking; sleep 600 & echo $! > pid; wait");
         let error = site.fence(Duration::from_secs(1)).await.unwrap_err();
         let expected =
-            "the fence command COMMAND for node2 did not end within 1 s and was killed; output: asking";
+            "the fence command COMMAND for node2 did not finish within 1 s and was killed; output: asking";
         assert_eq!(error, expected);
         gone(site.process().await).await;
     }
@@ -315,7 +315,7 @@ mod tests {
         };
         let error = site.fence_until(FENCE_LIMIT, over).await.unwrap_err();
         let expected =
-            "the fence command COMMAND for node2 was killed, because the master has been silent for 3 s";
+            "the fence command COMMAND for node2 was killed because the master has been unresponsive for 3 s";
         assert_eq!(error, expected);
         gone(site.process().await).await;
         assert!(!site.file("acted").exists());

@@ -130,7 +130,7 @@ impl FreezeWatch {
         match (state.condition, access) {
             (Condition::Normal, _) | (Condition::Frozen(_), Access::Greet | Access::Read) => Ok(()),
             (Condition::Frozen(gap), Access::Write) => Err(Status::unavailable(format!(
-                "the node daemon was frozen for {} s and does nothing until its master has greeted it again",
+                "the node daemon was frozen for {} s and refuses changes until its master repeats the handshake",
                 gap.as_secs()
             ))),
         }
@@ -148,7 +148,7 @@ impl FreezeWatch {
         tracing::warn!(
             ?gap,
             closed,
-            "this daemon was frozen; it does nothing until its master has greeted it again"
+            "the node daemon was frozen; refusing changes until its master repeats the handshake"
         );
         state.condition = Condition::Frozen(gap);
         state.ticked = now;

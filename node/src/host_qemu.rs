@@ -113,7 +113,7 @@ async fn asked_version(program: &Path) -> String {
     match output_of(program, &["--version".to_owned()], VERSION_LIMIT).await {
         Ok(said) => version_in(&said),
         Err(error) => {
-            tracing::debug!(program = %program.display(), %error, "does not tell its version");
+            tracing::debug!(program = %program.display(), %error, "cannot get the program's version");
             String::new()
         }
     }

@@ -72,7 +72,7 @@ impl HostWatch {
     /// whether it is or not.
     async fn look(&self, asked: bool) -> bool {
         let Ok(Some((turn, mut facts, files))) = timeout(LOOK_LIMIT, self.read()).await else {
-            tracing::warn!("this host's facts could not be read within {LOOK_LIMIT:?}");
+            tracing::warn!("cannot read this host's facts within {LOOK_LIMIT:?}");
             return false;
         };
         if let Some(files) = files {
@@ -108,7 +108,7 @@ impl HostWatch {
     /// Looks because the master asks.
     pub(crate) async fn refresh(&self) {
         if timeout(REFRESH_LIMIT, self.look(true)).await.is_err() {
-            tracing::warn!("this host's facts could not be read within {REFRESH_LIMIT:?}");
+            tracing::warn!("cannot read this host's facts within {REFRESH_LIMIT:?}");
         }
     }
 

@@ -26,7 +26,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 #[non_exhaustive]
 pub enum JoinError {
     /// It is a member somewhere.
-    #[error("this host is node {name} of cluster {cluster} already; to join another: leave first")]
+    #[error(
+        "this host is already node {name} of cluster {cluster}; leave that cluster before joining another"
+    )]
     Member {
         /// Its name.
         name: String,
@@ -37,10 +39,10 @@ pub enum JoinError {
     #[error(transparent)]
     Membership(#[from] MembershipError),
     /// No key could be made.
-    #[error("could not make a key")]
+    #[error("could not generate a key")]
     Key(#[from] PkiError),
     /// The master can't be reached, or is not the token's.
-    #[error("could not reach the master that the token names")]
+    #[error("could not reach the master named in the token")]
     Dial(#[from] DialError),
     /// The master says no.
     #[error("the master refused: {0}")]
@@ -49,7 +51,7 @@ pub enum JoinError {
     #[error("the master did not answer within {} s", ANSWER_LIMIT.as_secs())]
     Silent,
     /// The master's answer makes no sense.
-    #[error("the master's answer makes no sense: {0:?} is not a uuid")]
+    #[error("invalid response from the master: {0:?} is not a uuid")]
     Answer(String),
     /// The state directory can't be made.
     #[error(transparent)]

@@ -93,7 +93,7 @@ pub struct LostCall {
 #[non_exhaustive]
 pub enum JournalError {
     /// The id stands for another request.
-    #[error("call {id} was made before with other content")]
+    #[error("call {id} was already made with different content")]
     OtherContent { id: CallId },
     /// The storage failed.
     #[error("could not use the call journal")]
@@ -102,7 +102,7 @@ pub enum JournalError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// There is nothing to answer.
-    #[error("call {id} is not begun")]
+    #[error("call {id} has not been started")]
     NotBegun { id: CallId },
 }
 
@@ -160,7 +160,7 @@ impl<S: CallStore> Journal<S> {
             let entry = match entry_of(&call) {
                 // One changed byte can make an unknown field, and must not keep the daemon from starting.
                 Err(error @ (FormatError::Damaged { .. } | FormatError::UnknownField { .. })) => {
-                    tracing::warn!(error = error_chain(&error), "the call counts as lost");
+                    tracing::warn!(error = error_chain(&error), "treating the call as lost");
                     Entry { digest: None, job: 0, at_ms: 0, output_dir: None, state: EntryState::Lost }
                 }
                 read => read?,

@@ -15,13 +15,13 @@ use crate::MasterContext;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeaseEnd {
     /// No word came for too long.
-    #[error("the master has been silent for {} s", LEASE_LIMIT.as_secs())]
+    #[error("the master has been unresponsive for {} s", LEASE_LIMIT.as_secs())]
     Silence,
     /// The master has ended the call, or the connection was lost.
-    #[error("the master no longer waits for it")]
+    #[error("the master is no longer waiting for it")]
     GivenUp,
     /// A greeting, or the end of the job.
-    #[error("another host has become the master, or the job has ended")]
+    #[error("another host has become the master, or the job has finished")]
     Withdrawn,
     #[error("the node daemon is stopping")]
     Stopping,

@@ -87,7 +87,7 @@ impl HeldAddress {
         let lease = Lease { lease, _gone: gone.clone().drop_guard() };
         tokio::spawn(hold(Arc::clone(agent), lease, device, request, receiver, taken));
         *held = Some(Holding { address, renewals, gone });
-        answer.await.unwrap_or_else(|_| Err("the node daemon gave it up".to_owned()))
+        answer.await.unwrap_or_else(|_| Err("the node daemon released the address".to_owned()))
     }
 }
 
@@ -125,17 +125,17 @@ async fn hold(
         if let Err(error) = Arc::clone(&device).change(DeviceAddress::add).await {
             return drop(taken.send(Err(error.to_string())));
         }
-        tracing::info!(%address, "this host has the master address");
+        tracing::info!(%address, "acquired the master address");
         // Whoever asked may have gone away; then it is not renewed.
         drop(taken.send(Ok(())));
         run_after(&agent, request.after_taking);
         over.await
     };
-    tracing::info!(%address, reason = %end, "this host gives up the master address");
+    tracing::info!(%address, reason = %end, "releasing the master address");
     let HoldAddressRequest { before_giving_up, after_giving_up, .. } = lock(&newest).clone();
     run_before(&agent, before_giving_up).await;
     if let Err(error) = Arc::clone(&device).change(DeviceAddress::remove).await {
-        tracing::error!(%address, %error, "could not remove the master address; the kernel does so within {LEASE_LIMIT:?}");
+        tracing::error!(%address, %error, "could not remove the master address; the kernel will remove it within {LEASE_LIMIT:?}");
     }
     drop(lease);
     run_after(&agent, after_giving_up);
@@ -147,7 +147,7 @@ async fn run_before(agent: &Arc<Agent>, run: Option<RunHooksRequest>) {
     let directory = run.prefix.clone();
     if timeout(SCRIPTS_LIMIT, start(agent, run)).await.is_err() {
         tracing::warn!(
-            "the scripts of {directory}-pre.d take long: the master address does not wait for them"
+            "the scripts in {directory}-pre.d are taking too long; changing the master address without waiting"
         );
     }
 }
@@ -191,7 +191,7 @@ impl DeviceAddress {
     /// Has the kernel change it.
     async fn change(self: Arc<Self>, change: fn(&Self) -> io::Result<()>) -> io::Result<()> {
         let changed = timeout(KERNEL_LIMIT, spawn_blocking(move || change(&self))).await;
-        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the kernel does not answer");
+        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the kernel did not respond in time");
         changed.map_err(late)?.map_err(io::Error::other)?
     }
 
@@ -208,7 +208,7 @@ impl DeviceAddress {
         let now = boot_clock();
         // What lay there while this host stood still says nothing of the present.
         if state.is_given_up || now.saturating_sub(state.asked) > LEASE_LIMIT {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the master was silent for too long"));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the master was unresponsive for too long"));
         }
         put(&self.address, LEASE_LIMIT)?;
         state.asked = now;

@@ -132,7 +132,7 @@ pub enum Refusal {
         theirs: Uuid,
     },
     /// A newer master has called.
-    #[error("epoch: {called} is over, this node has been called in epoch {seen}")]
+    #[error("epoch: {called} is over, this node has already seen epoch {seen}")]
     Over {
         /// The caller's.
         called: u64,
@@ -140,7 +140,7 @@ pub enum Refusal {
         seen: u64,
     },
     /// Another master has greeted this node in the caller's epoch.
-    #[error("epoch: in epoch {epoch} this node obeys the master candidate {ours}, not {theirs}")]
+    #[error("epoch: in epoch {epoch} this node accepts the master candidate {ours} as master, not {theirs}")]
     OtherMaster {
         /// That of both.
         epoch: u64,
@@ -150,7 +150,7 @@ pub enum Refusal {
         theirs: Uuid,
     },
     /// The caller wants to change something and has not greeted this node in its epoch.
-    #[error("epoch: this node has not been greeted in epoch {called}, only in {seen}: greet first")]
+    #[error("epoch: a handshake is required in epoch {called}; this node's last one was in epoch {seen}")]
     NotGreeted {
         /// The caller's.
         called: u64,

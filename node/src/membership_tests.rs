@@ -37,7 +37,9 @@ fn m1_an_epoch_has_one_master() {
     for access in [Access::Greet, Access::Read, Access::Write] {
         let refused = check(&greeted, &call_of(8, 5), access).unwrap_err();
         let [seven, eight] = [7, 8].map(Uuid::from_u128);
-        let expected = format!("epoch: in epoch 5 this node obeys the master candidate {seven}, not {eight}");
+        let expected = format!(
+            "epoch: in epoch 5 this node accepts the master candidate {seven} as master, not {eight}"
+        );
         assert_eq!(refused.to_string(), expected, "{access:?}");
         // One that does not say who it is changes nothing of that.
         for context in [call_of(7, 5), call(5, 1)] {
@@ -75,7 +77,7 @@ fn m2_only_a_greeting_raises_the_epoch() {
     }
     let status = Status::from(Refusal::NotGreeted { called: 6, seen: 5 });
     assert_eq!(status.code(), tonic::Code::Unavailable, "what lets a master connect anew, and so greet");
-    assert!(status.message().ends_with("greet first"), "{status}");
+    assert!(status.message().starts_with("epoch: a handshake is required"), "{status}");
 }
 
 #[test]

@@ -39,12 +39,12 @@ impl CommandLine {
             return Err("the command line is too long".to_owned());
         }
         if argv.iter().any(|argument| argument.contains('\0')) {
-            return Err("an argument holds a NUL byte".to_owned());
+            return Err("an argument contains a NUL byte".to_owned());
         }
         match argv.first() {
             Some(program) if program.starts_with('/') => Ok(CommandLine(argv)),
-            Some(program) => Err(format!("the program {program:?} is not named by an absolute path")),
-            None => Err("there is no program".to_owned()),
+            Some(program) => Err(format!("the program {program:?} is not an absolute path")),
+            None => Err("no program was given".to_owned()),
         }
     }
 
@@ -129,7 +129,7 @@ pub(crate) async fn run(
         Ok((end, still_there)) => {
             if let Some(error) = still_there {
                 // It is found when the daemon starts again.
-                tracing::error!(%error, "a command could not be ended");
+                tracing::error!(%error, "cannot kill a command");
             }
             match end {
                 Ended::Exit(Exit::Code(code)) => End::ExitCode(u32::from(code)),

@@ -24,7 +24,7 @@ impl NodeLock {
         make_dir(&config.state_dir, STATE_DIR_MODE)?;
         make_private_dir(&folder.join("calls"))?;
         let path = folder.join("lock");
-        let file = fs::File::create(&path).map_err(failed("make", &path))?;
+        let file = fs::File::create(&path).map_err(failed("create", &path))?;
         let taken = FileLock::exclusive(file).map_err(failed("lock", &path))?;
         taken.map(NodeLock).ok_or(AgentError::InUse(path))
     }

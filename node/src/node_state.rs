@@ -56,7 +56,7 @@ fn lack_of_room(dir: &Path) -> Option<String> {
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < STATE_ROOM_MIN).then(|| {
         let (dir, free) = (dir.display(), free / 1024);
-        format!("the disk of {dir} is full ({free} KiB left): without room there, jobs and hooks fail")
+        format!("the disk of {dir} is full ({free} KiB left): jobs and hooks will fail until space is freed")
     })
 }
 
@@ -89,7 +89,11 @@ async fn tell(
     let mut changes = agent.changes();
     loop {
         if !agent.is_current(context) {
-            drop(sender.send(Err(Status::failed_precondition("epoch: a newer master has called"))).await);
+            drop(
+                sender
+                    .send(Err(Status::failed_precondition("epoch: a newer master has contacted this node")))
+                    .await,
+            );
             return;
         }
         // Marked before gathering: a change in between is told next.

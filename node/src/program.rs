@@ -35,7 +35,7 @@ struct Arguments {
     /// The configuration file [default: /etc/muster/noded.toml]
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// How the log looks.
+    /// The log format.
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
     #[command(subcommand)]
@@ -44,17 +44,17 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Form {
-    /// Ask a cluster's master to take this host as a node.
+    /// Request to join a cluster as a node.
     Join {
         /// The file with the token that `gnt-node token create` printed; `-` reads standard input.
         #[arg(long, value_name = "FILE")]
         token_file: PathBuf,
     },
-    /// Forget the cluster that this host is a node of.
+    /// Leave the cluster that this host is a node of.
     Leave,
-    /// Obey the holder of another master key: after a restore without keys, or when a stranger took this node.
+    /// Trust a different master key: after a restore without keys, or when another master took over this node.
     TrustMaster {
-        /// The key, as `gnt-cluster info` on the master shows it.
+        /// The master key, as shown by `gnt-cluster info` on the master.
         #[arg(value_name = "KEY")]
         key: Fingerprint,
     },
@@ -106,7 +106,7 @@ fn daemon(process: PreparedProcess, arguments: &Arguments, parts: &[PartOpener])
     // Scripts go on under their supervisors, which the next daemon finds.
     runtime.shutdown_background();
     if let Err(error) = &ended {
-        tracing::error!(error = error_chain(&**error), "the daemon ends");
+        tracing::error!(error = error_chain(&**error), "exiting after an error");
     }
     ended
 }
@@ -131,7 +131,7 @@ fn stop_at_signals() -> io::Result<CancellationToken> {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        tracing::info!("told to stop");
+        tracing::info!("received a signal to stop");
         token.cancel();
     });
     Ok(stopping)
@@ -146,7 +146,7 @@ fn join_form(config: Option<&Path>, token_file: &Path, runs_guests: bool) -> Res
     writeln!(
         io::stdout(),
         "{name} is pending on cluster {cluster} with the key {key}\n\
-         now compare that with what `gnt-node pending` shows, and run: gnt-node add {name}"
+         check that `gnt-node pending` shows the same key, then run: gnt-node add {name}"
     )?;
     Ok(())
 }
@@ -164,7 +164,7 @@ fn leave_form(config: Option<&Path>) -> Result<(), Failure> {
 fn trust_form(config: Option<&Path>, key: Fingerprint) -> Result<(), Failure> {
     let config = Config::load(Daemon::Node, config)?;
     let name = Runtime::new()?.block_on(trust_master(&config, key))?;
-    writeln!(io::stdout(), "{name} now obeys the master with the key {key}")?;
+    writeln!(io::stdout(), "{name} now trusts the master with the key {key}")?;
     Ok(())
 }
 
@@ -174,7 +174,7 @@ fn read_token(path: &Path) -> Result<Token, Failure> {
     let line = lines.next().ok_or_else(|| format!("there is no token in {}", path.display()))?;
     let token = line.content()?.parse().map_err(|why| line.error(error_chain(&why)))?;
     match lines.next() {
-        Some(second) => Err(second.error("a token file must hold one token, on one line").into()),
+        Some(second) => Err(second.error("a token file must contain exactly one token, on one line").into()),
         None => Ok(token),
     }
 }

@@ -44,7 +44,7 @@ const MODE_MASK: u32 = 0o777;
 #[non_exhaustive]
 pub(crate) enum PutError {
     /// A part of the path is a link.
-    #[error("{} is a link, which is not followed", .0.display())]
+    #[error("{} is a symbolic link, which is not followed", .0.display())]
     Link(PathBuf),
     /// A part of the path is no directory, or the file is none.
     #[error("{} is {what}", .path.display())]
@@ -55,7 +55,7 @@ pub(crate) enum PutError {
         what: &'static str,
     },
     /// It would be in a directory that is Muster's own, or that holds hooks.
-    #[error("{} is not written by copies: it belongs to {}", .path.display(), .owner.display())]
+    #[error("cannot copy to {}: it belongs to the protected path {}", .path.display(), .owner.display())]
     Protected {
         /// The file.
         path: PathBuf,
@@ -197,10 +197,10 @@ pub(crate) fn put(protected: &Protected, file: &NewFile) -> Result<(), PutError>
     let (dir, name) = open_parent(protected, target)?;
     let old = match statat(&dir, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => {
-            protected.check_new(&fstat(&dir).map_err(failed("look at", target))?, name, target)?;
+            protected.check_new(&fstat(&dir).map_err(failed("inspect", target))?, name, target)?;
             None
         }
-        Err(error) => return Err(failed("look at", target)(error).into()),
+        Err(error) => return Err(failed("inspect", target)(error).into()),
         Ok(found) => {
             check_kind(&found, FileType::RegularFile, target, "not a regular file")?;
             protected.check(&found, target)?;
@@ -230,11 +230,11 @@ fn open_parent<'a>(protected: &Protected, target: &'a Path) -> Result<(OwnedFd, 
     let mut dir = rustix::fs::open("/", flags, Mode::empty()).map_err(failed("open", &here))?;
     for part in parents.split('/').filter(|part| !part.is_empty()) {
         here.push(part);
-        let found = statat(&dir, part, AtFlags::SYMLINK_NOFOLLOW).map_err(failed("look at", &here))?;
-        check_kind(&found, FileType::Directory, &here, "no directory")?;
+        let found = statat(&dir, part, AtFlags::SYMLINK_NOFOLLOW).map_err(failed("inspect", &here))?;
+        check_kind(&found, FileType::Directory, &here, "not a directory")?;
         dir = openat(&dir, part, flags, Mode::empty()).map_err(failed("open", &here))?;
         // Of what was opened, whatever the name meant a moment ago.
-        protected.check(&fstat(&dir).map_err(failed("look at", &here))?, target)?;
+        protected.check(&fstat(&dir).map_err(failed("inspect", &here))?, target)?;
     }
     Ok((dir, name))
 }
@@ -270,13 +270,13 @@ fn write_new(
     old: Option<&Stat>,
     target: &Path,
 ) -> Result<(), PutError> {
-    let (opened, is_nameless) = make_new(dir, name).map_err(failed("make a file for", target))?;
+    let (opened, is_nameless) = make_new(dir, name).map_err(failed("create a file for", target))?;
     let mut new = fs::File::from(opened);
     new.write_all(&file.content).map_err(failed("write", target))?;
     if let Some(old) = old {
         // The service that reads the file may depend on its owner or group.
         let owned = std::os::unix::fs::fchown(&new, Some(old.st_uid), Some(old.st_gid));
-        owned.map_err(failed("keep the owner of", target))?;
+        owned.map_err(failed("preserve the owner of", target))?;
     }
     fchmod(&new, Mode::from_raw_mode(file.mode & MODE_MASK)).map_err(failed("set the mode of", target))?;
     let seconds = i64::try_from(file.mtime_ms / 1000).unwrap_or(i64::MAX);
@@ -285,12 +285,12 @@ fn write_new(
         last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
         last_modification: Timespec { tv_sec: seconds, tv_nsec: nanos },
     };
-    futimens(&new, &times).map_err(failed("set the time of", target))?;
+    futimens(&new, &times).map_err(failed("set the modification time of", target))?;
     fsync(&new).map_err(failed("sync", target))?;
     if is_nameless {
         let opened = format!("/proc/self/fd/{}", new.as_fd().as_raw_fd());
         let linked = linkat(CWD, opened, dir, name, AtFlags::SYMLINK_FOLLOW);
-        linked.map_err(failed("make a file for", target))?;
+        linked.map_err(failed("create a file for", target))?;
     }
     Ok(())
 }
@@ -442,8 +442,8 @@ mod tests {
         for (target, says) in [
             ("dir", "not a regular file"),
             ("pipe", "not a regular file"),
-            ("file/x", "no directory"),
-            ("none/x", "look at"),
+            ("file/x", "not a directory"),
+            ("none/x", "inspect"),
         ] {
             let error =
                 put(&Protected::new(&[], &[]), &file(&dir.join(target), "new")).unwrap_err().to_string();

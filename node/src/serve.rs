@@ -125,7 +125,7 @@ async fn clean_commands(agent: &Agent) {
     let cleaned = tokio::task::spawn_blocking(move || node_command::clean(&dir)).await;
     let cleaned = cleaned.unwrap_or_else(|error| Err(io::Error::other(error)));
     if let Err(error) = cleaned {
-        tracing::error!(%error, "commands of an earlier daemon may still run");
+        tracing::error!(%error, "commands of a previous daemon may still be running");
     }
 }
 
@@ -136,7 +136,7 @@ async fn bind(agent: &Agent) -> TcpListener {
     loop {
         match TcpListener::bind(address).await {
             Ok(listener) => {
-                tracing::info!(%address, "serving by network");
+                tracing::info!(%address, "listening on the network");
                 return listener;
             }
             Err(error) => {

@@ -24,7 +24,7 @@ pub struct Token {
 /// A text is no token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    #[error("this is not a join token (it must be the one line that `gnt-node token create` printed): {0}")]
+    #[error("invalid join token (expected the single line that `gnt-node token create` printed): {0}")]
     Malformed(&'static str),
     #[error(transparent)]
     Newer(#[from] NewerFormat),
@@ -55,7 +55,7 @@ impl FromStr for Token {
             text.trim().strip_prefix("muster").and_then(|rest| rest.split_once(':')?.0.parse().ok());
         NewerFormat::check("the join token", version.unwrap_or(VERSION), VERSION)?;
         let rest =
-            text.trim().strip_prefix(FORM).ok_or(TokenError::Malformed("it does not begin with muster1:"))?;
+            text.trim().strip_prefix(FORM).ok_or(TokenError::Malformed("it does not start with muster1:"))?;
         // From the right: an IPv6 address has colons of its own.
         let mut parts = rest.rsplitn(3, ':');
         let (Some(secret), Some(digest), Some(master)) = (parts.next(), parts.next(), parts.next()) else {

@@ -18,7 +18,8 @@ impl Trust {
     /// # Errors
     /// INVALID_ARGUMENT when it is missing or has no key.
     pub fn parse(wire: Option<v1::Trust>) -> Result<Self, Status> {
-        let wire = wire.ok_or_else(|| Status::invalid_argument("the call does not say whom to trust"))?;
+        let wire =
+            wire.ok_or_else(|| Status::invalid_argument("the call does not name the master key to trust"))?;
         Ok(Trust { master_key: parse_key(&wire.master_key)?, ca_pem: wire.ca_pem })
     }
 }
@@ -28,5 +29,5 @@ impl Trust {
 /// # Errors
 /// INVALID_ARGUMENT when it is none.
 pub fn parse_key(text: &str) -> Result<Fingerprint, Status> {
-    text.parse().map_err(|error| Status::invalid_argument(format!("the master key {text:?}: {error}")))
+    text.parse().map_err(|error| Status::invalid_argument(format!("invalid master key {text:?}: {error}")))
 }

@@ -225,7 +225,8 @@ fn migrate(
             Ok(Output { ports, ..Output::default() })
         }
         MigrationCall::Send { instance, peer, address, port, sees_disks, .. } => {
-            let port = port.ok_or_else(|| format!("{peer} did not say where it awaits the guest"))?;
+            let port =
+                port.ok_or_else(|| format!("{peer} did not report the port for the incoming migration"))?;
             let to = Destination { peer: peer.to_string(), address: *address, port, sees_disks: *sees_disks };
             done(moves(on, *instance)?.send(*instance, &to, tell, cancel))
         }
@@ -291,7 +292,7 @@ fn is_down(on: &Targets<'_>, guest: &Guest) -> Result<(), String> {
 
 fn check_guest(guest: &Guest) -> Result<(), Status> {
     if guest.memory_mib == 0 || guest.vcpus == 0 {
-        return Err(invalid("a guest has memory and processors"));
+        return Err(invalid("a guest must have memory and at least one vCPU"));
     }
     Ok(())
 }

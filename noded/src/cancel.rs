@@ -8,7 +8,7 @@ use std::{
 use muster_host::lock;
 
 /// How a call's answer begins that was ended by the master.
-pub(crate) const ENDED: &str = "ended at the request of the master";
+pub(crate) const ENDED: &str = "canceled at the request of the master";
 
 /// How often one that waits otherwise looks: short for people, long for processors.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);

@@ -43,7 +43,9 @@ pub(crate) async fn open(
     let peer = Peer::of(&request)?.clone();
     let mut typed = request.into_inner();
     let first = timeout(START_LIMIT, typed.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("nobody says which console is meant"))??;
+    let first = first.map_err(|_| {
+        Status::deadline_exceeded("timed out waiting for the message that names the instance")
+    })??;
     let Some(Input::Start(start)) = first.and_then(|first| first.input) else {
         return Err(Status::invalid_argument("the first message must name the instance"));
     };
@@ -53,12 +55,12 @@ pub(crate) async fn open(
     let not_there = |text: String| Status::failed_precondition(text);
     let socket = node.hypervisors.console(instance).map_err(|error| not_there(error_chain(&error)))?;
     let Some(seat) = node.consoles.take(instance) else {
-        return Err(not_there(format!("somebody else uses the console of guest {instance}")));
+        return Err(not_there(format!("the console of guest {instance} is already in use")));
     };
     drop(turn);
     let socket = UnixStream::connect(&socket).await;
     let socket =
-        socket.map_err(|error| not_there(format!("the guest's console can't be reached: {error}")))?;
+        socket.map_err(|error| not_there(format!("cannot connect to the guest's console: {error}")))?;
     let (sender, receiver) = mpsc::channel(OUTPUTS_WAITING_MAX);
     tokio::spawn(carry(Arc::clone(agent), context, seat, socket, typed, sender));
     Ok(ReceiverStream::new(receiver))
@@ -122,9 +124,13 @@ async fn input(
                 }
             }
             Some(Input::Data(_)) => {
-                return Err(Status::invalid_argument("a message has 64 KiB of input at most"));
+                return Err(Status::invalid_argument("a message may contain at most 64 KiB of input"));
             }
-            Some(Input::Start(_)) | None => return Err(Status::invalid_argument("a console is named once")),
+            Some(Input::Start(_)) | None => {
+                return Err(Status::invalid_argument(
+                    "only the first message may name the instance; the others must contain input",
+                ));
+            }
         }
     }
 }

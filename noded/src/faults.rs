@@ -71,7 +71,7 @@ impl Faults {
         match toml::from_str::<BTreeMap<String, FaultTable>>(&text) {
             Ok(mut tables) => {
                 if let Some(unknown) = tables.keys().find(|name| !is_known(name)) {
-                    return self.broken(format!("there is no call {unknown}"));
+                    return self.broken(format!("unknown call {unknown}"));
                 }
                 let FaultTable { fail, delay_ms } = tables.remove(name).unwrap_or_default();
                 Fault { delay: Duration::from_millis(delay_ms), fail }
@@ -81,7 +81,7 @@ impl Faults {
     }
 
     fn broken(&self, error: impl std::fmt::Display) -> Fault {
-        let fail = format!("fault file {} can't be used: {error}", self.path.display());
+        let fail = format!("cannot use fault file {}: {error}", self.path.display());
         Fault { delay: Duration::ZERO, fail: Some(fail) }
     }
 }
@@ -109,8 +109,8 @@ mod tests {
         check("[disk_create]\nfail = \"no space\"\n", "disk_create", 0, Some("no space"));
         check("[disk_create]\nfail = \"no space\"\n", "disk_remove", 0, None);
         check("[guest_stop]\ndelay_ms = 5000\n", "guest_stop", 5000, None);
-        check("[guest_stopp]\ndelay_ms = 5000\n", "guest_stop", 0, Some("can't be used"));
-        check("[guest_stop]\ndelay = 5000\n", "guest_start", 0, Some("can't be used"));
+        check("[guest_stopp]\ndelay_ms = 5000\n", "guest_stop", 0, Some("cannot use fault file"));
+        check("[guest_stop]\ndelay = 5000\n", "guest_start", 0, Some("cannot use fault file"));
         let nowhere = Faults::new(PathBuf::from("/nonexistent/faults.toml"));
         assert_eq!(nowhere.at(WRITE_IMAGE), Fault::default());
     }

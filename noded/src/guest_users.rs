@@ -43,13 +43,15 @@ pub enum GuestUserError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The configured users are not there.
-    #[error("guest_uids: this host has no users {first}-{last}; {UID_MAP} shows those that it has")]
+    #[error(
+        "guest_uids: the user ids {first}-{last} are not available on this host; {UID_MAP} lists the available ones"
+    )]
     NoUsers { first: u32, last: u32 },
     /// A directory above the daemon's own keeps guests out.
-    #[error("guests don't run as root and must pass through {path}: run `chmod o+x {path}`")]
+    #[error("guests do not run as root and must be able to traverse {path}: run `chmod o+x {path}`")]
     Closed { path: PathBuf },
     /// A file of an OS definition is for root alone.
-    #[error("guests don't run as root and must read {path}: run `chmod o+r {path}`")]
+    #[error("guests do not run as root and must be able to read {path}: run `chmod o+r {path}`")]
     Unreadable { path: PathBuf },
 }
 
@@ -88,7 +90,7 @@ impl GuestUsers {
         }
         let uids = choose(config.guest_uids.as_ref(), &read_text(Path::new(UID_MAP))?)?;
         if uids.is_none() {
-            tracing::warn!("guests run as the daemon's own user: this container has no others");
+            tracing::warn!("guests run as the daemon's own user: this container has no other user ids");
         }
         Ok(GuestUsers { uids, own })
     }
@@ -110,19 +112,19 @@ impl GuestUsers {
     pub(crate) fn give(&self, guest: Uuid, path: &Path) -> Result<(), GuestUserError> {
         let Some(uid) = self.uid(guest) else { return Ok(()) };
         self.let_through(path)?;
-        Ok(chown(path, Some(uid), Some(uid)).map_err(failed("hand over", path))?)
+        Ok(chown(path, Some(uid), Some(uid)).map_err(failed("change the owner of", path))?)
     }
 
     /// Makes an empty file that only a guest can use.
     pub(crate) fn make(&self, guest: Uuid, path: &Path) -> Result<(), GuestUserError> {
-        File::create(path).map_err(failed("make", path))?;
+        File::create(path).map_err(failed("create", path))?;
         self.give(guest, path)
     }
 
     /// Opens a file that is not the guest's own, for its program to read; gives the path under which it finds it.
     pub(crate) fn lend(&self, path: &Path, files: &mut OpenFiles) -> Result<PathBuf, GuestUserError> {
         let file = File::open(path).map_err(failed("open", path))?;
-        let mode = file.metadata().map_err(failed("look at", path))?.permissions().mode();
+        let mode = file.metadata().map_err(failed("inspect", path))?.permissions().mode();
         if self.are_others() && mode & 0o004 == 0 {
             return Err(GuestUserError::Unreadable { path: path.to_owned() });
         }
@@ -147,8 +149,8 @@ impl GuestUsers {
         }
         self.let_through(&to)?;
         // Its group has no other member.
-        chown(&to, None, Some(uid)).map_err(failed("hand over", &to))?;
-        fs::set_permissions(&to, Permissions::from_mode(0o750)).map_err(failed("hand over", &to))?;
+        chown(&to, None, Some(uid)).map_err(failed("change the group of", &to))?;
+        fs::set_permissions(&to, Permissions::from_mode(0o750)).map_err(failed("set the mode of", &to))?;
         Ok(to)
     }
 
@@ -156,7 +158,7 @@ impl GuestUsers {
     fn let_through(&self, path: &Path) -> Result<(), GuestUserError> {
         let path = path.canonicalize().map_err(failed("find", path))?;
         for folder in path.ancestors().skip(1) {
-            let mode = folder.metadata().map_err(failed("look at", folder))?.permissions().mode();
+            let mode = folder.metadata().map_err(failed("inspect", folder))?.permissions().mode();
             if mode & 0o001 != 0 {
                 continue;
             }
@@ -165,7 +167,7 @@ impl GuestUsers {
                 return Err(GuestUserError::Closed { path: folder.to_owned() });
             }
             let open = Permissions::from_mode(mode | 0o001);
-            fs::set_permissions(folder, open).map_err(failed("open to guests", folder))?;
+            fs::set_permissions(folder, open).map_err(failed("give guests access to", folder))?;
         }
         Ok(())
     }
@@ -187,7 +189,7 @@ impl GuestUsers {
 /// Makes a socket at which a program is to listen, and nobody but the daemon's user connects; gives its number.
 pub(crate) fn listen(path: &Path, files: &mut OpenFiles) -> Result<RawFd, GuestUserError> {
     remove_file(path)?;
-    Ok(files.add(bind(path).map_err(failed("listen at", path))?))
+    Ok(files.add(bind(path).map_err(failed("listen on", path))?))
 }
 
 /// Two threads of QEMU may see the same connection come: the one that finds it taken must not wait there for another.
@@ -254,7 +256,7 @@ mod tests {
         check("0 1000 1\n", None);
         assert_eq!(choose(Some(&(7..=9)), "0 0 10").unwrap(), Some(7..=9));
         let error = choose(Some(&(7..=10)), "0 0 10").unwrap_err().to_string();
-        assert!(error.starts_with("guest_uids: this host has no users 7-10"), "{error}");
+        assert!(error.starts_with("guest_uids: the user ids 7-10 are not available"), "{error}");
     }
 
     #[test]

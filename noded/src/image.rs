@@ -67,10 +67,10 @@ pub(crate) fn bytes_u64(size: usize) -> u64 {
 #[non_exhaustive]
 pub(crate) enum ImageError {
     /// The sender does not keep to the order.
-    #[error("image data at {offset} comes after data up to {position}")]
+    #[error("image data at offset {offset} is out of order: data up to {position} was already received")]
     Order { offset: u64, position: u64 },
     /// Data beyond the end that was announced.
-    #[error("image data up to {end} goes beyond the image's length of {length}")]
+    #[error("image data up to offset {end} exceeds the image's length of {length}")]
     Beyond { end: u64, length: u64 },
     /// The image is larger than the disk.
     #[error("an image of {length} bytes does not fit on a disk of {disk} bytes")]

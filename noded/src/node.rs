@@ -36,10 +36,10 @@ pub enum NodeError {
     #[error(transparent)]
     Serving(#[from] ServingError),
     /// The OS definitions can't be used.
-    #[error("the OS definitions can't be used")]
+    #[error("cannot use the OS definitions")]
     Os(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The journal can't be opened.
-    #[error("the journal of node calls can't be used")]
+    #[error("cannot use the journal of node calls")]
     Calls(#[from] CallError),
 }
 

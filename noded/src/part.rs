@@ -73,7 +73,7 @@ impl Node {
 fn add_unknown(state: &mut v1::NodeState, files: Vec<String>) {
     let room = UNKNOWN_FILES_MAX.saturating_sub(state.unknown_files.len());
     if files.len() > room {
-        state.problems.push(format!("{} more files belong to nobody", files.len() - room));
+        state.problems.push(format!("{} more unknown files are not listed", files.len() - room));
     }
     state.unknown_files.extend(files.into_iter().take(room));
 }

@@ -126,7 +126,7 @@ fn image_status(error: &ImageError) -> Status {
 }
 
 fn task_status(error: &tokio::task::JoinError) -> Status {
-    Status::internal(format!("a task was given up: {error}"))
+    Status::internal(format!("a background task failed: {error}"))
 }
 
 impl NodeGrpc {
@@ -209,7 +209,7 @@ async fn carry_out(
             performed.await
         }
     };
-    performed.unwrap_or_else(|error| Err(format!("its task was given up: {error}")))
+    performed.unwrap_or_else(|error| Err(format!("the task of the call failed: {error}")))
 }
 
 fn execute_event(item: CallItem<NodeProgress, NodeAnswer>) -> v1::ExecuteEvent {
@@ -302,10 +302,10 @@ impl NodeService for NodeGrpc {
             first = next_part(&self.agent, &mut parts) => first?,
         };
         let Some(Part::Chunk(v1::ImageChunk { length: Some(length), data, .. })) = first else {
-            return Err(Status::invalid_argument("the first chunk must have the image's length"));
+            return Err(Status::invalid_argument("the first chunk must contain the image's length"));
         };
         if !data.is_empty() {
-            return Err(Status::invalid_argument("the first chunk must have no data"));
+            return Err(Status::invalid_argument("the first chunk must not contain data"));
         }
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let (node, of_writer) = (Arc::clone(&self.node), Arc::clone(&transfer));
@@ -369,7 +369,7 @@ fn send_image(
             tokio::select! {
                 biased;
                 status = transfer.told_to_end() => Err(status),
-                sent = sender.send(Ok(chunk)) => sent.map_err(|_| Status::cancelled("the caller is gone")),
+                sent = sender.send(Ok(chunk)) => sent.map_err(|_| Status::cancelled("the caller disconnected")),
             }
         })
     };
@@ -405,8 +405,8 @@ async fn next_part(
         message = timeout(PIECE_LIMIT, parts.message()) => message,
         () = agent.stopping().cancelled() => return Err(Status::unavailable("the node daemon is stopping")),
     };
-    let message =
-        message.map_err(|_| Status::deadline_exceeded("the sender of the image says nothing"))??;
+    let message = message
+        .map_err(|_| Status::deadline_exceeded("timed out waiting for the next part of the image"))??;
     Ok(message.and_then(|message| message.part))
 }
 
@@ -427,7 +427,7 @@ async fn receive_image(
         let piece = match next_part(agent, parts).await? {
             Some(Part::Chunk(v1::ImageChunk { offset, data, length: None })) => Piece::Data { offset, data },
             Some(Part::Chunk(_) | Part::Start(_)) => {
-                return Err(Status::invalid_argument("an image begins once"));
+                return Err(Status::invalid_argument("received a second start of the image"));
             }
             None => Piece::End,
         };
@@ -463,7 +463,7 @@ fn write_image(
                 writer.piece(offset, &data).map_err(|error| image_status(&error))?;
             }
             Some(Piece::End) => break,
-            None => return Err(Status::cancelled("the image broke off")),
+            None => return Err(Status::cancelled("the image transfer was interrupted")),
         }
     }
     let written = writer.end().map_err(|error| image_status(&error))?;

@@ -70,7 +70,7 @@ impl Transfers {
             }
         };
         if timeout(ENDED_WAIT_MAX, none_left).await.is_err() {
-            tracing::error!("some transfers did not end in {ENDED_WAIT_MAX:?} although they were told to");
+            tracing::error!("some transfers are still active {ENDED_WAIT_MAX:?} after being canceled");
         }
         Ended { told, left: left() }
     }

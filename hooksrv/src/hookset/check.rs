@@ -69,7 +69,7 @@ impl HookSets {
         let mut changed = match self.store().list(&made.digest) {
             Ok(set) => differences(&set, &made.path)?,
             Err(HookStoreError::Missing { .. }) => {
-                vec!["the list of the set is missing or damaged".to_owned()]
+                vec!["the file list of the hook set is missing or damaged".to_owned()]
             }
             Err(error) => return Err(error),
         };
@@ -92,21 +92,21 @@ fn differences(set: &HookSet, dir: &Path) -> Result<Vec<String>, HookStoreError>
 fn difference(path: &Path, entry: &SetEntry) -> Option<&'static str> {
     let found = match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Some("missing"),
-        Err(_) => return Some("can't be looked at"),
+        Err(_) => return Some("cannot be inspected"),
         Ok(found) => found,
     };
     match entry {
         SetEntry::Link { target } => {
             let is_same = fs::read_link(path).is_ok_and(|found| found.as_os_str() == target.as_str());
-            (!is_same).then_some("another link, or none")
+            (!is_same).then_some("not a link to the expected target")
         }
         SetEntry::File { .. } if !found.is_file() => Some("not a regular file"),
         // Before it is read: it may be of any size.
-        SetEntry::File { size, .. } if found.len() != *size => Some("another content"),
+        SetEntry::File { size, .. } if found.len() != *size => Some("content differs"),
         SetEntry::File { digest, mode, .. } => match fs::read(path) {
-            Ok(bytes) if digest_of(&bytes) != *digest => Some("another content"),
-            Err(_) => Some("can't be read"),
-            Ok(_) if found.permissions().mode() & MODE_BITS != *mode => Some("another mode"),
+            Ok(bytes) if digest_of(&bytes) != *digest => Some("content differs"),
+            Err(_) => Some("cannot be read"),
+            Ok(_) if found.permissions().mode() & MODE_BITS != *mode => Some("mode differs"),
             Ok(_) => None,
         },
     }
@@ -131,7 +131,7 @@ fn surplus(set: &HookSet, dir: &Path, below: &str, changed: &mut Vec<String>) ->
         if is_directory && set.has_below(&path) {
             surplus(set, dir, &path, changed)?;
         } else if is_directory || !set.has(&path) {
-            changed.push(format!("{}: not in the list", crate::scan::shown(path.as_bytes())));
+            changed.push(format!("{}: not part of the hook set", crate::scan::shown(path.as_bytes())));
         }
     }
     Ok(())
@@ -196,17 +196,20 @@ mod tests {
         assert_eq!(
             changed,
             [
-                "a-pre.d/1: another content",
+                "a-pre.d/1: content differs",
                 "a-pre.d/2: missing",
-                "a-pre.d/3: another mode",
+                "a-pre.d/3: mode differs",
                 "a-pre.d/4: not a regular file",
-                "a-pre.d/5: not in the list",
-                "a-pre.d/99-link: another link, or none",
-                "b-pre.d: not in the list",
-                "lib/x: another content",
+                "a-pre.d/5: not part of the hook set",
+                "a-pre.d/99-link: not a link to the expected target",
+                "b-pre.d: not part of the hook set",
+                "lib/x: content differs",
             ]
         );
         fs::remove_file(folder.path().join("lists").join(set_digest(&set).to_string())).unwrap();
-        assert_eq!(sets.check_current().unwrap().changed, ["the list of the set is missing or damaged"]);
+        assert_eq!(
+            sets.check_current().unwrap().changed,
+            ["the file list of the hook set is missing or damaged"]
+        );
     }
 }

@@ -53,13 +53,13 @@ impl Drop for SetLock {
 /// Also runs after a refusal: refused sets would otherwise fill the disk.
 fn prune(sets: &HookSets, tried: Option<Digest>) {
     if let Err(error) = sets.prune(tried) {
-        tracing::warn!(error = error_chain(&error), "old hook sets could not be removed");
+        tracing::warn!(error = error_chain(&error), "cannot remove old hook sets");
     }
 }
 
 /// Removes what an earlier daemon left, before this one serves.
 pub(crate) async fn prune_at_start(sets: Arc<HookSets>) {
     if let Err(error) = spawn_blocking(move || prune(&sets, None)).await {
-        tracing::warn!(%error, "old hook sets were not looked over");
+        tracing::warn!(%error, "the task that removes old hook sets failed");
     }
 }

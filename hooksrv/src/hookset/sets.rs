@@ -95,7 +95,12 @@ impl HookSets {
         };
         let name = target.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let digest = name.split('.').next().unwrap_or_default().parse();
-        let digest = digest.map_err(|_| io::Error::other(format!("{link} leads to {}", target.display())))?;
+        let digest = digest.map_err(|_| {
+            io::Error::other(format!(
+                "the link {link} points to {}, which is not a hook set",
+                target.display()
+            ))
+        })?;
         Ok(Some(AssembledSet { digest, path: self.dir().join(target) }))
     }
 
@@ -119,7 +124,7 @@ impl HookSets {
             }
         }
         let path = self.dir().join(CURRENT);
-        Err(failed("use", &path)(io::Error::other("it leads to a set that is not there")).into())
+        Err(failed("use", &path)(io::Error::other("it points to a hook set that does not exist")).into())
     }
 
     /// Puts a set together from its contents, durably, beside the one that is in use.
@@ -145,12 +150,12 @@ impl HookSets {
                     }
                     write_file(&place, &bytes, *mode).map_err(failed("write", &place))?;
                 }
-                SetEntry::Link { target } => symlink(target, &place).map_err(failed("make", &place))?,
+                SetEntry::Link { target } => symlink(target, &place).map_err(failed("create", &place))?,
             }
         }
         sync_all_below(&staged)?;
         let made = self.free_name(digest)?;
-        fs::rename(&staged, &made).map_err(failed("make", &made))?;
+        fs::rename(&staged, &made).map_err(failed("create", &made))?;
         sync_dir(&self.sets_dir())?;
         Ok(made)
     }
@@ -183,7 +188,7 @@ impl HookSets {
     fn replace_link(&self, link: &str, set: OsString) -> Result<(), HookStoreError> {
         let (path, new) = (self.dir().join(link), self.dir().join(format!("{link}.new")));
         remove_file(&new)?;
-        symlink(Path::new("sets").join(set), &new).map_err(failed("make", &new))?;
+        symlink(Path::new("sets").join(set), &new).map_err(failed("create", &new))?;
         fs::rename(&new, &path).map_err(failed("replace", &path))?;
         Ok(sync_dir(self.dir())?)
     }
@@ -250,12 +255,12 @@ impl HookSets {
             {
                 if let Err(error) = remove_dir(&entry.path()) {
                     let error = error_chain(&error);
-                    tracing::warn!(error, "hook sets of a cluster that was left are still here");
+                    tracing::warn!(error, "cannot remove the hook sets of a former cluster");
                 }
             }
         };
         if let Err(error) = std::thread::Builder::new().name("hook-sets-left".to_owned()).spawn(removing) {
-            tracing::warn!(%error, "hook sets of a cluster that was left stay until the next start");
+            tracing::warn!(%error, "cannot remove the hook sets of a former cluster until the next start");
         }
     }
 }
@@ -288,7 +293,7 @@ fn make_dir(path: &Path) -> Result<(), FileError> {
     let made = DirBuilder::new().mode(DIRECTORY_MODE).create(path);
     // The umask took bits away.
     made.and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(DIRECTORY_MODE)))
-        .map_err(failed("make", path))
+        .map_err(failed("create", path))
 }
 
 fn write_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {

@@ -16,7 +16,7 @@ pub(crate) enum ScriptUnavailable {
         near: String,
     },
     /// It is passed over.
-    #[error("{script} in {directory} is not run: {}", reason.text())]
+    #[error("{script} in {directory} is skipped: {}", reason.text())]
     Skipped { script: String, directory: String, reason: SkipReason },
     /// The directory can't be read.
     #[error("{0}")]
@@ -42,8 +42,9 @@ impl Plan {
             }
             let known = decisions().flat_map(|decision| &decision.scripts).map(|known| known.name.as_str());
             let near = nearest(&script, known.clone()).map(|near| format!("; did you mean {near}?"));
-            let near =
-                near.unwrap_or_else(|| if known.count() == 0 { "; it has none" } else { "" }.to_owned());
+            let near = near.unwrap_or_else(|| {
+                if known.count() == 0 { "; the directory has no scripts" } else { "" }.to_owned()
+            });
             return Err(ScriptUnavailable::Unknown { script, directory, near });
         }
         for planned in &mut self.directories {
@@ -91,9 +92,12 @@ mod tests {
             why(&names, "10-chekc"),
             "there is no script 10-chekc in node-add-pre.d; did you mean 10-check?"
         );
-        assert_eq!(why(&[], "10-a"), "there is no script 10-a in node-add-pre.d; it has none");
+        assert_eq!(
+            why(&[], "10-a"),
+            "there is no script 10-a in node-add-pre.d; the directory has no scripts"
+        );
         assert_eq!(why(&names, "unlike-any"), "there is no script unlike-any in node-add-pre.d");
-        assert_eq!(why(&names, "50-off.disabled"), "50-off.disabled in node-add-pre.d is not run: disabled");
+        assert_eq!(why(&names, "50-off.disabled"), "50-off.disabled in node-add-pre.d is skipped: disabled");
         let broken = Plan { failure: Some("no permission".to_owned()), ..plan(&names) };
         assert_eq!(broken.only("node-add-pre.d", "10-check").unwrap_err().to_string(), "no permission");
     }

@@ -18,7 +18,7 @@ pub(super) async fn serve(
     let v1::RunScriptRequest { run, script } = request.into_inner();
     let run = run.ok_or_else(|| invalid("run is missing"))?;
     if run.global.is_some() {
-        return Err(invalid("one script is of one directory: no global directory is expected"));
+        return Err(invalid("a request to run a single script must not name a global directory"));
     }
     let Parsed { context, id, digest: _, job, mut request, facts_serial } = Parsed::new(run.clone())?;
     // Without what may differ in a repeat, as for a directory.

@@ -131,9 +131,10 @@ pub(super) async fn open(
     mut inputs: Streaming<v1::SyncHooksInput>,
 ) -> Result<Events<v1::SyncHooksEvent>, Status> {
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("no set was named in time"))??;
+    let first =
+        first.map_err(|_| Status::deadline_exceeded("timed out waiting for the name of the hook set"))??;
     let Some(v1::SyncHooksInput { input: Some(Input::Begin(begin)) }) = first else {
-        return Err(invalid("the first message names the set"));
+        return Err(invalid("the first message must name the hook set"));
     };
     let begin = Begin::parse(begin)?;
     drop(hooks.agent.admit(&peer, begin.context, Access::Write).await?);
@@ -148,7 +149,7 @@ pub(super) async fn open(
     tokio::spawn(async move {
         let stopping = session.hooks.agent.stopping().clone();
         tokio::select! {
-            () = events.closed() => tracing::info!("a sync of hooks was broken off by its caller"),
+            () = events.closed() => tracing::info!("the caller aborted a hook sync"),
             () = stopping.cancelled() => {
                 drop(events.try_send(Err(Status::unavailable("the node daemon is stopping"))));
             }
@@ -181,11 +182,11 @@ impl Session {
         let last = match end {
             Ok(used) => Ok(Event::Used(used)),
             Err(End::Refused(refused)) => {
-                tracing::warn!(set = %self.begin.digest, reason = refused.reason, "a hook set is not taken");
+                tracing::warn!(set = %self.begin.digest, reason = refused.reason, "refused a hook set");
                 Ok(Event::Refused(refused))
             }
             Err(End::Failed(status)) => {
-                tracing::warn!(set = %self.begin.digest, %status, "a sync of hooks failed");
+                tracing::warn!(set = %self.begin.digest, %status, "a hook sync failed");
                 Err(status)
             }
         };
@@ -278,7 +279,7 @@ impl Session {
         let set = HookSet::try_from(entries).map_err(invalid)?;
         match set_digest(&set) == self.begin.digest {
             true => Ok(set),
-            false => Err(invalid("the list is not the one that was named").into()),
+            false => Err(invalid("the file list does not match the digest of the hook set").into()),
         }
     }
 
@@ -301,7 +302,7 @@ impl Session {
             let is_next = file.map_or_else(|| wanted.remove(&digest), |file| file == digest);
             total = total.saturating_add(u64::try_from(piece.data.len()).unwrap_or(u64::MAX));
             if !is_next || total > SET_BYTES_MAX {
-                return Err(invalid("a file came that was not asked for").into());
+                return Err(invalid("received file content that was not requested").into());
             }
             bytes.extend_from_slice(&piece.data);
             file = (!piece.last).then_some(digest);
@@ -322,7 +323,7 @@ impl Session {
         if errors.is_empty() {
             return Ok(warnings);
         }
-        let reason = format!("the set would not work here: {}", errors.join("; "));
+        let reason = format!("the hook set would not work on this node: {}", errors.join("; "));
         Err(End::Refused(v1::HookSetRefused { reason, warnings }))
     }
 
@@ -372,7 +373,7 @@ impl Session {
                 sets.switch(&made)
             });
             switched.await.map_err(|error| Status::internal(error.to_string()))??;
-            tracing::info!(set = %digest, "hook runs use another set from now on");
+            tracing::info!(set = %digest, "switched to a new hook set");
             agent.changed();
             Ok::<_, End>(())
         });
@@ -382,7 +383,7 @@ impl Session {
 
 async fn tell(events: &EventSender, event: Event) -> Result<(), Status> {
     let event = Ok(v1::SyncHooksEvent { event: Some(event) });
-    events.send(event).await.map_err(|_| Status::cancelled("the caller went away"))
+    events.send(event).await.map_err(|_| Status::cancelled("the caller disconnected"))
 }
 
 /// Ends when nobody listens any more.
@@ -436,12 +437,13 @@ fn is_used(sets: &HookSets, digest: &Digest) -> Result<bool, HookStoreError> {
 }
 
 fn out_of_order() -> Status {
-    invalid("a message came that does not follow the one before")
+    invalid("received a message out of order")
 }
 
 async fn next(inputs: &mut Streaming<v1::SyncHooksInput>) -> Result<Input, Status> {
     let next = timeout(INPUT_LIMIT, inputs.message()).await;
-    let next = next.map_err(|_| Status::deadline_exceeded("the next part did not come in time"))??;
+    let next =
+        next.map_err(|_| Status::deadline_exceeded("timed out waiting for the next part of the hook set"))??;
     next.and_then(|next| next.input).ok_or_else(out_of_order)
 }
 
@@ -459,7 +461,7 @@ fn verdict(policy: &HookPolicy, result: &HookResult) -> Result<Vec<String>, Stri
         if matches!(script.outcome, ScriptOutcome::NotExecutable { .. }) {
             // It would refuse the set that mends it, for ever.
             line += &format!(
-                " (a script of the same name in the {SYNC_PREFIX}-pre.d of this node's own hooks is run in its place)"
+                " (to override it, put a script of the same name in this node's local {SYNC_PREFIX}-pre.d)"
             );
         }
         match policy.class(&script.outcome) {

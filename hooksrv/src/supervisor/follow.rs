@@ -148,7 +148,7 @@ pub(super) async fn follow(
                 if matches!(stage, Stage::Killed(_)) {
                     is_gone = true;
                 } else {
-                    tracing::error!(directory = %run_dir.dir().display(), "a supervisor did not end its run and is killed");
+                    tracing::error!(directory = %run_dir.dir().display(), "killing a supervisor that did not terminate its run");
                     supervisor.signal(Signal::KILL);
                     stage = Stage::Killed(Instant::now() + KILL_MAX);
                 }

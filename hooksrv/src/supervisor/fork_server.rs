@@ -73,7 +73,7 @@ impl ForkServer {
             *socket = None;
         }
         let (_, mut process) = answer?;
-        process.pop().ok_or_else(|| io::Error::other("no process could be made"))
+        process.pop().ok_or_else(|| io::Error::other("the fork server could not create a process"))
     }
 
     fn launch(&self) -> io::Result<OwnedFd> {

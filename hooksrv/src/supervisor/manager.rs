@@ -162,7 +162,7 @@ impl KeptRun {
         let followed =
             follow::follow(&self.run_dir, &mut supervisor, context.cancel(), &mut told, tell).await;
         if let Err(error) = followed {
-            tracing::error!(call = %self.id, error = error_chain(&error), "a run can't be followed and is ended");
+            tracing::error!(call = %self.id, error = error_chain(&error), "cannot monitor a hook run; terminating it");
             // That a script was started can't be ruled out.
             told.begun = true;
         }
@@ -186,16 +186,15 @@ impl KeptRun {
     /// Ends what a supervisor left that reported no end.
     async fn end_lost(&self, supervisor: &Supervisor, told: RunReport) -> Option<HookResult> {
         if !supervisor.kill().await {
-            tracing::error!(call = %self.id, "a supervisor outlives KILL");
+            tracing::error!(call = %self.id, "a supervisor survived SIGKILL");
         }
         if !told.begun {
-            let why =
-                "the run's supervisor ended before the first script; the log of this node's daemon says why";
+            let why = "the run's supervisor exited before the first script; see the node daemon's log for the cause";
             return Some(failure(why.to_owned()));
         }
         let run = self.clone();
         if let Err(error) = blocking(move || run.end_scripts(told.process)).await {
-            tracing::error!(call = %self.id, error = error_chain(&error), "a lost run was not ended");
+            tracing::error!(call = %self.id, error = error_chain(&error), "cannot terminate a lost hook run");
         }
         None
     }
@@ -207,14 +206,17 @@ impl KeptRun {
             output.close();
         });
         if let Err(error) = forgotten.await {
-            tracing::warn!(error = error_chain(&error), "a run's report stays as long as its output");
+            tracing::warn!(
+                error = error_chain(&error),
+                "cannot remove the report of a hook run; it will be removed with the run's output"
+            );
         }
     }
 
     /// Ends a run that nobody waits for.
     async fn end(self, supervisor: Supervisor) -> Result<(), CallError> {
         if !supervisor.end().await {
-            tracing::error!(call = %self.id, "a supervisor outlives KILL");
+            tracing::error!(call = %self.id, "a supervisor survived SIGKILL");
         }
         blocking(move || {
             self.end_scripts(None);
@@ -226,7 +228,7 @@ impl KeptRun {
     /// The work of a run that its supervisor has finished; else ends what is left of it. Blocks.
     fn result_or_remains(self, report: &LockedReport) -> Option<Work<ScriptResult, HookResult>> {
         let told = RunReport::read(&self.run_dir, &report.0).unwrap_or_else(|error| {
-            tracing::error!(call = %self.id, error = error_chain(&error), "the report of a run can't be read");
+            tracing::error!(call = %self.id, error = error_chain(&error), "cannot read the report of a hook run");
             RunReport::default()
         });
         match told.into_result() {
@@ -255,16 +257,16 @@ impl KeptRun {
     /// Ends the scripts that a dead supervisor left. Blocks.
     fn end_scripts(&self, process: Option<ProcessId>) {
         if !await_without_argument(self.run_dir.dir().as_os_str()) {
-            tracing::error!(call = %self.id, "a process of a lost run is not yet a script nor gone");
+            tracing::error!(call = %self.id, "a process of a lost hook run has neither executed its script nor exited");
         }
         if let Err(error) = end_remains(process.as_ref(), Some(self.run_dir.dir())) {
-            tracing::error!(call = %self.id, %error, "processes of a lost call could not be ended");
+            tracing::error!(call = %self.id, %error, "cannot kill the processes of a lost call");
         }
     }
 
     fn remove_report(&self) {
         if let Err(error) = self.run_dir.remove_report() {
-            tracing::warn!(call = %self.id, error = error_chain(&error), "a run's report stays as long as its output");
+            tracing::warn!(call = %self.id, error = error_chain(&error), "cannot remove the report of a hook run; it will be removed with the run's output");
         }
     }
 }

@@ -76,7 +76,10 @@ fn keep(process: PreparedProcess, run_dir: &RunDir) -> Result<(), Failure> {
         die_with_parent()?;
         File::options().append(true).open(run_dir.report_path())?
     } else {
-        run_dir.take()?.ok_or("another supervisor has this run, or it was given up before it began")?.0
+        run_dir
+            .take()?
+            .ok_or("another supervisor owns this run, or the run was abandoned before it started")?
+            .0
     };
     adopt_orphans()?;
     request.plan.hold_set()?;
@@ -89,7 +92,7 @@ fn keep(process: PreparedProcess, run_dir: &RunDir) -> Result<(), Failure> {
 fn die_with_parent() -> Result<(), Failure> {
     let parent = getppid();
     set_parent_process_death_signal(Some(Signal::TERM))?;
-    if getppid() == parent { Ok(()) } else { Err("the supervisor before this one is gone".into()) }
+    if getppid() == parent { Ok(()) } else { Err("the previous supervisor has exited".into()) }
 }
 
 async fn run(
@@ -108,7 +111,7 @@ async fn run(
     let plan = std::mem::take(&mut request.plan);
     let part = runner.run(plan, &request.call, &request.request, &watch, cancel).await;
     if broken_off.is_cancelled() {
-        return Err("the run was broken off by a signal to its supervisor".into());
+        return Err("the run was aborted by a signal to its supervisor".into());
     }
     let (mut writer, failure) = watch.into_parts();
     let result = match part {
@@ -196,7 +199,8 @@ impl Reporter {
     }
 
     fn give_up(&self, report: &mut Reporting, error: &SupervisorError) {
-        let why = format!("the run was ended because its results could not be kept: {}", error_chain(error));
+        let why =
+            format!("the run was terminated because its results could not be stored: {}", error_chain(error));
         tracing::error!("{why}");
         report.failure.get_or_insert(why);
         self.cancel.cancel();

@@ -62,7 +62,7 @@ impl ReportWriter {
         line.push(b'\n');
         if let Err(error) = self.file.write_all(&line) {
             // Else the next record would continue the broken line.
-            self.file.set_len(self.whole_bytes).map_err(failed("shorten", &self.path))?;
+            self.file.set_len(self.whole_bytes).map_err(failed("truncate", &self.path))?;
             return Err(failed("write", &self.path)(error).into());
         }
         self.whole_bytes += u64::try_from(line.len()).expect("a line fits into memory");

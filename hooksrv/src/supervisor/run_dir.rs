@@ -34,14 +34,14 @@ pub enum SupervisorError {
     #[error(transparent)]
     Newer(#[from] NewerFormat),
     /// The supervisor's process could not be started.
-    #[error("could not start a supervisor by {}", .program.display())]
+    #[error("could not start {} as a hook supervisor", .program.display())]
     Start {
         program: PathBuf,
         #[source]
         source: io::Error,
     },
     /// The lock is held, and its holder can't be told.
-    #[error("the holder of {} can't be told", .path.display())]
+    #[error("cannot determine which process holds the lock on {}", .path.display())]
     Owner { path: PathBuf },
 }
 
@@ -118,7 +118,7 @@ impl RunDir {
             if try_lock(&file).map_err(failed("lock", &path))? {
                 return Ok(RunOwner::Free(LockedReport(file)));
             }
-            if let Some(supervisor) = holder(&file).map_err(failed("look at", &path))? {
+            if let Some(supervisor) = holder(&file).map_err(failed("inspect", &path))? {
                 return Ok(RunOwner::Supervisor(supervisor));
             }
             std::thread::sleep(LOOK_AGAIN);

@@ -246,5 +246,5 @@ async fn a_run_whose_results_can_not_be_kept_is_ended() {
     let RunPart::Whole(result) = part else { panic!("it ends with its script") };
     assert_eq!(result.scripts[0].outcome, ScriptOutcome::Ended);
     let (_, failure) = watch.into_parts();
-    assert!(failure.unwrap().contains("could not be kept"));
+    assert!(failure.unwrap().contains("could not be stored"));
 }

@@ -86,7 +86,7 @@ async fn x4_output_that_can_not_be_kept_is_a_failure_of_the_node() {
     let result = hooks.run().await;
     assert_eq!(result.scripts, []);
     let failure = result.failure.expect("a failure");
-    assert!(failure.starts_with("could not make directory"), "{failure}");
+    assert!(failure.starts_with("could not create directory"), "{failure}");
 }
 
 #[tokio::test]
@@ -215,7 +215,7 @@ async fn x8_a_run_canceled_before_its_scripts_is_no_success() {
     let cancel = CancellationToken::new();
     cancel.cancel();
     let result = hooks.run_with(&request(Env::new(), HookPolicy::default()), &Seen::default(), &cancel).await;
-    assert_eq!(result.failure.as_deref(), Some("the run was ended before 10-x"));
+    assert_eq!(result.failure.as_deref(), Some("the run was canceled before 10-x"));
     assert_eq!(result.scripts, []);
 }
 

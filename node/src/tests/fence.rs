@@ -66,7 +66,7 @@ async fn m8_a_fence_command_ends_when_its_master_falls_silent() {
     }
     assert!(process.exists(), "it goes on while it is renewed");
     let failure = fencing.failure().await;
-    assert!(failure.ends_with("was killed, because the master has been silent for 3 s"), "{failure}");
+    assert!(failure.ends_with("was killed because the master has been unresponsive for 3 s"), "{failure}");
     assert!(!process.exists());
 }
 

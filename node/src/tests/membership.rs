@@ -91,7 +91,7 @@ async fn a_master_is_who_holds_the_key_that_the_node_obeys() {
     };
     let refused = greet(&daemon, &other, None).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    assert!(refused.message().contains("this node knows another master key"), "{refused}");
+    assert!(refused.message().contains("this node trusts a different master key"), "{refused}");
 
     // Neither issuer nor dates are looked at.
     let (strange, long_ago) =
@@ -141,7 +141,7 @@ async fn m2_a_call_of_an_epoch_without_a_greeting_makes_the_master_connect_anew(
     trust_master(&daemon.config, key_fingerprint(&MASTER_KEY).unwrap()).await.unwrap();
     let refused = local.end_job(end()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable);
-    assert!(refused.message().ends_with("greet first"), "{refused}");
+    assert!(refused.message().starts_with("epoch: a handshake is required"), "{refused}");
     local.hello(hello(7, 1, &[])).await.unwrap();
     local.end_job(end()).await.unwrap();
 }

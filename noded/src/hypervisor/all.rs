@@ -73,7 +73,7 @@ impl Hypervisors {
         let mut killed = Ok(());
         for GuestReport { instance, generation, .. } in guests {
             if present.iter().any(|(of, now)| *of == instance && generation < *now) {
-                tracing::warn!(guest = %instance, generation, "a guest of the past is killed");
+                tracing::warn!(guest = %instance, generation, "killing a stale guest");
                 killed = killed.and(self.of_guest(instance).kill(instance));
             }
         }

@@ -64,7 +64,7 @@ pub(super) struct Fake {
 
 impl Fake {
     pub(super) fn open(folder: PathBuf, disks: DiskStores) -> Result<Self, HypervisorError> {
-        fs::create_dir_all(&folder).map_err(|source| file_error("make", &folder, source))?;
+        fs::create_dir_all(&folder).map_err(|source| file_error("create", &folder, source))?;
         Ok(Self { folder, disks })
     }
 

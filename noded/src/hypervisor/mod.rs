@@ -119,7 +119,7 @@ pub enum HypervisorError {
     #[error(transparent)]
     User(#[from] GuestUserError),
     /// There is no such bridge, or the daemon may not use it.
-    #[error("guest {instance} can't be connected to bridge {bridge}")]
+    #[error("cannot connect guest {instance} to bridge {bridge}")]
     Bridge {
         instance: Uuid,
         bridge: String,
@@ -127,7 +127,7 @@ pub enum HypervisorError {
         source: std::io::Error,
     },
     /// The guest was started and is down again.
-    #[error("guest {instance} does not start: {words}")]
+    #[error("cannot start guest {instance}: {words}")]
     Start { instance: Uuid, words: String },
     /// A path of a socket is longer than a socket's address.
     #[error(
@@ -143,32 +143,32 @@ pub enum HypervisorError {
     #[error("guest {instance} has no mirror in sync: {why}")]
     Mirror { instance: Uuid, why: String },
     /// The guest is down or unknown.
-    #[error("guest {0} does not run on this node")]
+    #[error("guest {0} is not running on this node")]
     NotRunning(Uuid),
     /// The guest's hypervisor has no consoles.
     #[error("a guest of the {} hypervisor has no console", .0.as_str())]
     NoConsole(HypervisorKind),
     /// The guest did not do what its hypervisor was asked for.
-    #[error("guest {instance} does not follow: {words}")]
+    #[error("cannot control guest {instance}: {words}")]
     Control { instance: Uuid, words: String },
     /// The guest's process outlives being killed.
-    #[error("the process of guest {instance} is still there {seconds} s after it was killed")]
+    #[error("the process of guest {instance} still exists {seconds} s after it was killed")]
     SurvivedKill {
         instance: Uuid,
         /// How long it was awaited.
         seconds: u64,
     },
     /// No hypervisor of this node mirrors disks.
-    #[error("no hypervisor of this node mirrors disks")]
+    #[error("no hypervisor on this node can mirror disks")]
     NoMirrors,
     /// The guest can't be moved or copied as it is.
-    #[error("guest {instance} can't be moved: {why}")]
+    #[error("cannot move guest {instance}: {why}")]
     Move { instance: Uuid, why: String },
     /// The guest's hypervisor moves no guests.
-    #[error("a guest of the {} hypervisor can't be moved or copied while it runs", .0.as_str())]
+    #[error("a guest of the {} hypervisor cannot be moved or copied while it is running", .0.as_str())]
     NoMoves(HypervisorKind),
     /// The call was told to end before the guest had followed.
-    #[error("{ENDED}: guest {0} is left as it is")]
+    #[error("{ENDED}: guest {0} is left in its current state")]
     Cancelled(Uuid),
 }
 

@@ -55,7 +55,7 @@ pub(crate) enum Problem {
     #[error("os.toml names neither an image nor a kernel")]
     Nothing,
     /// There is an `initrd` or `append` without a kernel.
-    #[error("os.toml has an initrd or append, and no kernel that they are for")]
+    #[error("os.toml sets initrd or append but no kernel")]
     NoKernel,
     /// A file that `os.toml` names can't be read.
     #[error("could not read {what} {}", .path.display())]
@@ -67,17 +67,17 @@ pub(crate) enum Problem {
         source: io::Error,
     },
     /// All versions are unknown here.
-    #[error("its scripts follow versions {0} of the interface, and 5, 10, 15 and 20 are known here")]
+    #[error("its scripts implement OS API versions {0}, but only 5, 10, 15 and 20 are supported")]
     OtherVersions(String),
     /// A script can't be found.
-    #[error("could not look at script {name}")]
+    #[error("could not inspect script {name}")]
     Script {
         name: &'static str,
         #[source]
         source: io::Error,
     },
     /// A script can't be executed.
-    #[error("script {0} may not be executed")]
+    #[error("script {0} is not executable")]
     NotExecutable(&'static str),
 }
 

@@ -94,7 +94,7 @@ fn copy(
     };
     let image_error = |source| OsError::Image { name: guest.os.clone(), source };
     let from = File::open(image).map_err(failed("open", image))?;
-    let length = from.metadata().map_err(failed("look at", image))?.len();
+    let length = from.metadata().map_err(failed("inspect", image))?.len();
     let store = disks.of(*disk);
     let target = Target::Disk(store.size(*disk)?);
     let mut writer = ImageWriter::begin(store.open_write(*disk)?, target, length).map_err(image_error)?;

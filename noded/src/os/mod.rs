@@ -53,7 +53,7 @@ pub(crate) enum OsError {
     #[error("this node has no OS definition {name}: {hint}")]
     Unknown { name: OsName, hint: String },
     /// The definition is not valid.
-    #[error("OS definition {name} can't be used")]
+    #[error("cannot use OS definition {name}")]
     Broken {
         name: OsName,
         #[source]
@@ -63,10 +63,10 @@ pub(crate) enum OsError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The guest is up.
-    #[error("instance {0} runs: its disks are in use")]
+    #[error("instance {0} is running: its disks are in use")]
     Runs(String),
     /// An image has nowhere to go.
-    #[error("OS definition {name} holds a disk image, and instance {instance} has no disk")]
+    #[error("OS definition {name} contains a disk image, but instance {instance} has no disk")]
     NoDisk { name: OsName, instance: String },
     /// A disk can't be used.
     #[error("could not use a disk of the instance")]
@@ -89,7 +89,7 @@ pub(crate) enum OsError {
         said: String,
     },
     /// A script's processes can't be ended.
-    #[error("could not end {script} of OS definition {name}")]
+    #[error("could not kill {script} of OS definition {name}")]
     SurvivedKill {
         script: &'static str,
         name: OsName,
@@ -105,9 +105,9 @@ impl Oses {
     /// The definitions below `folder`; scripts that an earlier daemon began are ended, since their calls are carried out
     /// again or undone. Blocks, some seconds where there are such. Must be called within a runtime.
     pub(crate) fn open(folder: PathBuf, work: PathBuf) -> Result<Self, OsError> {
-        fs::create_dir_all(&work).map_err(failed("make", &work))?;
+        fs::create_dir_all(&work).map_err(failed("create", &work))?;
         if let Err(error) = end_writers(&work) {
-            tracing::error!(%error, "a script of an OS definition goes on although its daemon has ended");
+            tracing::error!(%error, "cannot kill an OS script that a previous daemon left running");
         }
         Ok(Oses { folder, work, runtime: Handle::current() })
     }
@@ -139,7 +139,7 @@ impl Oses {
             Ok(Definition::Image(image)) => Ok(image.boot),
             Ok(Definition::Scripts(_)) => Ok(None),
             Err(error) if force => {
-                tracing::warn!(error = error_chain(&error), "a guest boots from its first disk");
+                tracing::warn!(error = error_chain(&error), "booting the guest from its first disk instead");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -162,9 +162,9 @@ impl Oses {
         }
         let shown = known.iter().take(KNOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
         Ok(match known.len() {
-            0 => format!("there is none in {}", self.folder.display()),
-            count if count > KNOWN_MAX => format!("it has {shown} and {} more", count - KNOWN_MAX),
-            _ => format!("it has {shown}"),
+            0 => format!("there are none in {}", self.folder.display()),
+            count if count > KNOWN_MAX => format!("available: {shown} and {} more", count - KNOWN_MAX),
+            _ => format!("available: {shown}"),
         })
     }
 
@@ -246,7 +246,7 @@ mod tests {
             ("disk image ", "good"),
             ("empty scripts ", "ganeti_api_version"),
             ("good scripts ", "good"),
-            ("lame scripts ", "create may not be executed"),
+            ("lame scripts ", "create is not executable"),
             ("old scripts ", "versions 3"),
             ("part scripts ", "import"),
             ("typo image ", "imgae"),
@@ -262,11 +262,11 @@ mod tests {
     async fn an_unknown_definition_is_told_with_what_was_meant() {
         let bench = Bench::new();
         let unknown = |os: &str| bench.oses().boot(&name(os), false).unwrap_err().to_string();
-        assert!(unknown("debian").contains("there is none in"));
+        assert!(unknown("debian").contains("there are none in"));
         bench.scripts("debian-12");
         bench.scripts("alpine");
         assert!(unknown("debian-13").ends_with("did you mean debian-12?"), "{}", unknown("debian-13"));
-        assert!(unknown("windows").ends_with("it has alpine, debian-12"));
+        assert!(unknown("windows").ends_with("available: alpine, debian-12"));
         assert_eq!(bench.oses().boot(&name("windows"), true).unwrap(), None);
         assert_eq!(bench.oses().boot(&name("none"), false).unwrap(), None);
         assert_eq!(bench.oses().boot(&name("alpine"), false).unwrap(), None);

@@ -32,7 +32,7 @@ impl Oses {
             |source| OsError::SurvivedKill { script: run.script, name: run.name.clone(), source };
         // An attempt that was broken off must not write to the disks any more.
         end_writers(&folder).map_err(still_there)?;
-        fs::create_dir_all(&folder).map_err(failed("make", &folder))?;
+        fs::create_dir_all(&folder).map_err(failed("create", &folder))?;
         let path = folder.join(run.script);
         let log = File::create(&path).map_err(failed("write", &path))?;
         let (program, directory) = (run.scripts.folder.join(run.script), &run.scripts.folder);
@@ -42,7 +42,7 @@ impl Oses {
             self.keep_failed(&path);
             OsError::Script { script: run.script, name: run.name.clone(), ended, said }
         };
-        let spawned = tool.spawn().map_err(|error| ended(format!("can't be executed: {error}")));
+        let spawned = tool.spawn().map_err(|error| ended(format!("cannot be executed: {error}")));
         let forget = || remove_dir(&folder).map_err(OsError::from);
         let mut process = match spawned {
             Ok(process) => process,
@@ -63,10 +63,11 @@ impl Oses {
                 Err(ended(format!("was killed by signal {signal}")))
             }
             Ok((End::Cancelled | End::TimedOut, None)) => Err(OsError::Cancelled),
-            Ok((End::TooMuchOutput, None)) => {
-                Err(ended(format!("was ended: it said more than {} MiB", LOG_BYTES_MAX / (1024 * 1024))))
-            }
-            Err(error) => Err(ended(format!("can't be watched: {error}"))),
+            Ok((End::TooMuchOutput, None)) => Err(ended(format!(
+                "was killed: it wrote more than {} MiB of output",
+                LOG_BYTES_MAX / (1024 * 1024)
+            ))),
+            Err(error) => Err(ended(format!("cannot be monitored: {error}"))),
         };
         forget().and(done)
     }
@@ -76,7 +77,7 @@ impl Oses {
         let kept = self.work.join(FAILED_LOG);
         match fs::rename(log, &kept) {
             Ok(()) => tracing::warn!(log = %kept.display(), "a script of an OS definition failed"),
-            Err(error) => tracing::warn!(%error, "could not keep what a failed script said"),
+            Err(error) => tracing::warn!(%error, "could not store the output of a failed script"),
         }
     }
 }

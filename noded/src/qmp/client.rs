@@ -86,14 +86,14 @@ impl Qmp {
                 .map_err(|source| QmpError::Connect { path: path.to_owned(), source })?;
             Self::greet(stream).await
         };
-        let silent = |_| QmpError::Silent { what: "the greeting".to_owned(), limit: CONNECT_LIMIT };
+        let silent = |_| QmpError::Silent { what: "the handshake".to_owned(), limit: CONNECT_LIMIT };
         timeout(CONNECT_LIMIT, connecting).await.map_err(silent)?
     }
 
     async fn greet(stream: UnixStream) -> Result<Self, QmpError> {
         let (reader, writer) = stream.into_split();
         let mut reader = BufReader::new(reader);
-        let ended = || QmpError::Ended { what: "the greeting".to_owned() };
+        let ended = || QmpError::Ended { what: "the handshake".to_owned() };
         let text = read_line(&mut reader).await.ok_or_else(ended)?;
         let greeting: Greeting =
             serde_json::from_str(&text).map_err(|error| QmpError::Protocol(error.to_string()))?;
@@ -191,7 +191,7 @@ async fn read(
             Ok(Line::Event(_) | Line::Other) => {}
             // Whoever says such a thing is not listened to: a log of all of it would fill the disk.
             Err(error) => {
-                tracing::debug!(%error, "a connection to QEMU is given up: a line is not QMP");
+                tracing::debug!(%error, "closing a connection to QEMU: received a line that is not valid QMP");
                 break;
             }
         }

@@ -39,13 +39,13 @@ pub enum QmpError {
         limit: Duration,
     },
     /// The other side ended the connection, or it was never made.
-    #[error("the connection ended before {what} was answered")]
+    #[error("the connection closed before {what} was answered")]
     Ended {
         /// The command, or the greeting.
         what: String,
     },
     /// What came is not QMP.
-    #[error("not QMP: {0}")]
+    #[error("invalid QMP message: {0}")]
     Protocol(String),
     /// QEMU refused the command.
     #[error("{command} was refused: {description}")]

@@ -61,14 +61,14 @@ const MIB: u64 = 1024 * 1024;
 #[non_exhaustive]
 pub enum ServingError {
     /// The copy's file can't be used.
-    #[error("copy {copy} can't be served")]
+    #[error("cannot serve replica {copy}")]
     Disk {
         copy: Uuid,
         #[source]
         source: StorageError,
     },
     /// The copy's file has another size than its disk.
-    #[error("copy {copy} has {bytes} bytes, and its disk {size_mib} MiB")]
+    #[error("replica {copy} has {bytes} bytes, but its disk has {size_mib} MiB")]
     Size { copy: Uuid, bytes: u64, size_mib: u64 },
     /// A file of its own could not be used.
     #[error(transparent)]
@@ -80,10 +80,10 @@ pub enum ServingError {
     #[error(transparent)]
     User(#[from] GuestUserError),
     /// The storage daemon does not serve.
-    #[error("copy {copy} can't be served: {words}")]
+    #[error("cannot serve replica {copy}: {words}")]
     Start { copy: Uuid, words: String },
     /// The storage daemon outlives being killed.
-    #[error("what serves copy {0} does not end")]
+    #[error("cannot kill the storage daemon of replica {0}")]
     SurvivedKill(Uuid),
 }
 
@@ -134,7 +134,7 @@ impl Serving {
         disks: Arc<dyn DiskStore>,
         users: GuestUsers,
     ) -> Result<Self, ServingError> {
-        fs::create_dir_all(&state).map_err(failed("make", &state))?;
+        fs::create_dir_all(&state).map_err(failed("create", &state))?;
         let runtime = Handle::current();
         runtime.spawn(cut_logs(state.clone()));
         let serving = Serving { state, run, certificates, disks, users, runtime, turn: Mutex::default() };
@@ -194,7 +194,7 @@ impl Serving {
         for _ in 0..PORTS_TRIED {
             let port = free_port(listen).map_err(|source| ServingError::Start {
                 copy,
-                words: format!("{listen} can't be listened on: {source}"),
+                words: format!("cannot listen on {listen}: {source}"),
             })?;
             let (peer, certificates) = (peer.to_owned(), certificates.clone());
             let record = Record { peer, listen, port, certificates, handed_over: false };
@@ -229,7 +229,7 @@ impl Serving {
         (disk, bytes): (&DiskAddress, u64),
         record: &Record,
     ) -> Result<Option<String>, ServingError> {
-        fs::create_dir_all(&files.folder).map_err(failed("make", &files.folder))?;
+        fs::create_dir_all(&files.folder).map_err(failed("create", &files.folder))?;
         let certificates = self.users.certificates(copy, &self.certificates, &files.folder)?;
         self.users.give(copy, disk.path())?;
         self.users.make(copy, &files.pid)?;
@@ -265,7 +265,7 @@ impl Serving {
                 }
             };
             let served = tokio::select! {
-                served = timeout(SERVE_LIMIT, serves) => served.map_err(|_| "it does not serve in time".to_owned()),
+                served = timeout(SERVE_LIMIT, serves) => served.map_err(|_| "the storage daemon did not start serving in time".to_owned()),
                 _ended = process.exited() => Err(format!("{PROGRAM} exited{}", tail(&files.log))),
             };
             // It is reaped when it ends, if this daemon is still there.
@@ -333,7 +333,7 @@ impl Serving {
             if process::find(&files.pid).is_none() || timeout(QUIT_LIMIT, quit).await.is_ok() {
                 return Ok(());
             }
-            tracing::warn!(%copy, "what serves a copy does not end when it is told to: it is killed");
+            tracing::warn!(%copy, "the storage daemon of a replica did not quit on request; killing it");
             process::kill(&files.pid).map_err(failed("kill the process of", &files.pid))?;
             let killed = async {
                 while process::find(&files.pid).is_some() {
@@ -384,7 +384,7 @@ async fn cut_logs(state: PathBuf) -> std::convert::Infallible {
         sleep(CUT_PERIOD).await;
         for name in names(&state).unwrap_or_default() {
             if let Err(error) = program_log::cut(&state.join(&name).join(LOG)) {
-                tracing::warn!(copy = name, %error, "could not cut the log of what serves a copy");
+                tracing::warn!(copy = name, %error, "could not truncate the log of a replica's storage daemon");
             }
         }
     }
@@ -394,7 +394,7 @@ async fn cut_logs(state: PathBuf) -> std::convert::Infallible {
 fn read(path: &Path) -> Result<Option<Record>, ServingError> {
     match RECORD_FORMAT.read(path) {
         Err(error) if error.is_damage() => {
-            tracing::warn!(error = error_chain(&error), "the copy counts as broken");
+            tracing::warn!(error = error_chain(&error), "treating the replica as broken");
             Ok(None)
         }
         read => Ok(read?),

@@ -49,19 +49,19 @@ pub enum StorageError {
     #[error("a disk of {size_mib} MiB is too large for this node")]
     TooLarge { size_mib: u64 },
     /// A disk of this uuid is there with another size.
-    #[error("disk {disk} exists with {bytes} bytes, not with {size_mib} MiB")]
+    #[error("disk {disk} already exists with a size of {bytes} bytes instead of {size_mib} MiB")]
     OtherSize { disk: Uuid, bytes: u64, size_mib: u64 },
     /// The part of a disk that would be cut off is not empty.
-    #[error("disk {disk} holds data beyond {size_mib} MiB")]
+    #[error("disk {disk} contains data beyond {size_mib} MiB")]
     HoldsData { disk: Uuid, size_mib: u64 },
     /// This node keeps no disks of this template.
-    #[error("this node keeps no disks of the template {}", .0.as_str())]
+    #[error("this node cannot store disks of the template {}", .0.as_str())]
     NoStore(DiskTemplate),
     /// No disk of this uuid is here.
     #[error("disk {0} is not on this node")]
     NoDisk(Uuid),
     /// A disk that should be lost is here.
-    #[error("its file is still there: {}", .0.display())]
+    #[error("its file still exists: {}", .0.display())]
     SurvivedKill(PathBuf),
     /// No export (or no staged export) of this uuid is here.
     #[error("{what} {export} is not on this node")]
@@ -71,7 +71,7 @@ pub enum StorageError {
         export: Uuid,
     },
     /// An export of this uuid has been published already.
-    #[error("export {0} is published already, with another manifest")]
+    #[error("export {0} is already published with a different manifest")]
     OtherExport(Uuid),
     /// The export holds no such image.
     #[error("export {export} has no image {name}")]
@@ -80,7 +80,7 @@ pub enum StorageError {
     #[error("image {name} of export {export} is damaged: {why}")]
     DamagedImage { export: Uuid, name: String, why: &'static str },
     /// The call was told to end.
-    #[error("{ENDED}: export {0} is left as it is")]
+    #[error("{ENDED}: export {0} is left in its current state")]
     Cancelled(Uuid),
 }
 

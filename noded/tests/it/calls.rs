@@ -132,7 +132,7 @@ async fn a_call_of_a_job_that_ended_is_not_begun() {
     program.faults("[disk_create]\ndelay_ms = 600000\n");
     let stream = program.execute("1/1/1", disk_create(64)).await.unwrap();
     assert_eq!(end_job(&program).await, 1);
-    assert_eq!(answer(stream).await.unwrap_err(), "ended at the request of the master");
+    assert_eq!(answer(stream).await.unwrap_err(), "canceled at the request of the master");
     assert_eq!(names(&program.path("storage_dir")), Vec::<String>::new());
 }
 
@@ -184,7 +184,7 @@ async fn a_shutdown_ends_with_its_job_and_leaves_the_guest_as_it_is() {
     stream.message().await.unwrap().unwrap();
     assert_eq!(end_job(&program).await, 1);
     let failed = answer(stream).await.unwrap_err();
-    assert!(failed.starts_with("ended at the request of the master"), "{failed}");
+    assert!(failed.starts_with("canceled at the request of the master"), "{failed}");
     assert_eq!(program.state().await.guests[0].state(), RunState::Running);
     assert_eq!(end_job(&program).await, 0, "nothing of it goes on");
 
@@ -209,7 +209,7 @@ async fn calls_that_wait_for_their_turn_end_without_having_begun() {
     let other = program.execute("2/1/1", guest_stop()).await.unwrap();
     assert_eq!(end_job(&program).await, 5);
     for stream in waiting.into_iter().chain([first]) {
-        assert_eq!(answer(stream).await.unwrap_err(), "ended at the request of the master");
+        assert_eq!(answer(stream).await.unwrap_err(), "canceled at the request of the master");
     }
     assert_eq!(names(&program.path("storage_dir")), Vec::<String>::new());
     // The other job's call goes on until it, too, is not alive.
@@ -228,6 +228,6 @@ async fn calls_that_wait_for_their_turn_end_without_having_begun() {
     let repeated = program.execute("2/1/1", guest_stop()).await.unwrap();
     program.agent().await.hello(hello(vec![])).await.unwrap();
     for stream in [other, repeated] {
-        assert_eq!(answer(stream).await.unwrap_err(), "ended at the request of the master");
+        assert_eq!(answer(stream).await.unwrap_err(), "canceled at the request of the master");
     }
 }

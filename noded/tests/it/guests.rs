@@ -42,7 +42,7 @@ async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {
     console.says("42").await;
     let second = bench.console().await.map(drop).unwrap_err();
     assert_eq!(second.code(), tonic::Code::FailedPrecondition, "{second}");
-    assert!(second.message().contains("somebody else"), "{second}");
+    assert!(second.message().contains("is already in use"), "{second}");
 
     bench.program.kill();
     bench.program.begin().await;
@@ -63,7 +63,7 @@ async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {
     bench.nothing_is_left().await;
     let closed = bench.console().await.map(drop).unwrap_err();
     assert_eq!(closed.code(), tonic::Code::FailedPrecondition, "{closed}");
-    assert!(closed.message().contains("does not run"), "{closed}");
+    assert!(closed.message().contains("is not running"), "{closed}");
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn a_guest_that_does_not_follow_is_left_or_forced() {
         let ended = bench.program.agent().await.end_job(end).await.unwrap().into_inner().ended;
         assert_eq!(ended, 1, "{call:?}");
         let failed = answer(stream).await.unwrap_err();
-        assert!(failed.starts_with("ended at the request of the master"), "{failed}");
+        assert!(failed.starts_with("canceled at the request of the master"), "{failed}");
         bench.is(RunState::Running).await;
     }
     for limit_ms in [0, 200] {
@@ -124,7 +124,7 @@ async fn a_guest_that_does_not_follow_is_left_or_forced() {
     bench.call(stop(200)).await.unwrap();
     bench.nothing_is_left().await;
     let refused = bench.call(reboot(0)).await.unwrap_err();
-    assert!(refused.contains("does not run"), "{refused}");
+    assert!(refused.contains("is not running"), "{refused}");
 }
 
 #[tokio::test]
@@ -169,7 +169,10 @@ async fn a_guest_that_can_not_start_is_told_in_qemus_words() {
     std::fs::write(os.join("os.toml"), "kernel = \"vmlinuz\"\n").unwrap();
     std::fs::write(os.join("vmlinuz"), "no kernel").unwrap();
     let refused = bench.call(start(guest("bad"))).await.unwrap_err();
-    assert!(refused.contains("does not start: ") && refused.contains("invalid kernel header"), "{refused}");
+    assert!(
+        refused.contains("cannot start guest ") && refused.contains("invalid kernel header"),
+        "{refused}"
+    );
     let refused = bench.call(start(guest("smal"))).await.unwrap_err();
     assert!(refused.contains("did you mean small?"), "{refused}");
     let mut wrong = guest("none");
@@ -180,6 +183,6 @@ async fn a_guest_that_can_not_start_is_told_in_qemus_words() {
     std::fs::remove_file(&disk).unwrap();
     std::fs::create_dir(&disk).unwrap();
     let refused = bench.call(idle()).await.unwrap_err();
-    assert!(refused.contains("does not start") && refused.contains(&uuid(2)), "{refused}");
+    assert!(refused.contains("cannot start guest") && refused.contains(&uuid(2)), "{refused}");
     bench.nothing_is_left().await;
 }

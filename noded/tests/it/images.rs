@@ -147,7 +147,7 @@ async fn a_reader_ends_with_its_job_also_if_its_caller_takes_nothing() {
             Err(status) => break status,
         }
     };
-    assert_eq!((ended.code(), ended.message()), (Code::Aborted, "ended at the request of the master"));
+    assert_eq!((ended.code(), ended.message()), (Code::Aborted, "canceled at the request of the master"));
     assert_eq!(end_job(&program).await, 0);
 }
 
@@ -168,6 +168,9 @@ async fn a_writer_ends_with_its_job_and_a_delay_too() {
         let ended = wait_for(async || Some(end_job(&program).await).filter(|ended| *ended > 0)).await;
         assert_eq!(ended, 1);
         let status = writing.await.unwrap().unwrap_err();
-        assert_eq!((status.code(), status.message()), (Code::Aborted, "ended at the request of the master"));
+        assert_eq!(
+            (status.code(), status.message()),
+            (Code::Aborted, "canceled at the request of the master")
+        );
     }
 }

@@ -129,7 +129,7 @@ async fn a_guest_goes_on_when_its_copy_hangs_or_dies_and_no_record_is_lost_when_
     let copy = (12, two.serve(12, "node1").await.unwrap());
     signal(two.server(12).await, Signal::STOP);
     let error = one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap_err();
-    assert!(error.contains("node2 did not answer in time"), "{error}");
+    assert!(error.contains("node2 did not respond in time"), "{error}");
     writes(&one, &mut console, 2).await;
     signal(two.server(12).await, Signal::CONT);
     one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();

@@ -44,13 +44,13 @@ async fn a_guest_moves_with_its_console_and_stays_where_it_is_when_that_fails() 
     console.enter("kept=$((6*7)); echo sa$((0))id");
     console.says("sa0id").await;
     let refused = one.receive(moving(1), "node2").await.unwrap_err();
-    assert!(refused.contains("it is up on this node already"), "{refused}");
+    assert!(refused.contains("it is already running on this node"), "{refused}");
 
     // Only the node that is expected may send it.
     let port = two.receive(moving(1), "node3").await.unwrap();
     two.bench.is(RunState::Paused).await;
     let refused = one.send(&two, port).await.unwrap_err();
-    assert!(refused.contains("sending has failed"), "{refused}");
+    assert!(refused.contains("the migration failed"), "{refused}");
     one.bench.is(RunState::Running).await;
 
     // The receiver outlives its daemon.
@@ -75,16 +75,16 @@ async fn a_guest_moves_with_its_console_and_stays_where_it_is_when_that_fails() 
     one.send(&two, port).await.unwrap();
     signal(two.bench.pid().await, Signal::KILL);
     let failed = one.finish().await.unwrap_err();
-    assert!(failed.contains("runs on here"), "{failed}");
+    assert!(failed.contains("continues to run on this node"), "{failed}");
     one.bench.is(RunState::Running).await;
     console.enter("echo $((kept+2))");
     console.says("44").await;
     let refused = one.finish().await.unwrap_err();
-    assert!(refused.contains("runs on here"), "{refused}");
+    assert!(refused.contains("continues to run on this node"), "{refused}");
 
     let port = two.receive(moving(1), "node1").await.unwrap();
     let early = two.resume().await.unwrap_err();
-    assert!(early.contains("has not arrived within 10 s"), "{early}");
+    assert!(early.contains("did not arrive within 10 s"), "{early}");
     one.send(&two, port).await.unwrap();
     let stopped = Instant::now();
     drop(console);
@@ -134,7 +134,7 @@ async fn a_guest_begins_paused_and_its_disk_is_copied_as_it_is_at_a_moment() {
     let refused = host.snapshot(2, 4).await.unwrap_err();
     assert!(refused.contains("is not on this node"), "{refused}");
     let refused = host.snapshot(3, 2).await.unwrap_err();
-    assert!(refused.contains("runs without disk"), "{refused}");
+    assert!(refused.contains("is running without disk"), "{refused}");
     // A repeat begins anew.
     for _ in 0..2 {
         host.snapshot(2, 3).await.unwrap();
@@ -156,7 +156,7 @@ async fn a_guest_begins_paused_and_its_disk_is_copied_as_it_is_at_a_moment() {
     host.bench.program.begin_ungreeted().await;
     let early = host.bench.program.execute("900/1/1", stop(0)).await.unwrap_err();
     assert_eq!(early.code(), tonic::Code::Unavailable, "{early}");
-    assert!(early.message().contains("has not heard from a master yet"), "{early}");
+    assert!(early.message().contains("is waiting for a master's handshake"), "{early}");
     let early = host.bench.console().await.map(drop).unwrap_err();
     assert_eq!(early.code(), tonic::Code::Unavailable, "{early}");
     host.bench.program.hello(context(), present(0)).await.unwrap();
@@ -261,6 +261,6 @@ async fn a_guest_that_a_dead_daemon_had_stopped_goes_on_where_it_can_not_be_sent
 
     let port = two.receive(moving(1), "node3").await.unwrap();
     let refused = one.send(&two, port).await.unwrap_err();
-    assert!(refused.contains("sending has failed"), "{refused}");
+    assert!(refused.contains("the migration failed"), "{refused}");
     one.bench.is(RunState::Running).await;
 }

@@ -52,7 +52,7 @@ async fn a_second_daemon_on_the_same_state_is_refused() {
     let second = program.command(&[]).stderr(Stdio::piped()).output().unwrap();
     assert_eq!(second.status.code(), Some(1));
     let words = String::from_utf8(second.stderr).unwrap();
-    assert!(words.contains("another node daemon runs"), "{words}");
+    assert!(words.contains("another node daemon is running"), "{words}");
     program.state().await;
 }
 

@@ -88,7 +88,7 @@ pub(super) async fn lower(
     // A mirror that failed meanwhile has taken its filter with it: so what is below now is asked for.
     let graph = ask(guest, client, "x-debug-query-block-graph", Value::Null).await?;
     let Some(below) = below(&graph, root) else {
-        let words = format!("what is below {root} is not known: it stays");
+        let words = format!("cannot remove block node {root}: the node below it is unknown");
         return Err(HypervisorError::Control { instance: guest.record.instance, words });
     };
     set_top(guest, client, index, &below).await?;

@@ -133,7 +133,7 @@ impl Guest {
         if let Err(error) = fs::remove_file(&self.files.rebooting)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(guest = %self.record.instance, %error, "a guest may start anew when it shuts down");
+            tracing::warn!(guest = %self.record.instance, %error, "cannot remove the reboot marker; the guest may restart when it shuts down");
         }
     }
 
@@ -155,7 +155,7 @@ impl Guest {
     fn record_end(&self, ended: Ended) {
         let record = Record { ended: Some(ended), ..self.record.clone() };
         if let Err(error) = record.write(&self.files) {
-            tracing::warn!(guest = %self.record.instance, %error, "could not record how a guest ended");
+            tracing::warn!(guest = %self.record.instance, %error, "could not record how a guest exited");
         }
     }
 
@@ -239,7 +239,7 @@ impl Guest {
 
     fn trim(&self) {
         if let Err(error) = self.files.trim_console_log().and(program_log::cut(&self.files.log)) {
-            tracing::warn!(guest = %self.record.instance, %error, "could not cut a guest's logs");
+            tracing::warn!(guest = %self.record.instance, %error, "could not truncate a guest's logs");
         }
     }
 }
@@ -262,7 +262,7 @@ async fn follow(guest: Arc<Guest>, changed: impl Fn()) {
                         if !matches!(error, QmpError::Ended { .. }) {
                             guest.mirrors.missed_some();
                         }
-                        tracing::debug!(guest = %guest.record.instance, %error, "a guest is silent");
+                        tracing::debug!(guest = %guest.record.instance, %error, "a guest is unresponsive");
                     }
                 }
                 // The connection ends a moment before the process.

@@ -42,7 +42,7 @@ impl Qemu {
                 return Err(HypervisorError::SocketPath { path, bytes_max: SOCKET_PATH_BYTES_MAX });
             }
         }
-        fs::create_dir_all(&files.folder).map_err(|source| file_error("make", &files.folder, source))?;
+        fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         self.records.break_off(instance, |_| true)?;
         let (record, mut process) = self.execute(spec, begin, &files)?;
         let begun = async {

@@ -115,10 +115,10 @@ pub(super) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
             "inmigrate" if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
             "inmigrate" => {
                 let seconds = ARRIVAL_LIMIT.as_secs();
-                return Err(refused(guest, format!("its state has not arrived within {seconds} s")));
+                return Err(refused(guest, format!("its state did not arrive within {seconds} s")));
             }
             "finish-migrate" | "postmigrate" => {
-                return Err(refused(guest, "it is being sent to another node"));
+                return Err(refused(guest, "it is being migrated to another node"));
             }
             _ => {
                 ask(guest, &client, "cont", Value::Null).await?;
@@ -150,7 +150,7 @@ impl Qemu {
         let Some(known) = known else {
             return match guest.has_ended() {
                 true => Ok(None),
-                false => Err(refused(guest, "it is up on this node already")),
+                false => Err(refused(guest, "it is already running on this node")),
             };
         };
         if guest.has_ended() || known.peer != peer {
@@ -177,7 +177,7 @@ impl Qemu {
             self.end(&guest).await?;
         }
         let files = self.files(spec.guest.uuid);
-        fs::create_dir_all(&files.folder).map_err(|source| file_error("make", &files.folder, source))?;
+        fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         // Before there is a process: a later daemon must not take it for a guest that computes.
         write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
             .map_err(|source| file_error("write", &files.incoming, source))?;
@@ -201,7 +201,8 @@ impl Qemu {
         let uri = json!({ "uri": uri(listen, 0) });
         ask(guest, &client, "migrate-incoming", uri).await?;
         let told = ask(guest, &client, "query-migrate", Value::Null).await?;
-        port(&told).ok_or_else(|| refused(guest, format!("QEMU does not say where it listens: {told}")))
+        port(&told)
+            .ok_or_else(|| refused(guest, format!("QEMU did not report the port that it listens on: {told}")))
     }
 
     /// Begins to send a guest.
@@ -211,7 +212,7 @@ impl Qemu {
         let is_ready = |job: &&Value| job["type"] == "mirror" && job["ready"] == true;
         let ready = jobs.as_array().into_iter().flatten().filter(is_ready).count();
         if ready < disks {
-            let why = format!("{ready} of its {disks} disks have a mirror in sync");
+            let why = format!("only {ready} of its {disks} disks have a mirror in sync");
             return Err(refused(guest, why));
         }
         // One that an earlier daemon stopped, and did not come to send, ran.
@@ -243,7 +244,7 @@ impl Qemu {
         let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
         match Migration::look(guest, &client).await?.stage {
             Stage::Going | Stage::Ready if known.is_some() => {}
-            Stage::Leaving | Stage::Completed => return Err(refused(guest, "it has been sent already")),
+            Stage::Leaving | Stage::Completed => return Err(refused(guest, "it has already been migrated")),
             Stage::Going | Stage::Ready => {
                 give_up(guest, &client).await?;
                 self.begin(guest, &client, to).await?;
@@ -252,16 +253,19 @@ impl Qemu {
         }
         follow(guest, &client, tell).await?;
         let Some(sending) = Sending::read(&guest.files)? else {
-            return Err(refused(guest, "the record of its migration is lost"));
+            return Err(refused(guest, "the record of its migration is missing"));
         };
         if sending.ended.is_some() {
             return Ok(());
         }
-        tell(Progress { text: "the guest is stopped, its mirrors end".to_owned(), percent: Some(100) });
+        tell(Progress { text: "the guest is paused, stopping its mirrors".to_owned(), percent: Some(100) });
         let disks = mirrored(guest, &client, to).await?;
         let ended = if disks == 0 { Vec::new() } else { self.end_mirrors_of(guest).await? };
         if ended.len() < disks {
-            return Err(refused(guest, format!("{} of its {disks} disks had a mirror in sync", ended.len())));
+            return Err(refused(
+                guest,
+                format!("only {} of its {disks} disks had a mirror in sync", ended.len()),
+            ));
         }
         Sending { ended: Some(ended), ..sending }.write(&guest.files)
     }
@@ -271,7 +275,10 @@ impl Qemu {
         let is_gone = known.as_ref().is_some_and(|known| known.gone);
         let Some(sending) = known.filter(|known| known.ended.is_some() && (known.gone || !guest.has_ended()))
         else {
-            return Err(refused(guest, "its state was not sent, or its QEMU has ended before all of it was"));
+            return Err(refused(
+                guest,
+                "its state was not sent, or its QEMU exited before the transfer was complete",
+            ));
         };
         if !is_gone {
             let client = Self::control(guest).await?;
@@ -322,9 +329,9 @@ async fn follow(guest: &Guest, client: &Qmp, tell: ProgressFn<'_>) -> Result<(),
         match now.stage {
             Stage::Ready => return Ok(()),
             Stage::Going => {}
-            Stage::Over => return Err(refused(guest, format!("sending has failed: {}", now.words))),
+            Stage::Over => return Err(refused(guest, format!("the migration failed: {}", now.words))),
             Stage::None | Stage::Leaving | Stage::Completed => {
-                return Err(refused(guest, "somebody else has ended or finished its way"));
+                return Err(refused(guest, "its migration was canceled or completed by another caller"));
             }
         }
         if now.sent != sent_before {
@@ -332,10 +339,10 @@ async fn follow(guest: &Guest, client: &Qmp, tell: ProgressFn<'_>) -> Result<(),
         }
         if heard.elapsed() > SILENCE_LIMIT {
             let seconds = SILENCE_LIMIT.as_secs();
-            return Err(refused(guest, format!("nothing of its state gets through within {seconds} s")));
+            return Err(refused(guest, format!("the migration made no progress for {seconds} s")));
         }
         if now.rounds > ROUNDS_MAX {
-            return Err(refused(guest, "it changes its memory faster than the network carries it"));
+            return Err(refused(guest, "it modifies its memory faster than the network can transfer it"));
         }
         if told.is_none_or(|told| told.elapsed() > TELL_PERIOD) {
             told = Some(Instant::now());
@@ -368,12 +375,15 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
             }
             Stage::Ready | Stage::Leaving => {
                 let seconds = (FINISH_LIMIT + CANCEL_LIMIT).as_secs();
-                let why = format!("it has not been sent after {seconds} s, and does not give up either");
+                let why = format!("the migration has not completed after {seconds} s and cannot be canceled");
                 return Err(refused(guest, why));
             }
             Stage::Over => {
                 go_on(guest, client, ran).await?;
-                return Err(refused(guest, format!("it runs on here, as sending has failed: {}", now.words)));
+                return Err(refused(
+                    guest,
+                    format!("it continues to run on this node because the migration failed: {}", now.words),
+                ));
             }
             Stage::None | Stage::Going => return Err(refused(guest, "its state was not sent")),
         }
@@ -392,7 +402,7 @@ async fn go_on(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorE
 async fn cut(client: &Qmp) {
     let instances = json!({ "instances": [{ "type": "migration" }] });
     if let Err(error) = client.execute_out_of_band("yank", instances).await {
-        tracing::debug!(%error, "a migration has no connection to cut");
+        tracing::debug!(%error, "a migration has no connection to close");
     }
 }
 
@@ -404,7 +414,9 @@ async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
         loop {
             match Migration::look(guest, client).await?.stage {
                 Stage::None | Stage::Over => return Ok(()),
-                Stage::Completed => return Err(refused(guest, "the other node has it")),
+                Stage::Completed => {
+                    return Err(refused(guest, "it has already been migrated to the other node"));
+                }
                 Stage::Going | Stage::Ready | Stage::Leaving => sleep(LOOK_PERIOD).await,
             }
         }
@@ -417,8 +429,10 @@ async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
         Ok(given_up) => given_up,
         Err(_) => {
             cut(client).await;
-            let silent =
-                |_| HypervisorError::Control { instance, words: "it does not give up sending".to_owned() };
+            let silent = |_| HypervisorError::Control {
+                instance,
+                words: "its migration cannot be canceled".to_owned(),
+            };
             timeout(CANCEL_LIMIT / 2, over).await.map_err(silent)?
         }
     };
@@ -475,11 +489,11 @@ impl LiveMigration for Qemu {
             let keeping =
                 self.runtime.block_on(async { give_up(&guest, &*Self::control(&guest).await?).await });
             if let Err(error) = keeping {
-                tracing::warn!(guest = %instance, %error, "a guest that can't be sent may be left stopped");
+                tracing::warn!(guest = %instance, %error, "a guest whose migration failed may be left paused");
             }
         }
         sent.map_err(|error| match guest.has_ended() {
-            true => refused(&guest, format!("its QEMU has ended{}", tail(&guest.files.log))),
+            true => refused(&guest, format!("its QEMU has exited{}", tail(&guest.files.log))),
             false => error,
         })
     }

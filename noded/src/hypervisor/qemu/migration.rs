@@ -45,7 +45,7 @@ impl Migration {
             Some(_) => Stage::Leaving,
         };
         let ram = |name: &str| value["ram"][name].as_u64().unwrap_or_default();
-        let words = value.get("error-desc").and_then(Value::as_str).unwrap_or("QEMU does not say why");
+        let words = value.get("error-desc").and_then(Value::as_str).unwrap_or("QEMU reported no reason");
         let (sent, remaining, total) = (ram("transferred"), ram("remaining"), ram("total"));
         Migration { stage, sent, remaining, total, rounds: ram("dirty-sync-count"), words: words.to_owned() }
     }

@@ -95,7 +95,7 @@ impl Qemu {
         let HypervisorPaths { run, certificates, users, .. } = places.clone();
         let state = places.state.join("qemu");
         for folder in [&state, &run] {
-            fs::create_dir_all(folder).map_err(|source| file_error("make", folder, source))?;
+            fs::create_dir_all(folder).map_err(|source| file_error("create", folder, source))?;
         }
         let runtime = Handle::current();
         let records = Arc::new(mirror::Records::open(places.state.join("mirrors"), Arc::clone(&changed))?);
@@ -110,7 +110,7 @@ impl Qemu {
         let deadline = Instant::now() + FOUND_LIMIT;
         for guest in guests {
             if timeout_at(deadline, guest.known()).await.is_err() {
-                tracing::warn!(guest = %guest.record.instance, "a guest does not tell what it does");
+                tracing::warn!(guest = %guest.record.instance, "a guest did not report its state in time");
             }
         }
         Ok(qemu)
@@ -125,7 +125,7 @@ impl Qemu {
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) => {
                 let error = muster_host::error_chain(&error);
-                tracing::error!(guest = %instance, error, "a guest's record can't be read");
+                tracing::error!(guest = %instance, error, "cannot read a guest's record");
                 Some(Record {
                     instance,
                     name: String::new(),
@@ -177,7 +177,7 @@ impl Qemu {
                 Ok(None) => Err(failed(format!("{PROGRAM} exited{}", tail(&guest.files.log)))),
                 Err(_) => {
                     let seconds = SERVE_LIMIT.as_secs();
-                    Err(failed(format!("it does not serve its control socket within {seconds} s")))
+                    Err(failed(format!("it did not respond on its control socket within {seconds} s")))
                 }
             },
             () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
@@ -237,7 +237,7 @@ impl Qemu {
         };
         let instance = guest.record.instance;
         if timeout(QUIT_LIMIT, quit).await.is_err() {
-            tracing::warn!(guest = %instance, "QEMU does not end when it is told to: it is killed");
+            tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
         }
         Self::killed(guest).await
     }
@@ -249,7 +249,7 @@ impl Qemu {
             // Also one that was not known to run: it was being started when an earlier daemon died.
             while process::find(&guest.files.pid).is_some() {
                 if let Err(error) = process::kill(&guest.files.pid) {
-                    tracing::warn!(guest = %instance, %error, "QEMU can't be killed");
+                    tracing::warn!(guest = %instance, %error, "cannot kill QEMU");
                 }
                 sleep(GONE_AGAIN).await;
             }
@@ -306,7 +306,7 @@ impl Qemu {
     /// Whether a guest that is up is the one that is to be: no earlier one, and none that awaits another's state.
     async fn is_current_generation(guest: &Guest, spec: &GuestSpec) -> Result<bool, HypervisorError> {
         if guest.record.generation < spec.guest.generation {
-            tracing::warn!(guest = %spec.guest.uuid, "a guest of the past is ended, as it is started anew");
+            tracing::warn!(guest = %spec.guest.uuid, "killing a stale guest before starting it again");
             return Ok(false);
         }
         let client = Self::control(guest).await?;
@@ -323,7 +323,8 @@ impl Qemu {
     async fn control(guest: &Guest) -> Result<Arc<Qmp>, HypervisorError> {
         let instance = guest.record.instance;
         let silent = |_| {
-            let words = format!("it does not serve its control socket within {} s", SERVE_LIMIT.as_secs());
+            let words =
+                format!("it did not respond on its control socket within {} s", SERVE_LIMIT.as_secs());
             HypervisorError::Control { instance, words }
         };
         let client = timeout(SERVE_LIMIT, guest.qmp()).await.map_err(silent)?;
@@ -412,7 +413,7 @@ impl Hypervisor for Qemu {
             tokio::select! {
                 ended = timeout(limit, Self::shut_down(&guest)) => {
                     if ended.is_err() {
-                        tracing::info!(guest = %instance, "a guest does not shut down in time: it is stopped by force");
+                        tracing::info!(guest = %instance, "a guest did not shut down in time; forcing it off");
                         let _not_clean_where_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(&guest)).await;
                     }
                     Self::force(&guest).await

@@ -59,7 +59,7 @@ impl Qemu {
         let mut actions = Vec::new();
         for (disk, snapshot) in disks {
             let Some(&DiskNode { index, .. }) = own.iter().find(|own| own.is(*disk)) else {
-                let why = format!("it runs without disk {disk}");
+                let why = format!("it is running without disk {disk}");
                 return Err(HypervisorError::Move { instance, why });
             };
             let source = raise(guest, &client, index).await?;
@@ -133,7 +133,7 @@ impl CopyProgress {
             copying.total += number("total-progress");
             copying.is_done &= job["status"] == "concluded";
             if let Some(words) = job["error"].as_str() {
-                copying.failed.get_or_insert(format!("a copy of its disks failed: {words}"));
+                copying.failed.get_or_insert(format!("copying its disks failed: {words}"));
             }
         }
         copying
@@ -197,7 +197,7 @@ async fn end_jobs(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
             let _refused = client.execute(command, json!({ "id": id })).await;
         }
         if Instant::now() > deadline {
-            let words = format!("copying does not end within {} s", CANCEL_LIMIT.as_secs());
+            let words = format!("copying its disks did not stop within {} s", CANCEL_LIMIT.as_secs());
             return Err(HypervisorError::Control { instance: guest.record.instance, words });
         }
         sleep(LOOK_PERIOD).await;

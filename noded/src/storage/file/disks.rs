@@ -47,7 +47,7 @@ fn is_empty_from(file: &File, from: u64, length: u64) -> io::Result<bool> {
 
 impl FileDisks {
     pub(in crate::storage) fn open(folder: &Path) -> Result<Self, StorageError> {
-        fs::create_dir_all(folder).map_err(failed("make", folder))?;
+        fs::create_dir_all(folder).map_err(failed("create", folder))?;
         Ok(Self::at(folder))
     }
 
@@ -82,12 +82,12 @@ impl DiskStore for FileDisks {
             Ok(metadata) if metadata.len() == bytes => return Ok(()),
             Ok(metadata) => return Err(StorageError::OtherSize { disk, bytes: metadata.len(), size_mib }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(failed("look at", &path)(source)),
+            Err(source) => return Err(failed("inspect", &path)(source)),
         }
         // Under the final name a file always has its size: a crash in between leaves none that a repeat would refuse.
         let new = self.path_new(disk);
-        let file = File::create(&new).map_err(failed("make", &new))?;
-        file.set_len(bytes).map_err(failed("size", &new))?;
+        let file = File::create(&new).map_err(failed("create", &new))?;
+        file.set_len(bytes).map_err(failed("resize", &new))?;
         file.sync_all().map_err(failed("sync", &new))?;
         fs::rename(&new, &path).map_err(failed("rename", &new))?;
         sync_dir(&self.folder).map_err(failed("sync", &self.folder))
@@ -97,11 +97,11 @@ impl DiskStore for FileDisks {
         let bytes = file_bytes(size_mib)?;
         let path = self.file(disk);
         let file = self.open_write(disk)?;
-        let is = file.metadata().map_err(failed("look at", &path))?.len();
+        let is = file.metadata().map_err(failed("inspect", &path))?.len();
         if bytes < is && !is_empty_from(&file, bytes, is).map_err(failed("read", &path))? {
             return Err(StorageError::HoldsData { disk, size_mib });
         }
-        file.set_len(bytes).map_err(failed("size", &path))?;
+        file.set_len(bytes).map_err(failed("resize", &path))?;
         file.sync_all().map_err(failed("sync", &path))
     }
 
@@ -123,7 +123,7 @@ impl DiskStore for FileDisks {
         match fs::symlink_metadata(&path) {
             Ok(_) => Err(StorageError::SurvivedKill(path)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(source) => Err(failed("look at", &path)(source)),
+            Err(source) => Err(failed("inspect", &path)(source)),
         }
     }
 
@@ -141,7 +141,7 @@ impl DiskStore for FileDisks {
                     }),
                     // Removed since the listing.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                    Err(source) => return Err(failed("look at", &self.folder.join(&name))(source)),
+                    Err(source) => return Err(failed("inspect", &self.folder.join(&name))(source)),
                 },
                 None => listing.unknown.push(name),
             }
@@ -162,7 +162,7 @@ impl DiskStore for FileDisks {
         match fs::metadata(&path) {
             Ok(metadata) => Ok(metadata.len()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(StorageError::NoDisk(disk)),
-            Err(source) => Err(failed("look at", &path)(source)),
+            Err(source) => Err(failed("inspect", &path)(source)),
         }
     }
 
@@ -172,7 +172,7 @@ impl DiskStore for FileDisks {
 
     fn space(&self) -> Result<Space, StorageError> {
         let space = rustix::fs::statvfs(&self.folder)
-            .map_err(|errno| failed("ask for space in", &self.folder)(errno.into()))?;
+            .map_err(|errno| failed("query the free space in", &self.folder)(errno.into()))?;
         let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
         Ok(Space { total: bytes(space.f_blocks), free: bytes(space.f_bavail) })
     }

@@ -41,12 +41,12 @@ fn remove_all(path: &Path) -> Result<(), StorageError> {
 }
 
 fn exists(path: &Path) -> Result<bool, StorageError> {
-    path.try_exists().map_err(failed("look at", path))
+    path.try_exists().map_err(failed("inspect", path))
 }
 
 impl FileExports {
     pub(in crate::storage) fn open(folder: &Path) -> Result<Self, StorageError> {
-        fs::create_dir_all(folder).map_err(failed("make", folder))?;
+        fs::create_dir_all(folder).map_err(failed("create", folder))?;
         Ok(Self { folder: folder.to_owned() })
     }
 
@@ -89,7 +89,7 @@ impl ExportStore for FileExports {
         }
         let staged = self.staged(export);
         remove_all(&staged)?;
-        fs::create_dir(&staged).map_err(failed("make", &staged))?;
+        fs::create_dir(&staged).map_err(failed("create", &staged))?;
         self.sync_folder()
     }
 
@@ -133,7 +133,7 @@ impl ExportStore for FileExports {
         for (name, digest) in &expected {
             match found.get(name) {
                 Some(found) if found == digest => {}
-                Some(_) => return Err(damaged(name, "its checksum is not the one in SHA256SUMS")),
+                Some(_) => return Err(damaged(name, "its checksum does not match SHA256SUMS")),
                 None => return Err(damaged(name, "it is missing")),
             }
         }
@@ -175,7 +175,7 @@ impl ExportStore for FileExports {
         let path = published.join(name.as_str());
         match File::open(&path) {
             Ok(file) => {
-                let length = file.metadata().map_err(failed("look at", &path))?.len();
+                let length = file.metadata().map_err(failed("inspect", &path))?.len();
                 Ok((file, length))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -207,7 +207,7 @@ async fn dismiss(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), Hyper
             // It is concluded in a moment.
             Err(_) if look(guest, client, &[names]).await?[0] == Job::None => return Ok(()),
             Err(error) if Instant::now() > deadline => {
-                let words = format!("a mirror does not end: {error}");
+                let words = format!("cannot stop a mirror: {error}");
                 return Err(HypervisorError::Control { instance: guest.record.instance, words });
             }
             Err(_) => sleep(LOOK_PERIOD).await,

@@ -95,9 +95,9 @@ impl GuestMirrors {
         let job = event.data.get("device").and_then(serde_json::Value::as_str).unwrap_or_default();
         let going = self.records.going(guest.record.instance);
         for (copy, _) in going.into_iter().filter(|(copy, _)| Names::of(*copy).job == job) {
-            tracing::warn!(guest = %guest.record.instance, %copy, "a copy misses a write");
+            tracing::warn!(guest = %guest.record.instance, %copy, "a replica missed a write");
             if let Err(error) = self.records.set(copy, Status::Broken) {
-                tracing::error!(%copy, %error, "could not write down that a copy misses writes");
+                tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
             self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy);
         }
@@ -109,7 +109,7 @@ impl GuestMirrors {
             return;
         }
         if let Err(error) = self.records.break_off(guest.record.instance, |_| true) {
-            tracing::error!(guest = %guest.record.instance, %error, "could not write down that copies may miss writes");
+            tracing::error!(guest = %guest.record.instance, %error, "could not record that replicas may be out of sync");
         }
     }
 
@@ -162,7 +162,7 @@ impl GuestMirrors {
                 Job::Ready { .. } | Job::None => {}
                 Job::Over(why) => {
                     let words = why.unwrap_or_default();
-                    tracing::warn!(guest = %guest.record.instance, %copy, words, "a mirror broke off");
+                    tracing::warn!(guest = %guest.record.instance, %copy, words, "a mirror failed");
                     let index = index(guest, client, known.disk).await?;
                     job::end(guest, client, index, copy).await?;
                 }
@@ -202,7 +202,7 @@ impl GuestMirrors {
             Ok::<(), HypervisorError>(())
         };
         if let Err(error) = ended.await {
-            tracing::warn!(guest = %guest.record.instance, %error, "mirrors did not end in good order");
+            tracing::warn!(guest = %guest.record.instance, %error, "mirrors did not stop cleanly");
         }
     }
 }
@@ -224,10 +224,10 @@ enum Looked {
 /// The place of a disk in its guest.
 async fn index(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<usize, HypervisorError> {
     let instance = guest.record.instance;
-    let disk = disk.ok_or_else(|| refused(instance, "it is not known which disk a copy is of"))?;
+    let disk = disk.ok_or_else(|| refused(instance, "the disk of a replica is unknown"))?;
     let disks = graph::disks(guest, client).await?;
     let found = disks.iter().find(|own| own.is(disk));
-    found.map(|own| own.index).ok_or_else(|| refused(instance, format!("it runs without disk {disk}")))
+    found.map(|own| own.index).ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
 }
 
 impl Qemu {
@@ -304,7 +304,10 @@ impl Qemu {
         }
         for MirrorLink { disk, copy, port } in &target.links {
             let port = port.ok_or_else(|| {
-                refused(instance, format!("{} did not say where it serves copy {copy}", target.peer))
+                refused(
+                    instance,
+                    format!("{} did not report the port on which it serves replica {copy}", target.peer),
+                )
             })?;
             let is_going = self.records.going(instance).iter().any(|(going, _)| going == copy);
             let names = Names::of(*copy);
@@ -315,12 +318,12 @@ impl Qemu {
             if target.sync == Sync::Same && status(guest, client).await? == "running" {
                 return Err(refused(
                     instance,
-                    "it is running already, so its copies may no longer be the same as its disks",
+                    "it is already running, so its replicas may no longer be identical to its disks",
                 ));
             }
             // QEMU would wait for its greeting without a limit, and the guest with it.
             if !greets((target.address, port).into()).await {
-                let words = format!("{} did not answer in time where it serves copy {copy}", target.peer);
+                let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
                 return Err(refused(instance, words));
             }
             let index = index(guest, client, Some(*disk)).await?;
@@ -353,7 +356,7 @@ impl Qemu {
             let copies: Vec<CopyRecord> = target.links.iter().filter_map(known).collect();
             let is = |status| move |copy: &CopyRecord| copy.status == status;
             if copies.len() < target.links.len() || copies.iter().any(is(Status::Broken)) {
-                let words = format!("a mirror to {} broke off before it was in sync", target.peer);
+                let words = format!("a mirror to {} failed before it was in sync", target.peer);
                 return Err(refused(guest.record.instance, words));
             }
             if copies.iter().all(is(Status::Ready)) {
@@ -419,14 +422,17 @@ impl Mirrors for Qemu {
             known.is_some_and(|known| Some(known.status) == same)
         };
         if let Some(copy) = copies.iter().find(|copy| !is_same(copy)) {
-            return Err(refused(instance, format!("copy {copy} is not known to be the same as its disk")));
+            return Err(refused(
+                instance,
+                format!("replica {copy} is not known to be identical to its disk"),
+            ));
         }
         Ok(copies.iter().map(|copy| (*copy, MirrorStatus::Ready)).collect())
     }
 
     fn trust(&self, instance: Uuid, copies: &[Uuid], disks: &[Uuid]) -> Result<(), HypervisorError> {
         if self.is_up(instance) {
-            return Err(refused(instance, "it is up: its copies can't be taken for the same"));
+            return Err(refused(instance, "it is running, so its replicas cannot be marked in sync"));
         }
         self.trust_copies(instance, copies, disks)
     }
@@ -440,7 +446,7 @@ impl Mirrors for Qemu {
     ) -> Result<(), HypervisorError> {
         if target.sync == Sync::Unproven {
             self.mark_unfollowed(instance, target)?;
-            return Err(refused(instance, "nobody has said that its copies are the same"));
+            return Err(refused(instance, "its replicas have not been marked in sync"));
         }
         let guest = self.guest(instance).filter(|guest| !guest.has_ended());
         let guest = guest.ok_or(HypervisorError::NotRunning(instance))?;
@@ -454,7 +460,7 @@ impl Mirrors for Qemu {
                 if !guest.has_ended()
                     && let Err(error) = self.end_here(&guest, &copies).await
                 {
-                    tracing::warn!(guest = %instance, %error, "mirrors that failed could not be taken away");
+                    tracing::warn!(guest = %instance, %error, "cannot remove failed mirrors");
                 }
                 self.records.break_off(instance, |copy| copies.contains(copy))?;
                 self.mark_unfollowed(instance, target)?;

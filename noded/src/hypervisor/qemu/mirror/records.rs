@@ -68,14 +68,14 @@ impl Records {
         folder: PathBuf,
         changed: Arc<dyn Fn() + Send + Sync>,
     ) -> Result<Self, HypervisorError> {
-        fs::create_dir_all(&folder).map_err(|source| file_error("make", &folder, source))?;
+        fs::create_dir_all(&folder).map_err(|source| file_error("create", &folder, source))?;
         let mut copies = BTreeMap::new();
         for name in names(&folder).map_err(|source| file_error("list", &folder, source))? {
             let copy = name.strip_suffix(".json").and_then(file_uuid);
             match copy.map(|copy| (copy, read_record::<CopyRecord>(&folder.join(&name)))) {
                 Some((copy, Ok(Some(known)))) => drop(copies.insert(copy, known)),
                 Some((copy, Err(error))) if error.is_damage() => {
-                    tracing::warn!(%copy, error = muster_host::error_chain(&error), "the copy counts as stale");
+                    tracing::warn!(%copy, error = muster_host::error_chain(&error), "treating the replica as stale");
                 }
                 Some((_, Err(error))) => return Err(error.into()),
                 Some((_, Ok(None))) | None => {}

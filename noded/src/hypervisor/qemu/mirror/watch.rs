@@ -119,10 +119,10 @@ impl GuestMirrors {
             if !self.records.get(copy).filter(|now| now.at == known.at).is_some_and(is_going) {
                 continue;
             }
-            tracing::warn!(guest = %guest.record.instance, %copy, "{why}: it is cut off");
+            tracing::warn!(guest = %guest.record.instance, %copy, "{why}; disconnecting the replica");
             job::cut(client, copy).await;
             if let Err(error) = self.records.set(copy, Status::Broken) {
-                tracing::error!(%copy, %error, "could not write down that a copy misses writes");
+                tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
             cut.push((copy, known));
         }
@@ -136,7 +136,7 @@ impl GuestMirrors {
                 job::end(guest, client, index, copy).await
             };
             if let Err(error) = ended.await {
-                tracing::warn!(%copy, %error, "what is left of a mirror could not be taken away");
+                tracing::warn!(%copy, %error, "cannot clean up after a mirror");
             }
         }
     }
@@ -152,7 +152,7 @@ impl GuestMirrors {
         if !silent.is_empty()
             && let Some(client) = guest.qmp().await
         {
-            self.cut_off(guest, &client, silent, "the node of a copy does not answer").await;
+            self.cut_off(guest, &client, silent, "the node of a replica is unresponsive").await;
         }
     }
 
@@ -166,14 +166,14 @@ impl GuestMirrors {
         let cleared = match timeout(LOOK_LIMIT, looked).await {
             Ok(Ok(Some((client, seen)))) => {
                 let hung = pulses.hung(&seen, Instant::now());
-                self.cut_off(guest, &client, hung, "a copy makes no progress").await;
+                self.cut_off(guest, &client, hung, "a replica is making no progress").await;
                 timeout(LOOK_LIMIT, self.clear_left(guest, &client)).await
             }
             Ok(Err(error)) => Ok(Err(error)),
             Ok(Ok(None)) | Err(_) => Ok(Ok(())),
         };
         if let Ok(Err(error)) = cleared {
-            tracing::debug!(guest = %guest.record.instance, %error, "could not look at mirrors");
+            tracing::debug!(guest = %guest.record.instance, %error, "could not query mirrors");
         }
     }
 }
