@@ -17,16 +17,16 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{Candidate, new_group::FORGOTTEN};
 use crate::store::remove_database;
 
-pub(crate) fn server(candidate: &Arc<Candidate>) -> MasterServiceServer<Messages> {
-    MasterServiceServer::new(Messages(candidate.clone()))
+pub(crate) fn server(candidate: &Arc<Candidate>) -> MasterServiceServer<CandidateService> {
+    MasterServiceServer::new(CandidateService(candidate.clone()))
         .max_decoding_message_size(usize::MAX)
         .max_encoding_message_size(usize::MAX)
 }
 
 /// The gRPC service for the other master candidates.
-pub(crate) struct Messages(Arc<Candidate>);
+pub(crate) struct CandidateService(Arc<Candidate>);
 
-impl Messages {
+impl CandidateService {
     /// This member, if it is the one that is meant.
     fn member(&self, to: &str) -> Result<Replica, Status> {
         let replica = self.0.replica().filter(|replica| replica.id().to_string() == to);
@@ -40,7 +40,7 @@ fn internal(error: impl std::error::Error) -> Status {
 }
 
 #[tonic::async_trait]
-impl MasterService for Messages {
+impl MasterService for CandidateService {
     async fn exchange(
         &self,
         request: Request<v1::GroupMessage>,

@@ -23,7 +23,7 @@ use crate::{
         NodeClient, OnProgress,
         inactive_scripts::{InactiveScripts, unused_directories},
     },
-    pki::cluster_keys::NeedOldCa,
+    pki::cluster_keys::OldCaUsers,
     store::Batch,
 };
 
@@ -136,7 +136,8 @@ async fn tell_nodes(term: &LeaderState, cluster: &Cluster) -> Result<(), Failure
 
 async fn ca_end(term: &LeaderState, job: u64) -> Result<Output, Failure> {
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
-    let NeedOldCa { nodes, clients, begun_by } = term.authority.end_ca(job, &cluster).await.map_err(words)?;
+    let OldCaUsers { nodes, clients, begun_by } =
+        term.authority.end_ca(job, &cluster).await.map_err(words)?;
     let mut warnings = Vec::new();
     let again = "gnt-cluster renew-certs --new-ca";
     if !nodes.is_empty() {

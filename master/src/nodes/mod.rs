@@ -6,7 +6,7 @@
 //! | `client`, `link`, `paced_channel` | [`NodeClient`]: one node, with at most one connection; each starts with a handshake |
 //! | `execute`, `copy`, `fence` | the steps of operations |
 //! | `hooks`, `script`, `rehearse`, `hookset` | running and rehearsing hook scripts, and sending the hook set |
-//! | `phase_limit`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
+//! | `phase_timeout`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
 //! | `agent`, `command`, `console`, `address` | the other calls |
 //! | `watch`, `facts` | background tasks: receiving the node's state, sending the cluster's facts |
 //! | `epoch`, `stale_master` | detection of a newer master or of lost commits |
@@ -33,7 +33,7 @@ pub(crate) mod inactive_scripts;
 mod limits;
 mod link;
 mod paced_channel;
-mod phase_limit;
+mod phase_timeout;
 mod read_to_end;
 mod registry;
 mod rehearse;

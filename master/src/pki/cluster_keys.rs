@@ -214,7 +214,7 @@ impl ClusterKeys {
 
 /// The nodes and clients that still need the old CA.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct NeedOldCa {
+pub struct OldCaUsers {
     /// They have certificates by it.
     pub nodes: Vec<NodeName>,
     /// They were not told of the new one yet.
@@ -223,7 +223,7 @@ pub struct NeedOldCa {
     pub begun_by: Option<u64>,
 }
 
-impl NeedOldCa {
+impl OldCaUsers {
     fn is_nobody(&self) -> bool {
         self.nodes.is_empty() && self.clients.is_empty()
     }
@@ -406,8 +406,8 @@ impl KeyManager {
 
     /// Believes the new CA alone, if all nodes have its certificates; clients elsewhere know of it when the job is not the one
     /// that made it. Gives who still needs the old one.
-    pub async fn end_ca(&self, job: u64, cluster: &Cluster) -> Result<NeedOldCa, KeyError> {
-        let mut need = NeedOldCa::default();
+    pub async fn end_ca(&self, job: u64, cluster: &Cluster) -> Result<OldCaUsers, KeyError> {
+        let mut need = OldCaUsers::default();
         if let Some(old) = &self.held()?.keys.old_ca {
             need.nodes = names(cluster, &old.nodes);
             match old.job == job {

@@ -105,10 +105,10 @@ async fn a_ca_is_believed_until_nobody_needs_it() {
         fingerprint: String::new(),
         created_ms: 0,
     };
-    let need = NeedOldCa { clients: vec![client.name.clone()], ..NeedOldCa::default() };
+    let need = OldCaUsers { clients: vec![client.name.clone()], ..OldCaUsers::default() };
     cluster.clients.insert(client.name.clone(), client);
     assert_eq!(keeper.end_ca(7, &cluster).await.unwrap(), need);
-    let ended = NeedOldCa { begun_by: Some(7), ..NeedOldCa::default() };
+    let ended = OldCaUsers { begun_by: Some(7), ..OldCaUsers::default() };
     assert_eq!(keeper.end_ca(8, &cluster).await.unwrap(), ended);
     assert_eq!(format!("{}{first}", keeper.certificate_pem().unwrap()), both);
     assert_ne!(keeper.digest().unwrap(), digest);
