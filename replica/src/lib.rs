@@ -12,13 +12,12 @@
 //! | `recover` | creation of a new group from one member's data |
 //! | `state` | the group's state, derived from the library's metrics |
 //! | `machine`, `store` | the trait for the caller's store, and its adapter for the library |
-//! | `copies` | snapshot files that are being sent |
+//! | `snapshot_files` | snapshot files that are being sent |
 //! | `log`, `log_file`, `write_counter` | the log, its file, and the check that its end is not missing |
 //! | `wire` | messages between members, and their timeouts |
 //! | `types` | the library's type configuration |
 //! | `encoding` | the versioned encoding of everything that is stored or sent |
 
-mod copies;
 mod encoding;
 mod log;
 mod log_file;
@@ -26,6 +25,7 @@ mod machine;
 mod members;
 mod recover;
 mod replica;
+mod snapshot_files;
 mod state;
 mod store;
 mod survey;

@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::{
     encoding::encode,
-    log_file::{self, Done, Found, LogError, PORTION_BYTES, Request, Write},
+    log_file::{self, Done, LogContents, LogError, PORTION_BYTES, Request, Write},
     types::{Entry, LogId, Types, Vote},
     write_counter::WriteCounter,
 };
@@ -35,7 +35,7 @@ struct Shared {
     path: PathBuf,
     requests: mpsc::Sender<Request>,
     recent: Mutex<Recent>,
-    found: Mutex<Found>,
+    found: Mutex<LogContents>,
     /// `None` once the log is closed.
     reader: Mutex<Option<Connection>>,
 }
@@ -92,7 +92,7 @@ impl Log {
 
     fn open_checked(
         path: &Path,
-        check: impl FnOnce(&Connection, &Path, &Found) -> Result<(), LogError>,
+        check: impl FnOnce(&Connection, &Path, &LogContents) -> Result<(), LogError>,
     ) -> Result<Self, LogError> {
         let failed = |source| LogError::of(path, source);
         let writer = log_file::connect(path).map_err(failed)?;

@@ -72,7 +72,7 @@ pub(crate) enum Request {
 
 /// The state read from a log file.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct LogContents {
     pub(crate) id: Uuid,
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
@@ -183,7 +183,7 @@ pub(crate) fn read(
 
 /// Reads what stands beside the entries, and the last entry. A new file gets a new member's id: a member that comes back
 /// without its log under its old id could vote for a leader that lacks commits.
-pub(crate) fn look(connection: &Connection, path: &Path) -> io::Result<Found> {
+pub(crate) fn look(connection: &Connection, path: &Path) -> io::Result<LogContents> {
     let id = match state(connection, path, "id")? {
         Some(id) => id,
         None => {
@@ -210,11 +210,17 @@ pub(crate) fn look(connection: &Connection, path: &Path) -> io::Result<Found> {
             |row| row.get(0),
         )
         .map_err(sql_error)?;
-    Ok(Found { id, vote: state(connection, path, "vote")?, purged, last, writes: writes.cast_unsigned() })
+    Ok(LogContents {
+        id,
+        vote: state(connection, path, "vote")?,
+        purged,
+        last,
+        writes: writes.cast_unsigned(),
+    })
 }
 
 /// Reads all entries: damage is found before others rely on this member.
-pub(crate) fn check(connection: &Connection, path: &Path, found: &Found) -> Result<(), LogError> {
+pub(crate) fn check(connection: &Connection, path: &Path, found: &LogContents) -> Result<(), LogError> {
     let noted = WriteCounter::of(path).noted()?.unwrap_or_default();
     if noted > found.writes {
         return Err(LogError::Lost { path: path.to_owned(), noted, found: found.writes });

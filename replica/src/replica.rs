@@ -10,10 +10,10 @@ use tokio::sync::{Mutex, watch};
 use uuid::Uuid;
 
 use crate::{
-    copies::Copies,
     log::Log,
     log_file::LogError,
     machine::Machine,
+    snapshot_files::SnapshotFiles,
     state::{self, State},
     store::{Raft, StateMachine, Store},
     types::{Contact, Data, MemberId, leader_of},
@@ -88,7 +88,7 @@ pub(crate) struct Inner {
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) log: Log,
     store: Store,
-    copies: Copies,
+    copies: SnapshotFiles,
 }
 
 pub(crate) fn settings() -> Config {
@@ -129,7 +129,7 @@ impl Replica {
         wire: Arc<dyn Wire>,
     ) -> Result<Self, ReplicaError> {
         let log = Log::open(&directory.join(LOG_FILE))?;
-        let copies = Copies::new(directory).map_err(files("remove old snapshots of the store"))?;
+        let copies = SnapshotFiles::new(directory).map_err(files("remove old snapshots of the store"))?;
         let (id, format) = (log.id(), machine.format());
         let store = Store::new(machine);
         let state_machine =

@@ -24,9 +24,9 @@ use tokio::{
 };
 
 use crate::{
-    copies::Copies,
     encoding::{decode_position, encode_versioned},
     machine::{Machine, StoreCopy},
+    snapshot_files::SnapshotFiles,
     types::{Membership, Position, SnapshotMeta, Types},
 };
 
@@ -38,13 +38,13 @@ const WRITE_PAUSE: Duration = Duration::from_millis(250);
 const WAITING_MAX: usize = 8 << 20;
 
 /// A snapshot in transit to or from another member.
-pub(crate) enum CopyData {
+pub(crate) enum SnapshotSource {
     Made(Box<dyn StoreCopy>),
     Received(PathBuf),
 }
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
-pub(crate) type Snapshot = alias::SnapshotOf<Types, CopyData>;
+pub(crate) type Snapshot = alias::SnapshotOf<Types, SnapshotSource>;
 
 /// Runs what may block for long without holding up other tasks.
 fn block<T>(run: impl FnOnce() -> T) -> T {
@@ -173,7 +173,7 @@ impl Store {
             let copy = machine.snapshot()?;
             let (last_log_id, last_membership) = decode_position(&copy.position())?;
             let meta = SnapshotMeta { last_log_id, last_membership };
-            Ok(Snapshot { meta, snapshot: CopyData::Made(copy) })
+            Ok(Snapshot { meta, snapshot: SnapshotSource::Made(copy) })
         })
     }
 }
@@ -181,12 +181,12 @@ impl Store {
 /// The store's adapter to openraft's state machine interface.
 pub(crate) struct StateMachine {
     store: Store,
-    copies: Copies,
+    copies: SnapshotFiles,
     position: Position,
 }
 
 impl StateMachine {
-    pub(crate) fn new(store: Store, copies: Copies) -> io::Result<Self> {
+    pub(crate) fn new(store: Store, copies: SnapshotFiles) -> io::Result<Self> {
         Ok(Self { position: store.position()?, store, copies })
     }
 
@@ -212,7 +212,7 @@ impl StateMachine {
 }
 
 impl RaftSnapshotBuilder<Types> for Store {
-    type SnapshotData = CopyData;
+    type SnapshotData = SnapshotSource;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.snapshot()
@@ -220,7 +220,7 @@ impl RaftSnapshotBuilder<Types> for Store {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = CopyData;
+    type SnapshotData = SnapshotSource;
     type SnapshotBuilder = Store;
 
     async fn applied_state(&mut self) -> Result<Position, io::Error> {
@@ -242,13 +242,13 @@ impl RaftStateMachine<Types> for StateMachine {
         self.store.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, copy: CopyData) -> Result<(), io::Error> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, copy: SnapshotSource) -> Result<(), io::Error> {
         let position = (meta.last_log_id, meta.last_membership.clone());
         let install =
             |file: &Path| self.store.with(|machine| machine.install(file, &encode_versioned(&position)));
         match copy {
-            CopyData::Received(file) => install(&file)?,
-            CopyData::Made(copy) => install(self.copies.write(copy).await?.path())?,
+            SnapshotSource::Received(file) => install(&file)?,
+            SnapshotSource::Made(copy) => install(self.copies.write(copy).await?.path())?,
         }
         self.position = position;
         Ok(())

@@ -20,10 +20,10 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    copies::Copies,
     encoding::{Encoded, Message, after_version, decode, encode, encode_versioned},
+    snapshot_files::SnapshotFiles,
     state::State,
-    store::{CopyData, Raft, Snapshot},
+    store::{Raft, Snapshot, SnapshotSource},
     types::{Contact, LogId, MemberId, SnapshotMeta, Types, Vote},
 };
 
@@ -116,7 +116,7 @@ pub(crate) async fn answer_copy(
     file: &Path,
 ) -> io::Result<Vec<u8>> {
     let (vote, meta): (Vote, SnapshotMeta) = accept(format, message)?;
-    let snapshot = Snapshot { meta, snapshot: CopyData::Received(file.to_owned()) };
+    let snapshot = Snapshot { meta, snapshot: SnapshotSource::Received(file.to_owned()) };
     Ok(answer_of(raft.install_full_snapshot(vote, snapshot).await))
 }
 
@@ -125,7 +125,7 @@ pub(crate) struct Network {
     /// The format of this member's store.
     pub(crate) format: u32,
     pub(crate) wire: Arc<dyn Wire>,
-    pub(crate) copies: Copies,
+    pub(crate) copies: SnapshotFiles,
     pub(crate) state: watch::Receiver<State>,
 }
 
@@ -151,7 +151,7 @@ pub(crate) struct MemberLink {
     format: u32,
     contact: Contact,
     wire: Arc<dyn Wire>,
-    copies: Copies,
+    copies: SnapshotFiles,
     state: watch::Receiver<State>,
 }
 
@@ -185,7 +185,7 @@ impl MemberLink {
     }
 
     async fn send_copy(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotResponse<Types>> {
-        let CopyData::Made(copy) = snapshot.snapshot else {
+        let SnapshotSource::Made(copy) = snapshot.snapshot else {
             return Err(io::Error::other("cannot forward a received snapshot"));
         };
         // An older member would refuse the copy only after receiving all of it, again and again.
@@ -198,7 +198,7 @@ impl MemberLink {
 }
 
 impl RaftNetworkV2<Types> for MemberLink {
-    type SnapshotData = CopyData;
+    type SnapshotData = SnapshotSource;
 
     async fn append_entries(
         &mut self,

@@ -15,8 +15,8 @@ use uuid::Uuid;
 use super::store::TestStore;
 use crate::{
     LogError,
-    copies::Copies,
     log::Log,
+    snapshot_files::SnapshotFiles,
     store::{StateMachine, Store},
     types::{Data, LogId, MemberId, Types, Vote, leader_of},
 };
@@ -28,7 +28,7 @@ impl StoreBuilder<Types, Log, StateMachine, TempDir> for Builder {
         let folder = tempfile::tempdir().unwrap();
         let log = Log::open(&folder.path().join("log.db")).unwrap();
         let store = Store::new(Box::new(TestStore::open(&folder.path().join("store.db"))));
-        let machine = StateMachine::new(store, Copies::new(folder.path()).unwrap()).unwrap();
+        let machine = StateMachine::new(store, SnapshotFiles::new(folder.path()).unwrap()).unwrap();
         Ok((folder, log, machine))
     }
 }

@@ -15,15 +15,15 @@ use crate::machine::StoreCopy;
 const PREFIX: &str = "copy-";
 
 /// A snapshot file that is deleted when this value is dropped.
-pub(crate) struct CopyFile(PathBuf);
+pub(crate) struct SnapshotFile(PathBuf);
 
-impl CopyFile {
+impl SnapshotFile {
     pub(crate) fn path(&self) -> &Path {
         &self.0
     }
 }
 
-impl Drop for CopyFile {
+impl Drop for SnapshotFile {
     fn drop(&mut self) {
         // One that stays is removed at the next start.
         fs::remove_file(&self.0).unwrap_or_default();
@@ -31,13 +31,13 @@ impl Drop for CopyFile {
 }
 
 #[derive(Clone)]
-pub(crate) struct Copies {
+pub(crate) struct SnapshotFiles {
     directory: PathBuf,
     /// One file is written at a time: two members that are new do not need the disk twice as much.
     writer: Arc<Semaphore>,
 }
 
-impl Copies {
+impl SnapshotFiles {
     pub(crate) fn new(directory: &Path) -> io::Result<Self> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
@@ -48,9 +48,9 @@ impl Copies {
         Ok(Self { directory: directory.to_owned(), writer: Arc::new(Semaphore::new(1)) })
     }
 
-    pub(crate) async fn write(&self, copy: Box<dyn StoreCopy>) -> io::Result<CopyFile> {
+    pub(crate) async fn write(&self, copy: Box<dyn StoreCopy>) -> io::Result<SnapshotFile> {
         let permit = self.writer.clone().acquire_owned().await.map_err(io::Error::other)?;
-        let file = CopyFile(self.directory.join(format!("{PREFIX}{}", Uuid::new_v4())));
+        let file = SnapshotFile(self.directory.join(format!("{PREFIX}{}", Uuid::new_v4())));
         let written = spawn_blocking(move || {
             let written = copy.write_to(&file.0).map(|()| file);
             drop(permit);
