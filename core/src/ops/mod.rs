@@ -61,7 +61,7 @@ pub use hooks::points::{
     point_directories, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
-pub use mirror::replica_check::{CopyCheck, ReplicaSource};
+pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 
 /// The kind of thing that an operation is about (`GANETI_OBJECT_TYPE`).

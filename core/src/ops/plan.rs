@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Op, mirror::replica_check::CopyCheck};
+use super::{Op, mirror::replica_check::ReplicaCheck};
 use crate::{
     calls::Call,
     edit::Edit,
@@ -22,7 +22,7 @@ pub enum StepKind {
     Harmless,
     /// Asks what mirrors do: copies that can't be relied on fail the job, and the configuration says from then on what they
     /// are.
-    ChecksCopies { check: CopyCheck },
+    ChecksCopies { check: ReplicaCheck },
     /// One that does not succeed is a warning, and these edits.
     Optional {
         /// What the configuration then says.
@@ -125,7 +125,7 @@ impl Plan {
 
     /// Adds a step whose output must say that copies can be relied on.
     #[must_use]
-    pub fn check_copies(mut self, call: Call, check: CopyCheck) -> Self {
+    pub fn check_copies(mut self, call: Call, check: ReplicaCheck) -> Self {
         self.steps.push(Step { call, kind: StepKind::ChecksCopies { check } });
         self
     }

@@ -14,7 +14,7 @@ use crate::{
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, hooks, lookup,
-        mirror::mirroring::{self, Copy},
+        mirror::mirroring::{self, Replica},
         network::allocation,
         plan_parts,
     },
@@ -48,7 +48,7 @@ struct Files {
     /// New files with their nodes and sizes in MiB.
     made: Vec<(NodeName, Uuid, u64)>,
     /// The new copies of the instance as it is afterwards.
-    new_copies: Vec<Copy>,
+    new_copies: Vec<Replica>,
     /// Calls that fill new files of the primary.
     from_copies: Vec<Call>,
     /// Old files with their nodes.
@@ -222,7 +222,7 @@ impl Operation for DisksReplace {
         };
         plan = plan.edit(Edit::InstancePut { instance: Box::new(files.after.clone()) });
         // All at once: the mirrors of the old copies end before their files go.
-        let old: Vec<Copy> =
+        let old: Vec<Replica> =
             mirroring::copies(before, |mirror| files.replaced.iter().any(|(_, uuid)| *uuid == mirror.uuid));
         plan = mirroring::plan_end(plan, given.cluster, before, &old);
         for (node, uuid) in &files.replaced {

@@ -12,7 +12,7 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks, lookup,
-        mirror::mirroring::{self, Copy, StartOptions},
+        mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
     },
@@ -89,7 +89,7 @@ fn check_disk(
 }
 
 /// The copies that the guest goes on from, and that hold everything as far as the configuration says.
-fn relied_on(op: &InstanceFailover, before: &Instance, after: &Instance) -> Vec<Copy> {
+fn relied_on(op: &InstanceFailover, before: &Instance, after: &Instance) -> Vec<Replica> {
     if op.ignore_consistency {
         return Vec::new();
     }

@@ -14,12 +14,12 @@ use crate::{
     edit::Edit,
     model::{Cluster, CopyState, Instance, Mirror},
     names::{DiskName, NodeName},
-    ops::{CopyCheck, Plan, ReplicaSource, guest, lookup, plan_parts},
+    ops::{Plan, ReplicaCheck, ReplicaSource, guest, lookup, plan_parts},
 };
 
 /// A disk's copy, with all that calls must say of it.
 #[derive(Debug, Clone)]
-pub(crate) struct Copy {
+pub(crate) struct Replica {
     pub(crate) name: DiskName,
     /// Its file on the primary.
     pub(crate) disk: Uuid,
@@ -29,11 +29,11 @@ pub(crate) struct Copy {
 }
 
 /// An instance's copies that a test of their state lets through.
-pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> Vec<Copy> {
+pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> Vec<Replica> {
     let of_disk =
         instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(move |mirror| (disk, mirror)));
     let wanted = of_disk.filter(|(_, mirror)| wanted(mirror));
-    let copies = wanted.map(|(disk, mirror)| Copy {
+    let copies = wanted.map(|(disk, mirror)| Replica {
         name: disk.name,
         disk: disk.uuid,
         size_mib: disk.size_mib,
@@ -43,15 +43,15 @@ pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> V
 }
 
 /// Copies that hold what their disks hold, on a node that can be asked.
-pub(crate) fn followers(cluster: &Cluster, instance: &Instance) -> Vec<Copy> {
+pub(crate) fn followers(cluster: &Cluster, instance: &Instance) -> Vec<Replica> {
     copies(instance, |mirror| {
         mirror.state == CopyState::Consistent && lookup::node_online(cluster, &mirror.node).is_ok()
     })
 }
 
 /// What is said of copies that do not follow.
-pub(crate) fn set_all(instance: &Instance, copies: &[Copy], state: CopyState) -> Vec<Edit> {
-    let set = |copy: &Copy| Edit::CopySet {
+pub(crate) fn set_all(instance: &Instance, copies: &[Replica], state: CopyState) -> Vec<Edit> {
+    let set = |copy: &Replica| Edit::CopySet {
         instance: instance.name.clone(),
         disk: copy.name,
         mirror: copy.mirror.id,
@@ -66,7 +66,7 @@ pub(crate) fn data_address(cluster: &Cluster, node: &NodeName) -> IpAddr {
 }
 
 /// Makes the copies' node serve them to the primary; all are on one node.
-pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Copy]) -> Option<Call> {
+pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Option<Call> {
     let node = &copies.first()?.mirror.node;
     let call = MirrorCall::Serve {
         copies: copies.iter().map(|copy| (copy.mirror.uuid, copy.size_mib)).collect(),
@@ -80,12 +80,12 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Copy]) -> 
 pub(crate) fn start(
     cluster: &Cluster,
     instance: &Instance,
-    copies: &[Copy],
+    copies: &[Replica],
     sync: Sync,
     wait: bool,
 ) -> Option<Call> {
     let peer = &copies.first()?.mirror.node;
-    let link = |copy: &Copy| MirrorLink { disk: copy.disk, copy: copy.mirror.uuid, port: None };
+    let link = |copy: &Replica| MirrorLink { disk: copy.disk, copy: copy.mirror.uuid, port: None };
     let call = MirrorCall::Start {
         instance: instance.uuid,
         name: instance.name.clone(),
@@ -98,30 +98,30 @@ pub(crate) fn start(
     Some(Call::Node(instance.primary.clone(), NodeCall::Mirror(call)))
 }
 
-fn uuids(copies: &[Copy]) -> Vec<Uuid> {
+fn uuids(copies: &[Replica]) -> Vec<Uuid> {
     copies.iter().map(|copy| copy.mirror.uuid).collect()
 }
 
 /// Ends mirrors on the primary.
-pub(crate) fn stop(instance: &Instance, copies: &[Copy]) -> Call {
+pub(crate) fn stop(instance: &Instance, copies: &[Replica]) -> Call {
     let call = MirrorCall::Stop { instance: instance.uuid, copies: uuids(copies) };
     Call::Node(instance.primary.clone(), NodeCall::Mirror(call))
 }
 
 /// Asks the primary what the mirrors do.
-pub(crate) fn check(instance: &Instance, copies: &[Copy]) -> Call {
+pub(crate) fn check(instance: &Instance, copies: &[Replica]) -> Call {
     let call = MirrorCall::Check { instance: instance.uuid, copies: uuids(copies) };
     Call::Node(instance.primary.clone(), NodeCall::Mirror(call))
 }
 
 /// Asks the node on which the guest ran last whether these copies are the same as its files.
-pub(crate) fn clean(instance: &Instance, copies: &[Copy]) -> Call {
+pub(crate) fn clean(instance: &Instance, copies: &[Replica]) -> Call {
     let call = MirrorCall::Clean { instance: instance.uuid, copies: uuids(copies) };
     Call::Node(instance.primary.clone(), NodeCall::Mirror(call))
 }
 
 /// Tells the primary of a guest that is down that these copies are the same as its files.
-pub(crate) fn trust(instance: &Instance, copies: &[Copy]) -> Call {
+pub(crate) fn trust(instance: &Instance, copies: &[Replica]) -> Call {
     let disks = copies.iter().map(|copy| copy.disk).collect();
     let call = MirrorCall::Trust { instance: instance.uuid, copies: uuids(copies), disks };
     Call::Node(instance.primary.clone(), NodeCall::Mirror(call))
@@ -133,7 +133,7 @@ pub(crate) fn plan_rely(
     plan: Plan,
     cluster: &Cluster,
     instance: &Instance,
-    on: &[Copy],
+    on: &[Replica],
     advice: &str,
 ) -> Plan {
     if on.is_empty() || !cluster.copies_follow(instance) {
@@ -142,9 +142,9 @@ pub(crate) fn plan_rely(
     plan.check_copies(check(instance, on), copy_check(instance, on, ReplicaSource::Primary, advice))
 }
 
-fn copy_check(instance: &Instance, on: &[Copy], witness: ReplicaSource, advice: &str) -> CopyCheck {
-    let words = |copy: &Copy| format!("the copy of {} on {}", copy.name.as_str(), copy.mirror.node);
-    CopyCheck {
+fn copy_check(instance: &Instance, on: &[Replica], witness: ReplicaSource, advice: &str) -> ReplicaCheck {
+    let words = |copy: &Replica| format!("the copy of {} on {}", copy.name.as_str(), copy.mirror.node);
+    ReplicaCheck {
         instance: instance.name.clone(),
         copies: on.iter().map(|copy| (copy.mirror.uuid, words(copy))).collect(),
         known: instance.up,
@@ -160,7 +160,7 @@ pub(crate) fn plan_rely_on_server(
     plan: Plan,
     cluster: &Cluster,
     instance: &Instance,
-    on: &[Copy],
+    on: &[Replica],
     advice: &str,
 ) -> Plan {
     if !instance.up || !cluster.copies_follow(instance) {
@@ -173,7 +173,7 @@ pub(crate) fn plan_rely_on_server(
 }
 
 /// Asks the copies' node whether it has served them to the primary until now; all are on one node.
-fn served(instance: &Instance, copies: &[Copy]) -> Option<Call> {
+fn served(instance: &Instance, copies: &[Replica]) -> Option<Call> {
     let node = &copies.first()?.mirror.node;
     let call = MirrorCall::Served { copies: uuids(copies), peer: instance.primary.clone() };
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
@@ -254,7 +254,7 @@ pub(crate) fn left_behind(cluster: &Cluster, before: Option<&Instance>, after: &
 }
 
 /// Ends serving copies that are all on one node.
-pub(crate) fn release(copies: &[Copy]) -> Option<Call> {
+pub(crate) fn release(copies: &[Replica]) -> Option<Call> {
     let node = &copies.first()?.mirror.node;
     Some(Call::Node(node.clone(), NodeCall::Mirror(MirrorCall::Release { copies: uuids(copies) })))
 }
@@ -282,7 +282,8 @@ pub(crate) fn plan_gone(mut plan: Plan, cluster: &Cluster, instance: &Instance, 
     }
     let nodes: BTreeSet<&NodeName> = consistent.iter().map(|copy| &copy.mirror.node).collect();
     for node in nodes {
-        let here: Vec<Copy> = consistent.iter().filter(|copy| copy.mirror.node == *node).cloned().collect();
+        let here: Vec<Replica> =
+            consistent.iter().filter(|copy| copy.mirror.node == *node).cloned().collect();
         let stale = set_all(instance, &here, CopyState::Stale);
         let asked = served(instance, &here).filter(|_| lookup::node_online(cluster, node).is_ok());
         plan = match asked {
@@ -306,7 +307,7 @@ pub(crate) fn plan_release(plan: Plan, cluster: &Cluster, instance: &Instance) -
 }
 
 /// Ends mirrors after the commit that gave their copies up.
-pub(crate) fn plan_end(plan: Plan, cluster: &Cluster, instance: &Instance, copies: &[Copy]) -> Plan {
+pub(crate) fn plan_end(plan: Plan, cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Plan {
     if !cluster.copies_follow(instance) || copies.is_empty() {
         return plan;
     }
@@ -314,7 +315,7 @@ pub(crate) fn plan_end(plan: Plan, cluster: &Cluster, instance: &Instance, copie
 }
 
 /// Makes new copies hold what their disks hold, beside a guest that may compute.
-pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Copy]) -> Plan {
+pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
     if follows_now(cluster, instance) {
         let (serve, start) = (serve(cluster, instance, new), start(cluster, instance, new, Sync::Full, true));
         if let (Some(serve), Some(start)) = (serve, start) {
@@ -329,7 +330,7 @@ pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, 
 }
 
 /// Notes that copies were made the same as their disks while the guest was down.
-pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, same: &[Copy]) -> Plan {
+pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, same: &[Replica]) -> Plan {
     if !cluster.hypervisor.kind.writes_to_disks() || same.is_empty() {
         return plan;
     }
@@ -337,7 +338,7 @@ pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, sam
 }
 
 /// Copies a disk of a guest that is down to its copy.
-pub(crate) fn copied(instance: &Instance, copy: &Copy) -> Call {
+pub(crate) fn copied(instance: &Instance, copy: &Replica) -> Call {
     let from = (&instance.primary, Image::Disk { disk: copy.disk });
     plan_parts::copy(from, (&copy.mirror.node, Image::Disk { disk: copy.mirror.uuid }))
 }

@@ -28,7 +28,7 @@ pub enum ReplicaSource {
 
 /// Copies that must hold what their disks hold, or held when their guest ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CopyCheck {
+pub struct ReplicaCheck {
     pub instance: InstanceName,
     /// By the copy's uuid: which it is, in words.
     pub copies: BTreeMap<Uuid, String>,
@@ -40,7 +40,7 @@ pub struct CopyCheck {
     pub advice: String,
 }
 
-impl CopyCheck {
+impl ReplicaCheck {
     /// Why the job can't go on, in words, and what the configuration is to say.
     pub(crate) fn refuses(&self, told: &Output) -> Option<(String, Edit)> {
         let wrong = self.copies.iter().filter_map(|(copy, name)| {
@@ -78,7 +78,7 @@ mod tests {
     fn only_what_is_in_sync_is_relied_on() {
         let (one, two) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let refused = |known: bool, mirrors: &[(Uuid, MirrorStatus)]| {
-            let check = CopyCheck {
+            let check = ReplicaCheck {
                 instance: InstanceName::parse("web1").unwrap(),
                 copies: [(one, "one".to_owned()), (two, "two".to_owned())].into(),
                 known,
