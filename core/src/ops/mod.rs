@@ -104,6 +104,8 @@ pub struct Row {
     pub op_id: &'static str,
     /// In words, with the target after them: `start of` web1.
     pub title: &'static str,
+    /// An imperative verb phrase that the target completes: `start` web1, `grow a disk of` web1.
+    pub action: &'static str,
     /// `GANETI_OBJECT_TYPE`.
     pub object: ObjectKind,
     /// Who may ask for it.
@@ -124,10 +126,15 @@ impl Row {
 
     /// The same for messages: `start of web1`.
     pub fn title_of(&self, target: &str) -> String {
-        format!("{} {}", self.title, if target.is_empty() { "the cluster" } else { target })
+        format!("{} {}", self.title, target_or_cluster(target))
     }
 
-    /// The same for any object: `start of an instance`.
+    /// Returns the action with its target, to follow `cannot` in errors: `start web1`.
+    pub fn action_on(&self, target: &str) -> String {
+        format!("{} {}", self.action, target_or_cluster(target))
+    }
+
+    /// Returns the title for any object: `start of an instance`.
     pub fn title_of_any(&self) -> String {
         let (noun, any) = match self.object {
             ObjectKind::Instance => ("instance", "an instance"),
@@ -166,6 +173,11 @@ impl Row {
     pub fn runs_in(&self, version: HooksVersion, phase: HookPhase) -> bool {
         self.hooks_in(version).is_some_and(|hooks| hooks.runs_in(phase))
     }
+}
+
+/// Returns the target as messages name it: an operation without one applies to the whole cluster.
+fn target_or_cluster(target: &str) -> &str {
+    if target.is_empty() { "the cluster" } else { target }
 }
 
 /// Why an operation is not begun.

@@ -94,6 +94,7 @@ impl Operation for BackupExport {
     const ROW: Row = Row {
         op_id: "OP_BACKUP_EXPORT",
         title: "export of",
+        action: "export",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-backup export",

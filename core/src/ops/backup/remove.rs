@@ -51,6 +51,7 @@ impl Operation for BackupRemove {
     const ROW: Row = Row {
         op_id: "OP_BACKUP_REMOVE",
         title: "removal of the export of",
+        action: "remove the export of",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-backup remove",

@@ -19,6 +19,7 @@ impl Operation for ClientCertificateRevoke {
     const ROW: Row = Row {
         op_id: "OP_CLIENT_CERTIFICATE_REVOKE",
         title: "revocation of the certificate of client",
+        action: "revoke the certificate of client",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster client-cert revoke",

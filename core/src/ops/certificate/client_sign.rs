@@ -27,6 +27,7 @@ impl Operation for ClientCertificateSign {
     const ROW: Row = Row {
         op_id: "OP_CLIENT_CERTIFICATE_SIGN",
         title: "certificate for client",
+        action: "issue a certificate to client",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster client-cert sign",

@@ -24,6 +24,7 @@ impl Operation for CertificatesRenew {
     const ROW: Row = Row {
         op_id: "OP_CERTIFICATES_RENEW",
         title: "certificate renewal for",
+        action: "renew the certificates of",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster renew-certs",

@@ -24,6 +24,7 @@ impl Operation for ClusterDestroy {
     const ROW: Row = Row {
         op_id: "OP_CLUSTER_DESTROY",
         title: "destruction of cluster",
+        action: "destroy cluster",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster destroy",

@@ -40,6 +40,7 @@ impl Operation for ClusterInit {
     const ROW: Row = Row {
         op_id: "OP_INIT_CLUSTER",
         title: "creation of cluster",
+        action: "create cluster",
         object: ObjectKind::Cluster,
         submitter: Submitter::Local,
         command: "gnt-cluster init",

@@ -45,6 +45,7 @@ impl Operation for MasterFailover {
     const ROW: Row = Row {
         op_id: "OP_MASTER_FAILOVER",
         title: "master failover to",
+        action: "fail over the master to",
         object: ObjectKind::Cluster,
         submitter: Submitter::Local,
         command: "gnt-cluster master-failover",

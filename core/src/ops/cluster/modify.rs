@@ -131,6 +131,7 @@ impl Operation for ClusterModify {
     const ROW: Row = Row {
         op_id: "OP_CLUSTER_MODIFY",
         title: "change of parameters of",
+        action: "modify",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster modify",

@@ -23,6 +23,7 @@ impl Operation for ClusterRename {
     const ROW: Row = Row {
         op_id: "OP_CLUSTER_RENAME",
         title: "renaming of",
+        action: "rename",
         object: ObjectKind::Cluster,
         submitter: Submitter::Admin,
         command: "gnt-cluster rename",

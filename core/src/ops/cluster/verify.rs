@@ -21,6 +21,7 @@ impl Operation for ClusterVerify {
     const ROW: Row = Row {
         op_id: "OP_CLUSTER_VERIFY",
         title: "verification of",
+        action: "verify",
         object: ObjectKind::Cluster,
         submitter: Submitter::Operator,
         command: "gnt-cluster verify",

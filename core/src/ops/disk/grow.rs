@@ -35,6 +35,7 @@ impl Operation for DiskGrow {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_GROW_DISK",
         title: "growth of a disk of",
+        action: "grow a disk of",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance grow-disk",

@@ -93,6 +93,7 @@ impl Operation for DisksRecreate {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_RECREATE_DISKS",
         title: "recreation of disks of",
+        action: "recreate the disks of",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance recreate-disks",

@@ -125,6 +125,7 @@ impl Operation for DisksReplace {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_REPLACE_DISKS",
         title: "replacement of disks of",
+        action: "replace the disks of",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance replace-disks",

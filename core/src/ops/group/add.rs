@@ -26,6 +26,7 @@ impl Operation for GroupAdd {
     const ROW: Row = Row {
         op_id: "OP_GROUP_ADD",
         title: "addition of group",
+        action: "add group",
         object: ObjectKind::Group,
         submitter: Submitter::Operator,
         command: "gnt-group add",

@@ -38,6 +38,7 @@ impl Operation for GroupAssignNodes {
     const ROW: Row = Row {
         op_id: "OP_GROUP_ASSIGN_NODES",
         title: "assignment of nodes to group",
+        action: "assign nodes to group",
         object: ObjectKind::Group,
         submitter: Submitter::Operator,
         command: "gnt-group assign-nodes",

@@ -34,6 +34,7 @@ impl Operation for GroupModify {
     const ROW: Row = Row {
         op_id: "OP_GROUP_MODIFY",
         title: "change of group",
+        action: "modify group",
         object: ObjectKind::Group,
         submitter: Submitter::Operator,
         command: "gnt-group modify",

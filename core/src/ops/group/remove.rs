@@ -23,6 +23,7 @@ impl Operation for GroupRemove {
     const ROW: Row = Row {
         op_id: "OP_GROUP_REMOVE",
         title: "removal of group",
+        action: "remove group",
         object: ObjectKind::Group,
         submitter: Submitter::Operator,
         command: "gnt-group remove",

@@ -25,6 +25,7 @@ impl Operation for GroupRename {
     const ROW: Row = Row {
         op_id: "OP_GROUP_RENAME",
         title: "renaming of group",
+        action: "rename group",
         object: ObjectKind::Group,
         submitter: Submitter::Operator,
         command: "gnt-group rename",

@@ -201,6 +201,7 @@ impl Operation for InstanceAdd {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_ADD",
         title: "creation of",
+        action: "create",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance add, gnt-backup import",

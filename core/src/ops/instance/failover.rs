@@ -100,6 +100,7 @@ impl Operation for InstanceFailover {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_FAILOVER",
         title: "failover of",
+        action: "fail over",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance failover",

@@ -64,6 +64,7 @@ impl Operation for InstanceMigrate {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_MIGRATE",
         title: "migration of",
+        action: "migrate",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance migrate",

@@ -117,6 +117,7 @@ impl Operation for InstanceModify {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_MODIFY",
         title: "change of",
+        action: "modify",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance modify",

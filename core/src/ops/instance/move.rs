@@ -51,6 +51,7 @@ impl Operation for InstanceMove {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_MOVE",
         title: "move of",
+        action: "move",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance move",

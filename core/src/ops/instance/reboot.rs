@@ -59,6 +59,7 @@ impl Operation for InstanceReboot {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_REBOOT",
         title: "reboot of",
+        action: "reboot",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance reboot",

@@ -36,6 +36,7 @@ impl Operation for InstanceReinstall {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_REINSTALL",
         title: "reinstallation of",
+        action: "reinstall",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance reinstall",

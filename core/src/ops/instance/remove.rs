@@ -35,6 +35,7 @@ impl Operation for InstanceRemove {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_REMOVE",
         title: "removal of",
+        action: "remove",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance remove",

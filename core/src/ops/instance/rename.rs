@@ -27,6 +27,7 @@ impl Operation for InstanceRename {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_RENAME",
         title: "renaming of",
+        action: "rename",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance rename",

@@ -45,6 +45,7 @@ impl Operation for InstanceShutdown {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_SHUTDOWN",
         title: "shutdown of",
+        action: "shut down",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance shutdown",

@@ -28,6 +28,7 @@ impl Operation for InstanceStart {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_START",
         title: "start of",
+        action: "start",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance start",

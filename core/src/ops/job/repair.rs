@@ -100,6 +100,7 @@ impl Operation for JobRepair {
     const ROW: Row = Row {
         op_id: "OP_JOB_REPAIR",
         title: "repair of job",
+        action: "repair job",
         object: ObjectKind::Cluster,
         submitter: Submitter::Operator,
         command: "gnt-job repair",

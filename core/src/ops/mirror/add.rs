@@ -56,6 +56,7 @@ impl Operation for MirrorAdd {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_ADD_MDDRBD",
         title: "addition of a mirror to",
+        action: "add a mirror to",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance add-mirror",

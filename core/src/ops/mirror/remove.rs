@@ -37,6 +37,7 @@ impl Operation for MirrorRemove {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_REMOVE_MDDRBD",
         title: "removal of a mirror of",
+        action: "remove a mirror from",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance remove-mirror",

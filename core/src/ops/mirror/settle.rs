@@ -25,6 +25,7 @@ impl Operation for MirrorsSettle {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_MIRRORS_SETTLE",
         title: "check of the mirrors of",
+        action: "check the mirrors of",
         object: ObjectKind::Instance,
         submitter: Submitter::Admin,
         command: "",

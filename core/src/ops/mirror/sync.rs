@@ -25,6 +25,7 @@ impl Operation for MirrorsSync {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_MIRRORS_SYNC",
         title: "synchronisation of the mirrors of",
+        action: "synchronize the mirrors of",
         object: ObjectKind::Instance,
         submitter: Submitter::Operator,
         command: "gnt-instance sync-mirrors",

@@ -104,6 +104,7 @@ impl Operation for NetworkAdd {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_ADD",
         title: "addition of network",
+        action: "add network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network add",

@@ -58,6 +58,7 @@ impl Operation for NetworkConnect {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_CONNECT",
         title: "connection of network",
+        action: "connect network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network connect",

@@ -35,6 +35,7 @@ impl Operation for NetworkDisconnect {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_DISCONNECT",
         title: "disconnection of network",
+        action: "disconnect network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network disconnect",

@@ -97,6 +97,7 @@ impl Operation for NetworkModify {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_MODIFY",
         title: "change of network",
+        action: "modify network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network modify",

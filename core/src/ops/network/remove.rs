@@ -24,6 +24,7 @@ impl Operation for NetworkRemove {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_REMOVE",
         title: "removal of network",
+        action: "remove network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network remove",

@@ -25,6 +25,7 @@ impl Operation for NetworkRename {
     const ROW: Row = Row {
         op_id: "OP_NETWORK_RENAME",
         title: "renaming of network",
+        action: "rename network",
         object: ObjectKind::Network,
         submitter: Submitter::Operator,
         command: "gnt-network rename",

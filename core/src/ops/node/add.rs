@@ -83,6 +83,7 @@ impl Operation for NodeAdd {
     const ROW: Row = Row {
         op_id: "OP_ADD_NODE",
         title: "addition of",
+        action: "add node",
         object: ObjectKind::Node,
         submitter: Submitter::Operator,
         command: "gnt-node add",

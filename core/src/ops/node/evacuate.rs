@@ -78,6 +78,7 @@ impl Operation for NodeEvacuate {
     const ROW: Row = Row {
         op_id: "OP_NODE_EVACUATE",
         title: "evacuation of",
+        action: "evacuate node",
         object: ObjectKind::Node,
         submitter: Submitter::Operator,
         command: "gnt-node evacuate",

@@ -26,6 +26,7 @@ impl Operation for NodeMigrate {
     const ROW: Row = Row {
         op_id: "OP_NODE_MIGRATE",
         title: "migration of the instances of",
+        action: "migrate the instances of",
         object: ObjectKind::Node,
         submitter: Submitter::Operator,
         command: "gnt-node migrate",

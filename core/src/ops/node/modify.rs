@@ -70,6 +70,7 @@ impl Operation for NodeModify {
     const ROW: Row = Row {
         op_id: "OP_NODE_MODIFY",
         title: "change of",
+        action: "modify node",
         object: ObjectKind::Node,
         submitter: Submitter::Operator,
         command: "gnt-node modify",

@@ -55,6 +55,7 @@ impl Operation for NodeRemove {
     const ROW: Row = Row {
         op_id: "OP_REMOVE_NODE",
         title: "removal of",
+        action: "remove node",
         object: ObjectKind::Node,
         submitter: Submitter::Operator,
         command: "gnt-node remove",

@@ -23,6 +23,7 @@ impl Operation for TagsDel {
     const ROW: Row = Row {
         op_id: "OP_TAGS_DEL",
         title: "removal of tags of",
+        action: "remove tags from",
         object: ObjectKind::Cluster,
         submitter: Submitter::Operator,
         command: "gnt-instance remove-tags",

@@ -64,6 +64,7 @@ impl Operation for TagsSet {
     const ROW: Row = Row {
         op_id: "OP_TAGS_SET",
         title: "tagging of",
+        action: "add tags to",
         object: ObjectKind::Cluster,
         submitter: Submitter::Operator,
         command: "gnt-instance add-tags",

@@ -1,5 +1,6 @@
-//! The table of operations against tables that were written by hand.
+//! Tests of the table of operations, mostly against independently written tables.
 
+mod actions;
 mod hook_table_v1;
 mod hook_table_v2;
 mod hook_table_v2_rows;
