@@ -11,7 +11,7 @@ const PREFIX_BYTES_MAX: usize = 100;
 #[serde(transparent)]
 pub struct DirectoryName(String);
 
-/// A text is no directory prefix.
+/// An invalid hook directory prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid hook directory prefix: expected lower-case letters, digits and hyphens, at most 100 characters"

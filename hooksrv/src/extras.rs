@@ -1,4 +1,4 @@
-//! What a run has beside its own directory: a global directory, and files that are there for the run.
+//! Optional additions to a hook run: a global directory, and temporary files for the scripts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -16,7 +16,7 @@ use crate::directory_name::DirectoryName;
 /// What a script gets before KILL is part of the budget.
 const GRACE: Duration = muster_host::GRACE;
 
-/// A global directory of a run; its scripts are named with the directory.
+/// The global directory of a run; its scripts are reported under the directory's name.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct GlobalRequest {
     pub directory: DirectoryName,
@@ -27,7 +27,7 @@ pub struct GlobalRequest {
     pub policy: HookPolicy,
 }
 
-/// What a run has beside its own directory.
+/// The additions to a run besides its own directory.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Extras {
@@ -38,7 +38,7 @@ pub struct Extras {
     pub files: BTreeMap<String, Vec<u8>>,
 }
 
-/// Files of a run; gone with this value.
+/// The temporary files of a run, removed on drop.
 #[derive(Debug, Default)]
 pub(crate) struct RunFiles(Vec<PathBuf>);
 
@@ -67,7 +67,7 @@ impl Drop for RunFiles {
     }
 }
 
-/// A phase's budget on this node: every directory's counts from the start of the run.
+/// A phase's time budget on this node; every directory's budget counts from the start of the run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Budget {
     begin: Instant,

@@ -1,4 +1,5 @@
-//! A hook run as a call: scanned once, journaled if anything runs, its results told script by script (hook rule R3).
+//! A hook run as a call: the directory is scanned once, the call is journaled if any script runs, and results are
+//! reported script by script (hook rule R3).
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use crate::{
     supervisor::{HookCalls, HookSupervisors},
 };
 
-/// A call for a hook run, looked up.
+/// The result of looking up a call for a hook run.
 pub(crate) enum HookCall {
     /// It is known, or no script would run: then it leaves no trace in the journal, and needs no supervisor.
     Answered(Box<CallStream<ScriptResult, HookResult>>),
@@ -18,6 +19,7 @@ pub(crate) enum HookCall {
     New(Box<NewRun>),
 }
 
+/// A planned hook run that has not started yet.
 pub(crate) struct NewRun {
     call: Call,
     plan: Plan,

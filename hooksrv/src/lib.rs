@@ -1,8 +1,8 @@
 //! Runs hook directories on a node: scanning, running, output, and the cluster's own hook set (hook rules D1 to D7, X1 to X9).
 //!
-//! A node daemon has this as its part [`HOOKS`]. Each run is a process of its own, a supervisor, which goes on when the daemon is
-//! restarted, and so is each rehearsal, which ends with it. So a daemon's program calls [`supervisor_main`] and [`rehearsal_main`]
-//! before anything else.
+//! A node daemon includes this crate as its part [`HOOKS`]. Each run has its own process, a supervisor, which survives
+//! a restart of the daemon. Each rehearsal also has its own process, which exits with the daemon. A daemon's `main`
+//! therefore calls [`supervisor_main`] and [`rehearsal_main`] before anything else.
 
 mod directory_name;
 mod extras;

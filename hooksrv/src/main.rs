@@ -1,4 +1,4 @@
-//! A daemon that runs hooks and nothing else: for hosts that authorise operations and have no instances.
+//! A daemon that only runs hooks, for hosts that authorise operations and have no instances.
 
 use std::{env::args_os, process::ExitCode};
 

@@ -1,7 +1,7 @@
-//! Output of scripts: whole in files on this node, bounded copies for the master (hook rule X4).
+//! Script output: stored in full on this node, with size-limited excerpts for the master (hook rule X4).
 //!
-//! `ROOT/CALL/NN.stdout` and `NN.stderr`: a directory a call, NN the script's place in its run. No name from outside
-//! becomes part of a path.
+//! The files are `ROOT/CALL/NN.stdout` and `NN.stderr`: one directory per call, where NN is the script's index in its
+//! run. No externally supplied name becomes part of a path.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -24,7 +24,7 @@ const ENTRY_BYTES_MIN: u64 = 4096;
 /// The files are looked over at least this often while runs end, for those that grew old.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// How long and how much output is kept.
+/// The age and size limits of stored output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     /// Older output is deleted.
@@ -49,7 +49,7 @@ impl Default for Retention {
     }
 }
 
-/// All output kept on this node.
+/// All output stored on this node.
 #[derive(Debug)]
 pub(crate) struct OutputStore {
     root: PathBuf,

@@ -1,4 +1,5 @@
-//! Runs a hook directory: its scripts one after another, each result told as it is made (hook rules D1, D5, R2, R3).
+//! Runs the scripts of a hook directory in order and reports each result as it becomes available (hook rules D1, D5,
+//! R2, R3).
 
 mod only;
 
@@ -29,7 +30,7 @@ pub(crate) use only::ScriptUnavailable;
 /// A script whose output passes this is ended and failed (X4).
 pub const OUTPUT_BYTES_MAX_DEFAULT: u64 = 256 << 20;
 
-/// Where a node's hooks and their output are, and how much of it is kept.
+/// The locations of a node's hooks and their output, and the output's retention.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunnerConfig {
     /// The directory of hook directories.
@@ -56,7 +57,7 @@ impl RunnerConfig {
     }
 }
 
-/// What the caller wants run.
+/// The caller's request for a hook run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HookRequest {
     pub directory: DirectoryName,
@@ -94,7 +95,7 @@ impl PlannedDirectory {
     }
 }
 
-/// A directory as it was read, once, for one run (D6).
+/// A snapshot of a hook directory, read once for one run (D6).
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Plan {
     /// In the order in which they run.
@@ -167,7 +168,7 @@ impl Plan {
     }
 }
 
-/// What came of a plan.
+/// The outcome of running a plan.
 pub enum RunPart {
     Whole(HookResult),
     /// A script left processes behind, which this process has adopted. Another one is to run the rest, so that whoever is to
@@ -204,7 +205,7 @@ fn plan_directories(
     }
 }
 
-/// Why there is no runner.
+/// An error creating a [`HookRunner`].
 #[derive(Debug, thiserror::Error)]
 #[error("{what} is not usable as a path")]
 pub struct RunnerError {
@@ -219,7 +220,7 @@ impl RunnerError {
     }
 }
 
-/// Why a directory could not be read for a run or a listing.
+/// An error reading a directory for a run or a listing.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PlanError {
@@ -233,7 +234,7 @@ fn held(sets: Option<&HookSets>) -> Result<Option<SetInUse>, HookStoreError> {
     sets.map_or(Ok(None), HookSets::hold_current)
 }
 
-/// Runs and lists the hooks of one node.
+/// The runner that runs and lists the hooks of one node.
 #[derive(Debug)]
 pub struct HookRunner {
     hooks_dir: PathBuf,

@@ -1,4 +1,4 @@
-//! Runs one script to its end, whatever end that is (hook rules X1 to X9).
+//! Runs one script to completion and classifies its outcome (hook rules X1 to X9).
 
 use std::ffi::{CString, OsString};
 use std::io;
@@ -21,7 +21,7 @@ use crate::output::OutputFile;
 /// Most names of left-over processes in a note.
 const LEFT_BEHIND_SHOWN_MAX: usize = 5;
 
-/// Why a node could not run a script that may have been fine (R3: a failure of the node).
+/// A failure of the node, not of the script, that prevented a script from running (R3).
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ScriptError {
@@ -39,7 +39,7 @@ pub(crate) enum ScriptError {
     Environment(#[from] muster_core::hooks::EnvError),
 }
 
-/// One script and what its run needs.
+/// One script and the inputs for running it.
 pub(crate) struct ScriptRun<'a, W> {
     pub(crate) name: &'a str,
     /// Absolute path of the directory entry.
@@ -58,7 +58,7 @@ struct Outputs {
     stderr: OutputFile,
 }
 
-/// Hears of a run while it goes on.
+/// An observer of a run in progress.
 pub trait RunWatch: Sync {
     /// A script's process was started; told before the script is waited for. To be recorded, so that after a crash
     /// of this process what is left of the script can be ended.

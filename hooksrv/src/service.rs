@@ -66,7 +66,7 @@ fn shorten(result: &mut v1::HookResult) {
     });
 }
 
-/// Serves a node's hooks.
+/// The implementation of the hook service.
 #[derive(Clone)]
 pub(crate) struct HookGrpc {
     pub(crate) agent: Arc<Agent>,

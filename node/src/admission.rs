@@ -1,4 +1,4 @@
-//! Whose certificates are accepted on the node's port.
+//! Decides which certificates are accepted on the node's port.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -7,7 +7,7 @@ use muster_proto::transport::{Admission, Certificate, IdentityKind, NotAdmitted,
 
 use crate::Agent;
 
-/// Asks the agent at each request.
+/// The node's admission policy, which consults the agent on each request.
 pub(crate) struct NodeAdmission(pub(crate) Arc<Agent>);
 
 impl Admission for NodeAdmission {

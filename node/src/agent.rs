@@ -1,4 +1,4 @@
-//! The agent: what a node daemon knows and keeps, shared by its services.
+//! The agent: the state of a node daemon, shared by its services.
 
 use std::{
     collections::BTreeSet,

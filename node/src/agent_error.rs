@@ -8,7 +8,7 @@ use tonic::Status;
 
 use crate::{CallError, CredentialError, EnrolmentError, MembershipError, PartError};
 
-/// Why the agent can't begin or do something.
+/// An error opening the agent or performing one of its operations.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AgentError {

@@ -1,4 +1,4 @@
-//! The gRPC service that every node daemon has for its master.
+//! The gRPC service that every node daemon provides to its master.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{
 /// Calls that one request may withdraw: a phase of hooks is tried three times.
 const END_CALLS_MAX: usize = 16;
 
-/// Serves the agent, and keeps the master address on this host.
+/// The implementation of the agent service, which also holds the master address on this host.
 pub(crate) struct AgentGrpc(pub(crate) Arc<Agent>, pub(crate) HeldAddress);
 
 fn node_name(text: &str) -> Result<NodeName, Status> {

@@ -1,4 +1,4 @@
-//! Ids of calls and digests of their content, parsed once at the edge.
+//! Call ids and request digests, parsed once on arrival.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ const CALL_ID_BYTES_MAX: usize = 120;
 #[serde(try_from = "String", into = "String")]
 pub struct CallId(String);
 
-/// A text is no call id.
+/// An invalid call id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid call id: expected lower-case letters, digits and hyphens, in parts separated by /, \

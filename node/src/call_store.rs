@@ -1,4 +1,4 @@
-//! Where the call journal keeps its calls: a trait, and one small file for each call in one directory.
+//! Storage for the call journal: a trait, and an implementation with one small file per call in one directory.
 
 mod upgrade;
 
@@ -14,7 +14,7 @@ use crate::call_id::CallId;
 /// What a call's file is named after its id.
 const SUFFIX: &str = ".call";
 
-/// Why the storage failed.
+/// An error of the call storage.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -26,7 +26,7 @@ pub enum StoreError {
     Encode(#[source] serde_json::Error),
 }
 
-/// What is kept of a call.
+/// The stored form of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredCall {
     pub id: CallId,

@@ -1,7 +1,7 @@
-//! What happens in a running call, and those who listen to it.
+//! The events of a running call, and their subscribers.
 //!
-//! Events are kept once, in the call; each listener has a place in them. So none is lost, none waits for another,
-//! and nothing queues for a listener that does not read.
+//! Events are stored once, in the call, and each subscriber has a position in them. No event is lost, no subscriber
+//! waits for another, and nothing queues up for a subscriber that does not read.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 /// Most events kept of a run: far more than a directory has scripts. Later ones are in the answer alone.
 const EVENTS_KEPT_MAX: usize = 4096;
 
-/// What a listener hears of a call.
+/// An item that a subscriber receives from a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallItem<E, A> {
     /// Something happened.
@@ -24,7 +24,7 @@ pub enum CallItem<E, A> {
     Lost,
 }
 
-/// How a run ended.
+/// The outcome of a run.
 #[derive(Debug, Clone)]
 pub(crate) enum End<A> {
     Answer(A),
@@ -72,7 +72,7 @@ impl<E> EventLog<E> {
     }
 }
 
-/// A call that runs.
+/// A running call.
 pub(crate) struct Running<E, A> {
     pub(crate) job: u64,
     pub(crate) cancel: CancellationToken,
@@ -97,7 +97,7 @@ impl<E, A> Running<E, A> {
     }
 }
 
-/// A listener's view of a call: its events so far, those to come, and its end.
+/// A subscriber's view of a call: its past and future events, and its outcome.
 pub struct CallStream<E, A> {
     source: Source<E, A>,
 }

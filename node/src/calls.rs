@@ -1,7 +1,8 @@
-//! The calls of a node that run or have run: the journal, and around it the tasks, their listeners and their ends.
+//! The registry of a node's running and finished calls: the journal, plus the tasks, their subscribers and their
+//! cancellation.
 //!
-//! A run belongs to its call id and to the task that this registry spawned for it, not to the connection that asked
-//! for it. Every listener gets all kept events from the first on, then the answer, which is durable by then.
+//! A run belongs to its call id and to the task that the registry spawned for it, not to the connection that requested
+//! it. Every subscriber receives all stored events from the first on, then the answer, which is durable by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -26,7 +27,7 @@ const NO_JOB: u64 = 0;
 /// How long the end of canceled runs is awaited: 2 s of grace, 5 s after KILL, and some for the journal.
 const ENDED_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Why a call has no stream.
+/// An error starting or attaching to a call.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
@@ -80,7 +81,7 @@ impl<E, A> Clone for CallRegistry<E, A> {
     }
 }
 
-/// What the work of a call is given.
+/// The context passed to the work of a call.
 pub struct CallContext<E> {
     id: CallId,
     cancel: CancellationToken,

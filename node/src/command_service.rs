@@ -1,5 +1,5 @@
-//! The gRPC service by which a master runs commands on this node and copies files to it. What is allowed is the master's to
-//! know; what is never touched, is this node's.
+//! The gRPC service through which a master runs commands on this node and copies files to it. The master decides what
+//! is authorised; this node decides which paths are protected.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ const AT_ONCE_MAX: usize = 16;
 /// A master that sends a file says something at least this often.
 const PART_LIMIT: Duration = Duration::from_secs(30);
 
-/// Serves commands and copies.
+/// The implementation of the command and file copy service.
 pub(crate) struct CommandGrpc {
     agent: Arc<Agent>,
     permits: Arc<Semaphore>,

@@ -1,10 +1,11 @@
 //! The node's key and certificate, and the CA's certificate.
 //!
-//! `node.pem` holds key and certificate together, so that a crash can't leave a pair that does not fit; `ca.pem` the CA;
-//! `next.key` a key for which a certificate has been asked. Keys never leave the host.
+//! `node.pem` holds the key and the certificate together, so that a crash cannot leave a mismatched pair. `ca.pem`
+//! holds the CA, and `next.key` a key for which a certificate has been requested. Keys never leave the host.
 //!
-//! A node that runs guests has a data certificate beside it ([`DataCertificate`]), which is asked for, stored and cleared
-//! together with its own. It is on disk first: a node with a new certificate of its own has a new data certificate too.
+//! A node that runs guests also has a data certificate ([`DataCertificate`]), which is requested, stored and cleared
+//! together with the node's own. It is written first, so a node with a new certificate of its own also has a new data
+//! certificate.
 
 use std::path::PathBuf;
 
@@ -20,7 +21,7 @@ use uuid::Uuid;
 
 use crate::data_certificate::DataCertificate;
 
-/// Why a certificate could not be asked for or used.
+/// An error requesting or using a certificate.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CredentialError {
@@ -46,7 +47,7 @@ pub enum CredentialError {
     },
 }
 
-/// Whom a certificate must be for.
+/// The identity that a certificate must have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subject {
     /// The cluster.
@@ -64,7 +65,7 @@ pub struct Requests {
     pub data: Option<Vec<u8>>,
 }
 
-/// What a master has signed for a node, in PEM.
+/// The certificates that a master has signed for a node, in PEM.
 #[derive(Debug, Clone)]
 pub struct Signed {
     /// The certificates of the CAs, the one that signed first.
@@ -75,7 +76,7 @@ pub struct Signed {
     pub data_certificate_pem: Option<String>,
 }
 
-/// The keys that belong to what was signed.
+/// The private keys of the signed certificates.
 #[derive(Debug, Clone)]
 pub struct Keys {
     /// Of the node's own certificate.

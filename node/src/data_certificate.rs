@@ -1,17 +1,18 @@
-//! The data certificate's files, by the names that QEMU wants: `ca-cert.pem`, `server-cert.pem` and `server-key.pem`, and
-//! the same certificate and key again as `client-cert.pem` and `client-key.pem`. And `dh-params.pem`: without it QEMU 7 seeks
-//! a prime of its own for each server that it begins, mostly in half a second, at times in many on a busy host.
+//! The data certificate's files, under the names that QEMU expects: `ca-cert.pem`, `server-cert.pem` and
+//! `server-key.pem`, and the same certificate and key again as `client-cert.pem` and `client-key.pem`. There is also
+//! `dh-params.pem`: without it, QEMU 7 generates its own prime for each server that it starts, which usually takes half
+//! a second and can take many seconds on a busy host.
 //!
 //! ```text
 //! node/data -> data.1f0c5e77a2b94d03      the one to use
 //! node/data.1f0c5e77a2b94d03/*.pem        named by the certificate; only the CAs in it are ever replaced
-//! node/data.9b20c4d1e86f3a55/*.pem        the one before
-//! node/next-data.key                      a key for which a certificate has been asked
+//! node/data.9b20c4d1e86f3a55/*.pem        the previous one
+//! node/next-data.key                      a key for which a certificate has been requested
 //! ```
 //!
-//! QEMU reads the files one after the other whenever credentials are made. A new certificate therefore gets a directory of
-//! its own, complete and durable before the link is renamed into place; whoever resolved the link before still reads certificate and key that belong
-//! together, as the directory before stays until the next renewal.
+//! QEMU reads the files one after another whenever it creates credentials. A new certificate therefore gets its own
+//! directory, which is complete and durable before the link is renamed into place. A reader that resolved the link
+//! earlier still gets a matching certificate and key, because the previous directory stays until the next renewal.
 
 use std::{fs, io, os::unix::fs::symlink, path::PathBuf};
 

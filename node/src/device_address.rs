@@ -1,6 +1,7 @@
-//! Addresses of this host's network devices, by rtnetlink: no program is needed for each of them, every second.
+//! Manages addresses of this host's network devices through rtnetlink, which avoids running a program for each of them
+//! every second.
 //!
-//! A device has such an address for a few seconds only, and the kernel removes it by itself when nobody asks for it again.
+//! Such an address has a lifetime of a few seconds, and the kernel removes it unless it is renewed.
 
 use std::{
     io,

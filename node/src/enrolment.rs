@@ -1,4 +1,5 @@
-//! The wish to join: what `join` leaves in `enrolment.json` for the daemon, which waits for the decision.
+//! The pending join request, which `join` writes to `enrolment.json` for the daemon, which waits for the master's
+//! decision.
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
@@ -23,7 +24,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// A request to join that the master has taken.
+/// A join request that the master has received.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrolment {
     /// The master's address.
@@ -53,7 +54,7 @@ impl std::fmt::Debug for Enrolment {
     }
 }
 
-/// Why the request can't be kept or read.
+/// An error storing or reading the join request.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnrolmentError {

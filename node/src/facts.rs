@@ -44,7 +44,7 @@ const FILES: [&str; 9] = [
     HOOKS_VERSION_FILE,
 ];
 
-/// Facts that were checked: every text is one line's part and no more.
+/// Validated cluster facts, in which no value can span more than its part of one line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
     serial: u64,

@@ -1,14 +1,15 @@
-//! Runs the site's command that makes sure that a node is off: `COMMAND NODE ADDRESS` on this host, without a shell.
+//! Runs the site's fence command, which ensures that a node is off: `COMMAND NODE ADDRESS` on this host, without a
+//! shell.
 //!
 //! | environment | |
 //! |---|---|
 //! | `PATH` | the usual directories |
 //! | `GANETI_CLUSTER` | the cluster's name |
 //!
-//! There is nothing else in it. The command is in a session of its own, in `/`, with nothing to read. It may be run again for
-//! the same failover (after a restart of the master), and must then be fine with a node that is off already. With its end,
-//! whatever is left of its session is ended. It is killed at once when the master that wants it may not be one any more: the node
-//! may be in use again.
+//! The environment contains nothing else. The command runs in its own session, in `/`, with empty input. It may be run
+//! again for the same failover (after a restart of the master), so it must succeed for a node that is already off. When
+//! it exits, the rest of its session is killed. It is killed immediately when the requesting master may no longer be
+//! the master, because the node may be in use again.
 
 use std::{
     fs::File,
@@ -35,7 +36,7 @@ const TAIL_BYTES_MAX: u64 = 2048;
 /// What is said of it.
 const TAIL_LINES_MAX: usize = 8;
 
-/// Why a node does not count as fenced.
+/// The reason why a node does not count as fenced.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FenceError {
     /// It would be looked for somewhere.
@@ -59,7 +60,7 @@ pub(crate) enum FenceError {
     },
 }
 
-/// What is to be fenced.
+/// A request to fence a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Fencing {
     pub(crate) command: String,

@@ -1,4 +1,4 @@
-//! Sends a call's events to a caller, with signs of life between; the run does not depend on the caller.
+//! Forwards a call's events to a caller, with heartbeats in between. The run does not depend on the caller.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub const GOING_INTERVAL: Duration = Duration::from_secs(5);
 /// Events on their way to one caller; more wait in the call.
 const EVENTS_WAITING_MAX: usize = 16;
 
-/// What a caller is sent.
+/// The stream of events sent to a caller.
 pub type Events<T> = ReceiverStream<Result<T, Status>>;
 
 /// Sends all of a call: `going` at once and every 5 s, and each item; of one that is over only its end. Ends early, with

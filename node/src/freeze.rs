@@ -1,13 +1,13 @@
-//! Notices that this daemon was frozen, and makes harmless what lay in its connections meanwhile.
+//! Detects that this daemon was frozen, and discards the requests that queued up in its connections meanwhile.
 //!
-//! A daemon that is stopped by a signal, or whose host is suspended, answers nothing, and its master gives it up: calls
-//! count as not reached, their jobs end, newer jobs begin. When the daemon goes on, requests of that time still lie in
-//! its connections. Whoever comes first, the ticker or a call that is about to act, finds the gap in the ticks and closes
-//! all connections from before, and no call may act until a master has said hello: that ends the runs of all jobs that
-//! are over.
+//! A daemon that is stopped by a signal, or whose host is suspended, does not respond, and its master gives up on it:
+//! calls fail as unreachable, their jobs finish, and newer jobs start. When the daemon resumes, the old requests are
+//! still in its connections. The ticker or a call that is about to act, whichever comes first, detects the gap in the
+//! ticks and closes all earlier connections. No call may then act until a master has repeated the handshake, which
+//! cancels the runs of all finished jobs.
 //!
-//! The gap is seen by [`boot_clock`], which goes on while the daemon or its host stands still. The clock of a virtual
-//! machine that is paused stands still itself, so a node inside of one does not notice.
+//! The gap is measured with [`boot_clock`], which keeps running while the daemon or its host is suspended. The clock of
+//! a paused virtual machine stops too, so a node inside one does not detect the freeze.
 
 use std::{
     sync::{Mutex, MutexGuard},
@@ -37,7 +37,7 @@ const _: () = assert!(
 /// Tells the time since the host's start.
 type Clock = Box<dyn Fn() -> Duration + Send + Sync>;
 
-/// Whether the daemon was frozen, and what follows.
+/// The freeze detector and its state.
 pub(crate) struct FreezeWatch {
     connections: Connections,
     state: Mutex<State>,

@@ -1,4 +1,4 @@
-//! What the kernel tells about this host.
+//! This host's current state, as reported by the kernel.
 
 use std::{collections::BTreeMap, fs, thread};
 

@@ -1,4 +1,5 @@
-//! What can run instances on this host, and QEMU's version: asked of the program itself, again only when its file changed.
+//! Detects the hypervisors available on this host and QEMU's version. QEMU is queried again only when its executable
+//! has changed.
 
 use std::{
     fs,
@@ -37,11 +38,11 @@ impl Stamp {
     }
 }
 
-/// What is known of QEMU.
+/// The cached information about QEMU.
 #[derive(Debug, Default)]
 pub(crate) struct Qemu(Mutex<Option<(Stamp, String)>>);
 
-/// Hypervisors and QEMU's version.
+/// The available hypervisors and QEMU's version.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) hypervisors: Vec<String>,
@@ -49,7 +50,7 @@ pub(crate) struct Found {
     pub(crate) missing_programs: Vec<String>,
 }
 
-/// What lies on this host.
+/// The QEMU files found on this host.
 #[derive(Debug)]
 pub(crate) struct QemuFiles {
     stamp: Option<Stamp>,

@@ -1,5 +1,5 @@
-//! Reads what a host is from the kernel's and the system's files. What is missing, or looks otherwise than known, gives an
-//! absent value and never an error.
+//! Reads host facts from kernel and system files. A missing file or an unknown format yields an absent value, never an
+//! error.
 
 use std::{
     collections::BTreeMap,

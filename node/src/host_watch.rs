@@ -1,5 +1,5 @@
-//! What this host is, looked at when the daemon starts, every minute, and when the master asks; the master is told at once
-//! of a change, and every hour that all is as it was.
+//! Refreshes this host's facts at daemon start, every minute, and on the master's request. The master is notified of a
+//! change immediately, and hourly if nothing has changed.
 
 use std::{
     path::PathBuf,
@@ -37,7 +37,7 @@ struct HostReading {
     at: Instant,
 }
 
-/// The host as it was found last.
+/// The most recently read host facts.
 #[derive(Debug)]
 pub(crate) struct HostWatch {
     root: PathBuf,

@@ -1,4 +1,4 @@
-//! The calls of a node as a master ends them: by job, whatever they do.
+//! The interface through which a master cancels a node's calls by job, whatever their kind.
 
 use futures::future::BoxFuture;
 use muster_core::calls::AliveJobs;
@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{CallError, CallId, CallRegistry};
 
-/// What became of the runs that were told to end.
+/// The outcome of canceling runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Ended {
     /// How many were told to.
@@ -15,7 +15,7 @@ pub struct Ended {
     pub left: usize,
 }
 
-/// Calls that run, by job: what the master may end.
+/// Running calls that the master can cancel by job.
 pub trait JobCalls: Send + Sync {
     /// Ends the runs of a job and waits for it, 10 s at most. Those that tell of the job's end go on, where they are not
     /// among `calls`.

@@ -1,4 +1,4 @@
-//! `join`, `leave` and `trust-master`: short-lived programs beside the daemon.
+//! The `join`, `leave` and `trust-master` subcommands, which run as short-lived processes beside the daemon.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::{
 /// The master, or this host's daemon, answers within this.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
-/// Why this host could not ask to join.
+/// An error requesting to join a cluster.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
@@ -121,7 +121,7 @@ pub async fn join(config: &Config, token: &Token, runs_guests: bool) -> Result<E
     Ok(enrolment)
 }
 
-/// Why this host's membership could not be changed.
+/// An error changing this host's membership.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MemberError {

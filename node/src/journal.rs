@@ -1,4 +1,4 @@
-//! The journal of calls: what a node was asked to do, before it does it, and what it answered.
+//! The call journal: records each request before the node executes it, and then its answer.
 //!
 //! Plain synchronous code, generic over its storage and without a clock, for hook runs and backend calls alike.
 //!
@@ -11,7 +11,7 @@
 //!     +--withdraw--> Withdrawn
 //! ```
 //!
-//! A repeat of a call gets the first answer; the same id with other content is refused; an id that was said to be
+//! A repeated call gets the first answer. The same id with different content is refused. An id that was reported as
 //! unknown never starts afterwards, however late its request arrives.
 
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ const ANSWERS_BYTES_MAX: u64 = 256 << 20;
 /// The journal is looked over for old calls after this many have ended.
 const PRUNE_AFTER_ENDED: u32 = 100;
 
-/// A call as it arrives.
+/// An incoming call.
 #[derive(Debug, Clone)]
 pub struct Call {
     pub id: CallId,
@@ -47,7 +47,7 @@ pub struct Call {
     pub on_lost: OnLost,
 }
 
-/// What a repeat of a lost call does.
+/// The policy for a repeat of a lost call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnLost {
     /// It is told that the call is lost (hooks: they may have had effects).
@@ -56,7 +56,7 @@ pub enum OnLost {
     Repeat,
 }
 
-/// What the journal knows of a call.
+/// The state of a call in the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallState {
     /// It was begun, or taken up again, by this process and has no answer yet.
@@ -69,7 +69,7 @@ pub enum CallState {
     Withdrawn,
 }
 
-/// What follows from a begin.
+/// The outcome of starting a call in the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BeginOutcome {
     /// The call is journaled and to be carried out.
@@ -78,7 +78,7 @@ pub enum BeginOutcome {
     Repeated(CallState),
 }
 
-/// A call that an earlier process began and did not answer.
+/// A call that a previous process started and did not answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostCall {
     pub id: CallId,
@@ -88,7 +88,7 @@ pub struct LostCall {
     pub job: Option<u64>,
 }
 
-/// Why the journal does not take a call.
+/// An error recording a call in the journal.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JournalError {
@@ -141,7 +141,7 @@ enum Survives {
     PowerLoss,
 }
 
-/// The journal.
+/// The call journal.
 #[derive(Debug)]
 pub struct Journal<S> {
     store: S,

@@ -1,5 +1,6 @@
-//! What runs here only as long as the master that asked for it is one: it ends when that master falls silent, and before
-//! another one's greeting is answered. So a new master knows that nothing is done in the name of the one before.
+//! Leases on work that may run only while the requesting master is the master. The work stops when that master becomes
+//! unresponsive, and before another master's handshake is answered. A new master therefore knows that nothing runs on
+//! behalf of its predecessor.
 
 use std::sync::Mutex;
 
@@ -11,7 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::MasterContext;
 
-/// Why something ends that runs for a master.
+/// The reason why a lease ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeaseEnd {
     /// No word came for too long.
@@ -38,14 +39,14 @@ pub(crate) struct Lease {
     ended: CancellationToken,
 }
 
-/// To be held as long as the work goes on.
+/// A guard to hold for as long as the leased work runs.
 #[derive(Debug)]
 pub(crate) struct HeldLease {
     end: CancellationToken,
     _ended: DropGuard,
 }
 
-/// All work of that kind.
+/// All active leases.
 #[derive(Debug, Default)]
 pub(crate) struct Leases(Mutex<Vec<Lease>>);
 

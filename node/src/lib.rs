@@ -1,5 +1,6 @@
-//! The node daemon, whatever it runs: identity, membership, facts, the journal of calls, commands and files, and the program's
-//! forms (`run`, `join`, `leave`). What else it does is a list of parts ([`NodePart`]).
+//! The core of every node daemon: identity, membership, facts, the call journal, commands and file copies, and the
+//! command line (the daemon itself, `join`, `leave`, `trust-master`). Everything else is supplied as a list of parts
+//! ([`NodePart`]).
 //!
 //! ```text
 //!              MakeSigningRequest, InstallCertificate (the local master, at cluster init)
@@ -10,8 +11,8 @@
 //!     +------------------+-----------------------------+
 //! ```
 //!
-//! The unix socket is served in every state. What a state consists of is on disk: `enrolment.json` while pending,
-//! `node.json` while enrolled ([`Memberships`]); the daemon may die between any two steps.
+//! The unix socket is served in every state. Each state is stored on disk: `enrolment.json` while pending, `node.json`
+//! while enrolled ([`Memberships`]). The daemon may die between any two steps.
 
 mod admission;
 mod agent;

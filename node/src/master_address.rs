@@ -1,6 +1,7 @@
-//! The master address: this host has it as long as a master asks for that, every second (M8).
+//! The master address, which this host holds as long as a master renews the request every second (M8).
 //!
-//! Each time the kernel is told to remove it after [`LEASE_LIMIT`]. So it also goes when this daemon has died, or stands still.
+//! Each renewal instructs the kernel to remove the address after [`LEASE_LIMIT`], so it also disappears when this
+//! daemon dies or is frozen.
 
 use std::{
     io,
@@ -37,7 +38,7 @@ const ANNOUNCEMENTS: u8 = 3;
 /// It belongs to no job.
 const NO_JOB: u64 = 0;
 
-/// What this host has.
+/// The master address that this host holds, if any.
 #[derive(Default)]
 pub(crate) struct HeldAddress(tokio::sync::Mutex<Option<Holding>>);
 

@@ -1,4 +1,5 @@
-//! The master daemon on this host: it writes down who it is, and the cluster hears of it with the state of this host's node.
+//! Reads the identity that a master daemon on this host has recorded, which is reported to the cluster with this node's
+//! state.
 
 use std::path::Path;
 

@@ -1,10 +1,11 @@
-//! Which cluster the node belongs to, and the rule by which a call from a master is taken or refused.
+//! The node's cluster membership, and the rule for accepting or refusing a call from a master.
 //!
-//! A master is whoever holds the key that this node obeys ([`Membership::master_key`]); that its port sees to. [`check`] decides
-//! on the rest; [`Memberships`] keeps the outcome on disk. An epoch, and who is master in it, is durable before the greeting
-//! that brought it is answered: whatever happens to this host, a master that was replaced stays out. The serial of a call that is acted on, by which a store is noticed
-//! that is older than what this node has carried out, is written before the call goes on and survives the daemon; the system
-//! brings it to the disk some seconds later.
+//! A master is any holder of the key that this node trusts ([`Membership::master_key`]), which is enforced at the
+//! node's port. [`check`] decides the rest, and [`Memberships`] stores the outcome. An epoch and its master are durable
+//! before the handshake that introduced them is answered, so a replaced master stays locked out whatever happens to
+//! this host. The serial of an executed call, which detects a store that is older than what this node has carried out,
+//! is written before the call proceeds and survives the daemon; the operating system flushes it to disk a few seconds
+//! later.
 
 mod file;
 
@@ -23,7 +24,7 @@ use uuid::Uuid;
 /// The lowest epoch of a master.
 const EPOCH_FIRST: u64 = 1;
 
-/// The node's place in its cluster, as `node.json` keeps it; the serial is in a file beside it.
+/// The node's membership as stored in `node.json`; the serial is in a file beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The cluster.
@@ -69,7 +70,7 @@ impl Membership {
     }
 }
 
-/// What every call of a master carries.
+/// The context that every call from a master carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MasterContext {
     /// The caller's cluster.
@@ -107,7 +108,7 @@ impl MasterContext {
     }
 }
 
-/// What a call does.
+/// The kind of access that a call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// A master greets the node, which obeys its epoch from then on. Its serial is not recorded: a starting master asks for the
@@ -119,7 +120,7 @@ pub enum Access {
     Write,
 }
 
-/// Why a call is not taken.
+/// The reason why a call is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
@@ -218,7 +219,7 @@ pub fn check(
     Ok(next)
 }
 
-/// Why the membership could not be read or kept.
+/// An error reading or storing the membership.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
@@ -239,7 +240,7 @@ pub enum MembershipError {
     },
 }
 
-/// Why a call can't go on.
+/// An error admitting a call.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AdmitError {

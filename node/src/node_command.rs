@@ -1,8 +1,8 @@
-//! Runs one command that an admin asked for: no shell, a cleared environment, a session of its own that is ended at the time
-//! limit, and an output of which the beginning is kept.
+//! Runs one command for an administrator: without a shell, with a cleared environment, in its own session that is
+//! killed at the timeout. The beginning of its output is returned.
 //!
-//! The output is a regular file, so that a process which is left behind holds nothing up; a daemon that starts knows by it
-//! what an earlier one left running, and ends that.
+//! The output goes to a regular file, so that a leftover process blocks nothing. A starting daemon uses the file to
+//! find and kill processes that a previous daemon left running.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ pub(crate) const COMMAND_LIMIT_MAX: Duration = Duration::from_secs(3600);
 const ARGUMENTS_MAX: usize = 1024;
 const ARGUMENTS_BYTES_MAX: usize = 128 * 1024;
 
-/// A command line that can be run.
+/// A validated command line.
 #[derive(Debug, Clone)]
 pub(crate) struct CommandLine(Vec<String>);
 
@@ -64,7 +64,7 @@ pub(crate) fn clean(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The command's output, deleted with this.
+/// The command's output file, deleted on drop.
 pub(crate) struct Output {
     path: PathBuf,
     file: File,

@@ -1,4 +1,4 @@
-//! One daemon at a time works on a host's node state.
+//! The lock that allows only one daemon at a time to use a host's node state.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::AgentError;
 /// Everybody may pass through the state directory on the way to the facts.
 const STATE_DIR_MODE: u32 = 0o755;
 
-/// Held while a daemon works on a host's node state. To be taken before anything else: a daemon that opens a journal
+/// The lock that a daemon holds on a host's node state. To be taken before anything else: a daemon that opens a journal
 /// ends what an earlier one left running.
 #[derive(Debug)]
 pub struct NodeLock(#[expect(dead_code, reason = "the lock lasts as long as this value")] FileLock);

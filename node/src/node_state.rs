@@ -1,4 +1,4 @@
-//! The node's state as the master hears of it: at once, at each change, and at least every 10 s.
+//! Streams the node's state to the master: immediately, on each change, and at least every 10 s.
 
 use std::{path::Path, sync::Arc, time::Duration};
 

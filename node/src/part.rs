@@ -1,5 +1,4 @@
-//! What a node daemon does beside being a node: a list of parts, each with its services, its calls and its share of the
-//! node's state.
+//! The pluggable parts of a node daemon, each with its own services, calls and share of the node's state.
 
 use std::{error::Error, sync::Arc};
 
@@ -12,7 +11,7 @@ use uuid::Uuid;
 
 use crate::{Agent, JobCalls};
 
-/// Why a part can't be opened, or can't do something.
+/// An error opening or using a part.
 pub type PartError = Box<dyn Error + Send + Sync>;
 
 /// A part that is being opened.

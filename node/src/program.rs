@@ -1,4 +1,4 @@
-//! The program around a node daemon: command line, log, runtime, signals, exit codes.
+//! The entry point of a node daemon: command line, logging, runtime, signals and exit codes.
 
 use std::{
     error::Error,

@@ -1,5 +1,5 @@
-//! Writes a file that an admin copies to this node: where it stands in the path, no link is followed, nothing of Muster's
-//! own is touched, and who reads the file sees the old or the new content.
+//! Writes a file that an administrator copies to this node. No symbolic link in the path is followed, Muster's own
+//! files are protected, and readers see either the old or the new content.
 
 use std::{
     fs,
@@ -39,7 +39,7 @@ const SCRIPT_ENTRIES_MAX: usize = 10_000;
 /// The permissions that a copy may have: no set-user-id and no set-group-id, which would give away this daemon's user.
 const MODE_MASK: u32 = 0o777;
 
-/// Why a file was not written.
+/// An error writing a copied file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum PutError {
@@ -67,7 +67,7 @@ pub(crate) enum PutError {
     File(#[from] FileError),
 }
 
-/// A file as it is to be.
+/// The path, attributes and content of a file to write.
 #[derive(Debug, Clone)]
 pub(crate) struct NewFile {
     pub(crate) path: FilePath,
@@ -79,7 +79,8 @@ pub(crate) struct NewFile {
 /// Names a file or directory whatever path leads to it: device and number.
 type Identity = (u64, u64);
 
-/// What copies may not touch, by what is there now, so that links and bind mounts make no difference.
+/// The paths that copies may not touch, identified by the files now there, so that links and bind mounts cannot bypass
+/// the check.
 #[derive(Debug, Default)]
 pub(crate) struct Protected {
     there: Vec<(PathBuf, Identity)>,

@@ -1,4 +1,4 @@
-//! Serves a node daemon: the unix socket always, the port while the node has a certificate.
+//! The listeners of a node daemon: the unix socket always, and the TCP port while the node has a certificate.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -26,7 +26,7 @@ const RUN_DIR_MODE: u32 = 0o755;
 /// Pause before the port is tried again that was not free.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
 
-/// Why a daemon does not serve.
+/// An error that prevents a daemon from serving.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {

@@ -1,4 +1,4 @@
-//! The text that lets a host ask to join: `muster1:<master's address>:<CA digest>:<secret>`, in one line.
+//! The join token, which lets a host request to join: `muster1:<master's address>:<CA digest>:<secret>`, on one line.
 
 use std::{fmt, net::SocketAddr, str::FromStr};
 
@@ -11,7 +11,7 @@ const VERSION: u32 = 1;
 /// The longest secret, in characters; a token has 32.
 const SECRET_CHARS_MAX: usize = 128;
 
-/// A token, taken apart.
+/// A parsed join token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     /// The master's address.
@@ -21,7 +21,7 @@ pub struct Token {
     secret: String,
 }
 
-/// A text is no token.
+/// An invalid join token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("invalid join token (expected the single line that `gnt-node token create` printed): {0}")]

@@ -1,9 +1,9 @@
-//! Whom a node goes by: the master key that it obeys, and the CAs by which other nodes are known.
+//! A node's trust anchors: the master key, and the CAs that authenticate other nodes.
 
 use muster_proto::{transport::Fingerprint, v1};
 use tonic::Status;
 
-/// What a master tells a node of itself and of the cluster's CAs.
+/// The master key and the cluster's CAs, as a master sends them to a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
     /// The fingerprint of the master key.

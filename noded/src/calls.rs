@@ -1,7 +1,7 @@
-//! The calls of the node service: parsed from the wire, carried out by the backends.
+//! The calls of the node service: parsed from the wire and executed by the backends.
 //!
-//! Every call may come twice and is carried out again after a crash in the middle of it, so each must lead to the same
-//! state from whatever a broken attempt left (the traits in `hypervisor` and `storage` say how).
+//! Every call may arrive twice and is executed again after a crash in the middle of it, so each must reach the same
+//! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
 use std::{error::Error, time::Duration};
 
@@ -28,11 +28,11 @@ use crate::{
 /// The longest manifest: a message has 4 MiB.
 const MANIFEST_BYTES_MAX: usize = 1024 * 1024;
 
-/// How far a call is.
+/// The progress of a call.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeProgress(pub(crate) v1::Progress);
 
-/// A call's answer as the journal keeps it.
+/// A call's answer as stored in the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NodeAnswer {
@@ -43,10 +43,10 @@ pub(crate) enum NodeAnswer {
     },
 }
 
-/// The calls of the backends.
+/// The call registry of the backends.
 pub(crate) type NodeCalls = CallRegistry<NodeProgress, NodeAnswer>;
 
-/// What a call may need.
+/// The backends available to a call.
 pub(crate) struct Targets<'a> {
     pub(crate) hypervisors: &'a Hypervisors,
     pub(crate) oses: &'a Oses,

@@ -1,4 +1,4 @@
-//! Tells a backend that blocks in a call to give up.
+//! Cancellation of blocking backend calls.
 
 use std::{
     sync::{Arc, Condvar, Mutex, PoisonError},
@@ -13,7 +13,7 @@ pub(crate) const ENDED: &str = "canceled at the request of the master";
 /// How often one that waits otherwise looks: short for people, long for processors.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
 
-/// Whether a call is to end, for those that block. Cheap to clone; clones share everything.
+/// A cancellation token for blocking code. Cheap to clone; clones share everything.
 #[derive(Debug, Clone, Default)]
 pub struct Cancel(Arc<Shared>);
 
@@ -23,7 +23,7 @@ struct Shared {
     changed: Condvar,
 }
 
-/// The call was told to end.
+/// The error of a canceled call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cancelled;
 

@@ -1,7 +1,7 @@
-//! A guest's serial console as a stream: what is typed goes to the guest's socket, what the guest says comes from there.
+//! A guest's serial console as a stream: input goes to the guest's socket, and output comes from it.
 //!
-//! The socket serves one client, so there is one user at a time. Nothing is queued but what is on its way: a user who does
-//! not read holds the guest's output up, and QEMU drops what a full socket does not take.
+//! The socket serves one client, so there is one user at a time. Only data in transit is buffered: a user who does not
+//! read stalls the guest's output, and QEMU drops whatever does not fit into the socket.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Who sits at which guest's console: one user at a time.
+//! Tracks which guest consoles are in use, allowing one user per console.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +12,7 @@ use uuid::Uuid;
 #[derive(Debug, Default)]
 pub(crate) struct ConsoleSessions(Mutex<BTreeSet<Uuid>>);
 
-/// A user's place at a console; free again when this is dropped.
+/// A user's exclusive session on a console, released on drop.
 #[derive(Debug)]
 pub(crate) struct ConsoleSession {
     seats: Arc<ConsoleSessions>,

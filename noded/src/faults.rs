@@ -1,4 +1,4 @@
-//! Faults that tests and demonstrations inject: `faults.toml`, read at each call, in force while the file is there.
+//! Fault injection for tests and demonstrations: `faults.toml` is read at each call and applies while it exists.
 //!
 //! ```toml
 //! [guest_start]
@@ -39,7 +39,7 @@ struct FaultTable {
     delay_ms: u64,
 }
 
-/// What is to happen at a call before it is carried out.
+/// A fault to inject before a call is executed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Fault {
     /// The call waits this long first.
@@ -48,7 +48,7 @@ pub(crate) struct Fault {
     pub fail: Option<String>,
 }
 
-/// The file that says which calls fail.
+/// The file that lists the injected faults.
 #[derive(Debug, Clone)]
 pub(crate) struct Faults {
     path: PathBuf,

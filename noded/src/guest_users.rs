@@ -1,7 +1,7 @@
-//! As whom the programs of guests run: each guest is a user of its own, by a number for which no account is needed. It reaches
-//! the files that are handed to it, and no other guest's.
+//! The users that guest processes run as. Each guest has its own uid, which needs no account. It can access the files
+//! that are handed to it, and no other guest's.
 //!
-//! A daemon that is not root can't choose users: its guests run as its own.
+//! A daemon that is not root cannot switch users, so its guests run as the daemon's user.
 
 use std::{
     fs::{self, File, Permissions},
@@ -35,7 +35,7 @@ const DISKS_MODE: u32 = 0o711;
 /// How long the files of a guest with small disks may get: it has logs, too.
 const FILE_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
-/// Why a guest's user can't have what it needs.
+/// An error giving a guest's user the access that it needs.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GuestUserError {
@@ -64,7 +64,7 @@ pub struct GuestUsers {
     own: Vec<PathBuf>,
 }
 
-/// A program that works for a guest.
+/// A program that runs on behalf of a guest.
 pub(crate) struct GuestProgram<'a> {
     pub(crate) name: &'static str,
     pub(crate) arguments: &'a [String],

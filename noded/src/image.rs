@@ -1,4 +1,4 @@
-//! Disk images as streams of their data, holes left out: reading from and writing to sparse files.
+//! Reads and writes sparse disk images as streams of data that omit the holes.
 
 use std::{fs::File, io, ops::ControlFlow, os::unix::fs::FileExt};
 
@@ -62,7 +62,7 @@ pub(crate) fn bytes_u64(size: usize) -> u64 {
     u64::try_from(size).expect("usize fits into u64 on all our platforms")
 }
 
-/// Why an image could not be written.
+/// An error writing an image.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ImageError {
@@ -80,7 +80,7 @@ pub(crate) enum ImageError {
     Write(#[source] io::Error),
 }
 
-/// Writes one image from its pieces in order; holes stay holes.
+/// A writer that assembles one image from its pieces in order, preserving holes.
 #[derive(Debug)]
 pub(crate) struct ImageWriter {
     file: File,
@@ -89,12 +89,14 @@ pub(crate) struct ImageWriter {
     written: u64,
 }
 
+/// The result of writing an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Written {
     /// Bytes of data, holes not counted.
     pub bytes: u64,
 }
 
+/// The kind of file that an image is written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A disk of so many bytes: it keeps its length, the image must fit.

@@ -1,7 +1,7 @@
-//! One call of a job at a time: a later call, an undo above all, waits until the one that is carried out has ended.
+//! Serialises the calls of each job: a later call, especially an undo, waits until the running one has finished.
 //!
-//! A master that lost its connection, or was restarted too often, undoes a step whose call may still be going here.
-//! Side by side the undo could end before the step, and what the step makes would stay.
+//! A master that lost its connection, or was restarted too often, undoes a step whose call may still be running here.
+//! If both ran concurrently, the undo could finish first, and whatever the step creates would remain.
 
 use std::{
     collections::HashMap,
@@ -11,10 +11,10 @@ use std::{
 use muster_host::lock;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-/// The turn of a call; the next one's begins when this is dropped.
+/// A call's lock on its job, released to the next call on drop.
 pub(crate) type JobLock = OwnedMutexGuard<()>;
 
-/// The queues of all jobs that have calls here; one is forgotten with its last call.
+/// The lock queues of all jobs with calls on this node; a queue is removed with its last call.
 #[derive(Debug, Default)]
 pub(crate) struct JobLocks(Mutex<HashMap<u64, Weak<AsyncMutex<()>>>>);
 

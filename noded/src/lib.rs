@@ -1,5 +1,5 @@
-//! Guests on a node: backends for hypervisor and storage behind small traits, OS definitions, and the service that calls them.
-//! A node daemon has this as its part [`GUESTS`].
+//! Runs guests on a node: hypervisor and storage backends behind small traits, OS definitions, and the service that
+//! calls them. A node daemon includes this crate as its part [`GUESTS`].
 
 mod calls;
 mod cancel;

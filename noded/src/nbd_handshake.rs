@@ -1,7 +1,7 @@
-//! Probes an NBD server by its greeting.
+//! Probes an NBD server by its handshake.
 //!
-//! QEMU counts connections before TLS and accepts no more at its limit. So a server that does not greet either hangs or is
-//! saturated by idle connections, in which case it still serves the clients that it has.
+//! QEMU counts connections before TLS and accepts no more at its limit. A server that sends no handshake is therefore
+//! either hung or saturated by idle connections, in which case it still serves its existing clients.
 
 use std::{net::SocketAddr, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What a node runs guests with: hypervisors, disks, exports, OS definitions.
+//! The backends with which a node runs guests: hypervisors, disks, exports and OS definitions.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -19,7 +19,7 @@ use crate::{
     transfers::Transfers,
 };
 
-/// Why a node has no backends.
+/// An error opening a node's backends.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {

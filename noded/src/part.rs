@@ -1,4 +1,4 @@
-//! The part of a node daemon that runs guests: what it reports, and how it is joined to the daemon.
+//! The part of a node daemon that runs guests: its state reports and its wiring into the daemon.
 
 use std::{future::ready, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! What a program writes for as long as it runs: kept small, and its end told in errors, since what a program said last is
-//! mostly why it failed.
+//! The logs of long-running programs: limits their size and quotes their tail in errors, since the last output usually
+//! explains a failure.
 
 use std::{
     fs::{self, File},

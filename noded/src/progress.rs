@@ -1,8 +1,8 @@
-//! How far a call is that takes long, in words and percent.
+//! Progress reports of long calls, as text and a percentage.
 
 use std::time::{Duration, Instant};
 
-/// How far a call is.
+/// The progress of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     /// In a few words, with the rate where something is copied.
@@ -11,7 +11,7 @@ pub struct Progress {
     pub percent: Option<u32>,
 }
 
-/// Hears how far a call is, as often as it changes.
+/// A callback that receives each change of a call's progress.
 pub type ProgressFn<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// Bytes in a MiB.
@@ -33,7 +33,7 @@ pub(crate) fn copied(done: u64, total: u64, bytes_per_second: u64) -> Progress {
 /// Between two reports of a copy.
 const TELL_PERIOD: Duration = Duration::from_millis(500);
 
-/// Tells how far a copy is, now and then.
+/// A periodic reporter of the progress of a copy.
 pub(crate) struct CopyProgress<'a> {
     tell: ProgressFn<'a>,
     total: u64,

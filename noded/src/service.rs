@@ -40,7 +40,7 @@ const PIECES_WAITING_MAX: usize = 4;
 /// A sender of an image that says nothing for so long is gone. (Its source may have to read much before it finds data.)
 const PIECE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Serves a node's backends.
+/// The implementation of the node service.
 pub(crate) struct NodeGrpc {
     agent: Arc<Agent>,
     node: Arc<Node>,

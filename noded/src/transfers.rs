@@ -1,6 +1,6 @@
-//! Images on their way to or from this node, by job, so that a job's end ends them.
+//! Tracks image transfers to and from this node by job, so that they are canceled when their job ends.
 //!
-//! They are no journaled calls: a transfer that broke off is made again from its start.
+//! They are not journaled calls: an interrupted transfer is restarted from the beginning.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +23,7 @@ const ENDED_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The job of a transfer whose master does not name one.
 const NO_JOB: u64 = 0;
 
-/// All transfers that go on.
+/// All active transfers.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     going: Mutex<TransferTable>,
@@ -36,7 +36,7 @@ struct TransferTable {
     transfers: BTreeMap<u64, (u64, CancellationToken)>,
 }
 
-/// A transfer that goes on until this is dropped.
+/// A transfer that is active until dropped.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     transfers: Arc<Transfers>,

@@ -1,4 +1,4 @@
-//! What is wrong with a set: as its list says it before it is used, and on disk while it is.
+//! Checks of a hook set: of its file list before activation, and of the files on disk while it is in use.
 
 use std::{
     ffi::OsStr,
@@ -23,7 +23,7 @@ const CHANGED_MAX: usize = 100;
 const ANY_EXECUTE: u32 = 0o111;
 const MODE_BITS: u32 = 0o7777;
 
-/// The set in use, and what of it is not as in its list.
+/// The hook set in use, and how it differs from its file list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CheckedSet {
     /// `None` where there is none.

@@ -1,4 +1,5 @@
-//! The turn to change a node's sets: whatever becomes of who had it, what it left behind is removed before the next one.
+//! The lock for changing a node's hook sets. However its holder ends, its leftovers are removed before the next one
+//! gets the lock.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use tokio::{
 
 use super::HookSets;
 
-/// Held by a session and by the threads that work for it: its caller may go away in the middle.
+/// The lock on the hook sets, shared by a session and its worker threads because the caller may disconnect at any time.
 pub(crate) struct SetLock {
     sets: Arc<HookSets>,
     /// What is tried; its files stay until the next one ends, should it come again.

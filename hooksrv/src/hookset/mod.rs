@@ -1,14 +1,14 @@
-//! The cluster's own hook set on a node: kept, put together, checked, and used from one moment on.
+//! The cluster's hook set on a node: storage, assembly, checks and atomic activation.
 //!
 //! ```text
 //! node/hooks/files, lists    contents and lists (HookStore)
-//! node/hooks/sets/NAME       a set, put together; NAME is its digest, with a number behind it when it was made again
+//! node/hooks/sets/NAME       an assembled set; NAME is its digest, with a numeric suffix if it was rebuilt
 //! node/hooks/current         a link to the set that runs use, replaced by one rename
-//! node/hooks/previous        a link to the one before
+//! node/hooks/previous        a link to the previous set
 //! ```
 //!
-//! A run looks once where `current` leads, and holds a shared lock on that directory for as long as it goes on, its
-//! supervisor too. A set that neither link leads to is removed when nobody holds it.
+//! A run resolves `current` once, and it and its supervisor hold a shared lock on that directory until the run
+//! finishes. A set that neither link points to is removed once it is unlocked.
 
 mod check;
 mod lock;

@@ -1,4 +1,4 @@
-//! The sets of a node on disk. All functions block.
+//! A node's hook sets on disk. All functions block.
 
 use std::{
     collections::BTreeSet,
@@ -30,14 +30,14 @@ const DIRECTORY_MODE: u32 = 0o755;
 /// Between looking where `current` leads and taking its lock the set may be replaced and removed. Not that often.
 const USE_TRIES: u32 = 20;
 
-/// A set, put together.
+/// A hook set assembled in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AssembledSet {
     pub(crate) digest: Digest,
     pub(crate) path: PathBuf,
 }
 
-/// A set that a run uses: it stays for as long as this is held.
+/// A guard that prevents the removal of a hook set while a run uses it.
 #[derive(Debug)]
 pub(crate) struct SetInUse {
     path: PathBuf,
@@ -64,7 +64,7 @@ impl SetInUse {
     }
 }
 
-/// The sets of a node.
+/// The hook sets of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct HookSets {
     store: HookStore,

@@ -1,10 +1,10 @@
-//! One script of a directory, for a run that an admin asks for.
+//! Selects a single script of a directory, for a run that an administrator requests.
 
 use muster_core::{hooks::SkipReason, names::nearest};
 
 use super::Plan;
 
-/// Why one script of a directory can't be run.
+/// The reason why a requested script cannot be run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ScriptUnavailable {
     /// There is none of that name.

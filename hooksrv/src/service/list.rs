@@ -1,4 +1,4 @@
-//! `ListHooks`: this node's hook directories, with what would run and what is wrong.
+//! `ListHooks`: this node's hook directories, with the scripts that would run and any problems.
 
 use muster_host::{
     error_chain,

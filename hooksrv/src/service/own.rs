@@ -1,4 +1,5 @@
-//! Directories that the node daemon runs by itself. Nobody waits for what their scripts say: it is logged.
+//! Hook directories that the node daemon runs on its own initiative. No caller waits for their results, so they are
+//! logged.
 
 use std::sync::Arc;
 

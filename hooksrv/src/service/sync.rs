@@ -1,5 +1,5 @@
-//! One sync of this node: the list comes, the node says what it lacks, that comes, the set is put together, checked,
-//! shown to `hooks-sync-pre.d` of the set before, and used.
+//! One hook sync on this node: it receives the file list, requests and receives the missing files, assembles and checks
+//! the set, runs `hooks-sync-pre.d` of the previous set on it, and activates it.
 
 use std::{
     collections::BTreeSet,
@@ -53,7 +53,7 @@ const JOB_FIRST: u64 = 1 << 63;
 /// Characters of a script's output that are told.
 const OUTPUT_CHARS_TOLD: usize = 2000;
 
-/// Syncs of this node: one at a time.
+/// The hook sync sessions of this node, one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct SetSessions {
     turn: Arc<tokio::sync::Mutex<()>>,

@@ -1,4 +1,4 @@
-//! How a daemon follows a supervisor: reads its report as it grows, tells it to end, sees its death.
+//! Monitors a supervisor from the daemon: reads its report as it grows, requests termination, and detects its exit.
 
 use std::fs::File;
 use std::io;
@@ -58,7 +58,7 @@ impl Supervisor {
     }
 }
 
-/// What a report says so far.
+/// The content of a report so far.
 #[derive(Debug, Default)]
 pub(super) struct RunReport {
     /// A script may have been started.

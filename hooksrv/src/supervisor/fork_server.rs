@@ -1,8 +1,8 @@
-//! Starts supervisors quickly: a process of the daemon's program, with one thread and little memory, forks each of them. It ends with
-//! the daemon; the supervisors go on.
+//! The fork server, which starts supervisors quickly: a small single-threaded process of the daemon's executable that
+//! forks each of them. It exits with the daemon; the supervisors keep running.
 //!
-//! An order is one message on a socket: the run's directory, and with it two descriptors, the request and what wakes the
-//! daemon. The answer is a descriptor of the supervisor's process.
+//! A request is one message on a socket: the run's directory with two file descriptors, one for the run's request and
+//! one that wakes the daemon. The reply is a pidfd of the supervisor.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -40,7 +40,7 @@ pub(super) const PLACE_FOR_DIRECTORY: &str = match std::str::from_utf8(&[b' '; 3
     Err(_) => panic!("blanks are text"),
 };
 
-/// The daemon's side.
+/// The daemon's handle to the fork server.
 #[derive(Debug)]
 pub(super) struct ForkServer {
     program: SupervisorProgram,

@@ -1,4 +1,5 @@
-//! The daemon's side: starts supervisors, finds those of an earlier daemon, ends what they left.
+//! Supervisor management in the daemon: starts supervisors, finds those of a previous daemon, and kills their leftover
+//! processes.
 
 use std::fs::File;
 use std::path::Path;
@@ -24,7 +25,7 @@ use crate::{
 /// A supervisor that reported the end of its run has nothing to do any more.
 const EXIT_MAX: Duration = Duration::from_secs(30);
 
-/// The calls of hook runs.
+/// The call registry for hook runs.
 pub type HookCalls = CallRegistry<ScriptResult, HookResult>;
 
 /// The supervisors of a node's hook runs.

@@ -1,23 +1,23 @@
 //! Supervisors: one small process for each hook run, so that scripts, their limits and their results outlive the daemon.
 //!
 //! ```text
-//! daemon: journals the call, makes the run's directory, starts the supervisor with the request
-//! supervisor: takes the report's lock; reports begun, started, ended, ..., done; ends
+//! daemon: journals the call, creates the run's directory, starts the supervisor with the request
+//! supervisor: takes the report's lock; reports begun, started, ended, ..., done; exits
 //! daemon: reads the report as it grows, journals the answer, removes the report: the scripts' output stays
 //! ```
 //!
-//! A supervisor runs while it holds the lock of its report: the kernel drops it with the process and names its holder,
-//! so a daemon that starts needs no record of it, and it makes no difference at which moment the earlier one died. It
-//! finds a whole report (the answer), a held lock (the run goes on and is followed), or neither: then it removes the
-//! report, so that a supervisor which was started and did not come to the lock yet has nothing to run, ends what
-//! is left of the scripts, and says that the call is lost.
+//! A supervisor holds the lock on its report while it runs. The kernel releases the lock when the process exits and
+//! identifies its holder, so a starting daemon needs no record of supervisors, no matter when the previous daemon died.
+//! It finds a complete report (the answer), a held lock (the run is in progress and is monitored), or neither. In the
+//! last case it removes the report, so that a supervisor that was started but has not yet taken the lock has nothing to
+//! run, kills any remaining script processes, and reports the call as lost.
 //!
-//! A supervisor adopts what its scripts leave without a parent. So all that is below it belongs to the script that runs, and is
-//! ended with it (X8). When a script has ended and left something behind (X7), another supervisor runs the others, and the first
-//! one waits for it.
+//! A supervisor adopts the orphans of its scripts. All its descendants therefore belong to the running script and are
+//! killed with it (X8). When a script exits and leaves processes behind (X7), a second supervisor runs the remaining
+//! scripts, and the first waits for it.
 //!
-//! The daemon asks a supervisor by SIGUSR1 to end its run and report that. Any other signal that ends processes (a machine
-//! going down) ends the scripts too, but leaves no answer: nobody decided that the run should fail.
+//! The daemon sends SIGUSR1 to make a supervisor terminate its run and report that. Any other terminating signal (as at
+//! a host shutdown) also kills the scripts but leaves no answer, because nobody decided that the run should fail.
 
 mod follow;
 mod fork_server;

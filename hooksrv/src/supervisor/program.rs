@@ -1,4 +1,4 @@
-//! The supervisor's process: runs one plan, reports, ends.
+//! The supervisor process: runs one plan, writes its report, and exits.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -169,7 +169,7 @@ impl Orders {
     }
 }
 
-/// Reports a run as it goes on, and ends it where that is not possible: nobody could learn of its result.
+/// An observer that reports a run's progress, and terminates the run if it cannot, since the result would be lost.
 pub(super) struct Reporter {
     report: Mutex<Reporting>,
     cancel: CancellationToken,

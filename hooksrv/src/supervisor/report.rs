@@ -1,4 +1,4 @@
-//! What a supervisor tells of its run: records, one a line, in one file that only grows. A line without its end does not count.
+//! A supervisor's report: an append-only file with one record per line. An unterminated line is ignored.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -31,7 +31,7 @@ pub(super) enum Record {
     },
 }
 
-/// The supervisor's end.
+/// The supervisor's writer of a report.
 #[derive(Debug)]
 pub(super) struct ReportWriter {
     path: PathBuf,
@@ -78,7 +78,7 @@ impl ReportWriter {
     }
 }
 
-/// The daemon's end: gives each record once.
+/// The daemon's reader of a report, which returns each record once.
 #[derive(Debug)]
 pub(super) struct ReportReader<F> {
     path: PathBuf,

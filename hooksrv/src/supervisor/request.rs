@@ -1,4 +1,4 @@
-//! What a supervisor is asked to do, and how it is started with that.
+//! A supervisor's request, and how a supervisor is started with it.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
@@ -22,7 +22,7 @@ pub(super) const ARGUMENT: &str = "hook-keeper";
 /// The program of this process, also where an upgrade has replaced its file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 
-/// How a supervisor is started: a program, and arguments before the directory.
+/// The command that starts a supervisor: a program, and the arguments before the directory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SupervisorProgram {
     pub path: PathBuf,
@@ -61,7 +61,8 @@ impl SupervisorProgram {
     }
 }
 
-/// What a supervisor is to do; its standard input. It holds the scripts' environment and so is never in a file of the disk.
+/// The request that a supervisor reads from its standard input. It holds the scripts' environment and so is never in a
+/// file of the disk.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SupervisorRequest {
     pub(super) version: u32,

@@ -1,4 +1,5 @@
-//! A run's directory: the output of its scripts, and while it goes on its report, by whose lock one sees who has the run.
+//! A run's directory: the output of its scripts and, while the run is in progress, its report, whose lock identifies
+//! the run's owner.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -16,7 +17,7 @@ use rustix::process::{Flock, FlockType, PidfdFlags, fcntl_getlk, pidfd_open};
 const LOOK_MAX: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// Why a run could not be kept.
+/// An error supervising a run.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SupervisorError {
@@ -55,7 +56,7 @@ pub(super) struct RunDir {
 #[derive(Debug)]
 pub(super) struct LockedReport(pub(super) File);
 
-/// Who has a run.
+/// The owner of a run.
 #[derive(Debug)]
 pub(super) enum RunOwner {
     /// It has no report: it never began, or was answered or given up.

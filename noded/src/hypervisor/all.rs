@@ -1,4 +1,5 @@
-//! All hypervisors of a node: a start says which is meant, all else goes to the one that knows the guest.
+//! Dispatch to a node's hypervisors: a start names its hypervisor, and every other call goes to the one that has the
+//! guest.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -7,7 +8,7 @@ use uuid::Uuid;
 use super::{GuestReport, Hypervisor, HypervisorError, HypervisorKind, Mirrors, fake::Fake, qemu::Qemu};
 use crate::{guest_users::GuestUsers, storage::DiskStores};
 
-/// Where hypervisors keep their own files.
+/// The directories in which hypervisors store their files.
 #[derive(Debug, Clone)]
 pub struct HypervisorPaths {
     /// What must survive a restart.

@@ -1,8 +1,8 @@
-//! A hypervisor whose guests are state files: everything but the computing, for tests and demonstrations.
+//! A fake hypervisor for tests and demonstrations, whose guests are state files and execute nothing.
 //!
-//! `guests/<uuid>.json` says that a guest runs; it survives a restart of the daemon, as a real guest does. A guest that
-//! was stopped has no file. Writing `"state": "stopped"` into one makes a guest that ended by itself, `"shutdown_ms": 5000`
-//! one that needs so long to shut down.
+//! `guests/<uuid>.json` marks a guest as running, and survives a restart of the daemon as a real guest does. A stopped
+//! guest has no file. Writing `"state": "stopped"` into the file simulates a guest that exited by itself, and
+//! `"shutdown_ms": 5000` one that takes that long to shut down.
 
 use std::{
     fs, io,
@@ -57,6 +57,7 @@ impl FileState {
     }
 }
 
+/// The fake hypervisor.
 pub(super) struct Fake {
     folder: PathBuf,
     disks: DiskStores,

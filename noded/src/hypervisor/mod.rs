@@ -1,9 +1,10 @@
-//! Running guests: the trait that every hypervisor implements, and [`Hypervisors`], which knows them all.
+//! The trait that every hypervisor implements, and [`Hypervisors`], which dispatches to them.
 //!
-//! To add one: a file or folder here that implements [`Hypervisor`], and a variant of [`HypervisorKind`] in `core`. The compiler
-//! then names the matches that must know of it: what its guests can do ([`HypervisorKind::migrates_live`] and the others
-//! there), and its field in [`Hypervisors`]. By hand follow the variant's place in [`HypervisorKind::ALL`], what a host that
-//! lacks its programs is told (`NodeFacts::lacks`), and the words of `gnt-cluster init --hypervisor`.
+//! To add a hypervisor, add a file or directory here that implements [`Hypervisor`], and a variant of
+//! [`HypervisorKind`] in `core`. The compiler then points to the matches to extend: its guests' capabilities
+//! ([`HypervisorKind::migrates_live`] and its neighbours) and its field in [`Hypervisors`]. Update by hand
+//! [`HypervisorKind::ALL`], the message for a host that lacks its programs (`NodeFacts::lacks`), and the help of
+//! `gnt-cluster init --hypervisor`.
 
 mod all;
 mod fake;
@@ -27,7 +28,7 @@ use crate::{
     storage::StorageError,
 };
 
-/// A guest as it is to be started.
+/// The specification of a guest to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestSpec {
     /// What the master says of it.
@@ -38,7 +39,7 @@ pub struct GuestSpec {
     pub paused: bool,
 }
 
-/// A kernel that is on the host.
+/// A kernel on the host to boot from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Boot {
     pub kernel: PathBuf,
@@ -47,6 +48,7 @@ pub struct Boot {
     pub append: String,
 }
 
+/// The run state of a guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunState {
     Running,
@@ -60,7 +62,7 @@ pub enum RunState {
     Stopped,
 }
 
-/// A guest that the hypervisor knows.
+/// A hypervisor's report of one guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestReport {
     pub instance: Uuid,
@@ -86,7 +88,7 @@ impl GuestReport {
     }
 }
 
-/// Why a hypervisor did not do what was asked.
+/// An error of a hypervisor operation.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HypervisorError {
@@ -172,8 +174,8 @@ pub enum HypervisorError {
     Cancelled(Uuid),
 }
 
-/// Starts and stops guests. Calls block; several may come at once, but never two for one guest. One that waits for a
-/// guest gives up as soon as it is cancelled, and leaves the guest in whatever state it is.
+/// A backend that starts and stops guests. Calls block; several may come at once, but never two for one guest. One that
+/// waits for a guest gives up as soon as it is cancelled, and leaves the guest in whatever state it is.
 pub trait Hypervisor: Send + Sync {
     /// Which one it is.
     fn kind(&self) -> HypervisorKind;
@@ -217,7 +219,7 @@ pub trait Hypervisor: Send + Sync {
     fn mirrors(&self) -> Option<&dyn Mirrors>;
 }
 
-/// Gives access to guests' serial consoles.
+/// The capability to access guests' serial consoles.
 pub trait Consoles {
     /// The socket of a guest's console; it serves one client at a time, and ends when the guest does.
     ///
@@ -226,7 +228,7 @@ pub trait Consoles {
     fn console(&self, instance: Uuid) -> Result<PathBuf, HypervisorError>;
 }
 
-/// Where a guest is sent.
+/// The target of a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Destination {
     /// The node's name, as its certificate says it.
@@ -238,8 +240,8 @@ pub struct Destination {
     pub sees_disks: bool,
 }
 
-/// Moves guests between hosts, and copies their disks, while they run. Calls block, as those of [`Hypervisor`]; never two
-/// at once for one guest.
+/// The capability to migrate running guests between hosts and to copy their disks. Calls block, as those of
+/// [`Hypervisor`]; never two at once for one guest.
 ///
 /// ```text
 /// source       runs --send--> runs, is copied --> stopped, mirrors ended --finish--> gone
@@ -287,7 +289,7 @@ pub trait LiveMigration {
     ) -> Result<(), HypervisorError>;
 }
 
-/// Copies that are to follow a guest's disks.
+/// The replicas to which a guest's disks are to be mirrored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorTarget {
     /// The name of the node that serves them.
@@ -300,6 +302,7 @@ pub struct MirrorTarget {
     pub wait: bool,
 }
 
+/// The mirror status of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorReport {
     pub copy: Uuid,
@@ -310,7 +313,7 @@ pub struct MirrorReport {
     pub total_bytes: u64,
 }
 
-/// Makes copies on other nodes follow guests' disks, and knows afterwards which are the same.
+/// The capability to mirror guests' disks to replicas on other nodes, and to track which replicas are in sync.
 pub trait Mirrors {
     /// The copies as ready, if all are known to be the same as their disks: of a guest that is down, those whose mirrors
     /// were in sync when it ended in good order, or that somebody vouched for; of one that is up, those in sync.

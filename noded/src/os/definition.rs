@@ -1,4 +1,4 @@
-//! What a definition's directory says, and whether it is whole.
+//! Reads and validates the directory of an OS definition.
 
 use std::{
     collections::BTreeSet,
@@ -21,6 +21,7 @@ const VERSIONS_SERVED: [u32; 4] = [20, 15, 10, 5];
 /// What every definition of this form has.
 const SCRIPTS: [&str; 4] = ["create", "import", "export", "rename"];
 
+/// A validated OS definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Definition {
     /// Executables do the work.
@@ -29,6 +30,7 @@ pub(super) enum Definition {
     Image(Image),
 }
 
+/// An OS definition that consists of scripts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Scripts {
     pub(super) folder: PathBuf,
@@ -36,7 +38,7 @@ pub(super) struct Scripts {
     pub(super) version: u32,
 }
 
-/// What `os.toml` names, each from the root.
+/// The image and kernel that `os.toml` names, as absolute paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Image {
     /// Becomes the content of the first disk.
@@ -44,7 +46,7 @@ pub(super) struct Image {
     pub(super) boot: Option<Boot>,
 }
 
-/// Why a definition is not valid.
+/// The reason why an OS definition is invalid.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum Problem {

@@ -1,10 +1,11 @@
-//! The environment of a definition's scripts, by a pure function. The names are those of Ganeti's OS interface, since
-//! existing definitions read them.
+//! A pure function that builds the environment of an OS definition's scripts. The names are those of Ganeti's OS
+//! interface, because existing definitions read them.
 
 use muster_core::{calls::Guest, hypervisor::NicMode};
 
 use crate::storage::DiskAddress;
 
+/// The operation for which a script is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose<'a> {
     /// A system is to be installed.

@@ -1,4 +1,4 @@
-//! Puts a system onto an instance's disks, and tells it of another name.
+//! Installs an operating system on an instance's disks, and updates it when the instance is renamed.
 
 use std::{fs::File, ops::ControlFlow, path::Path};
 

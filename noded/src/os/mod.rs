@@ -1,7 +1,8 @@
-//! OS definitions: directories below `os_dir` that say how a system comes onto an instance's disks and how it boots.
+//! OS definitions: directories below `os_dir` that define how an operating system is installed on an instance's disks
+//! and how it boots.
 //!
-//! Two kinds: executables (`create` and others, the interface of Ganeti's OS definitions, so that existing ones work), and
-//! `os.toml`, which names a disk image and a kernel.
+//! There are two kinds: executables (`create` and others, following Ganeti's OS interface so that existing definitions
+//! work), and `os.toml`, which names a disk image and a kernel.
 
 mod definition;
 mod environment;
@@ -34,7 +35,7 @@ pub(crate) struct Oses {
     runtime: Handle,
 }
 
-/// A definition as it is told.
+/// An OS definition as reported to the master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OsReport {
     pub(crate) name: String,
@@ -45,7 +46,7 @@ pub(crate) struct OsReport {
     pub(crate) problem: Option<String>,
 }
 
-/// Why an OS definition could not be used.
+/// An error using an OS definition.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum OsError {

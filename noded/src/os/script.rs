@@ -1,4 +1,5 @@
-//! Runs a definition's script. It has no limit of time, since nobody knows what a system needs; it ends with its call.
+//! Runs a script of an OS definition. There is no timeout, because an installation may take any time; the script is
+//! killed when its call is canceled.
 
 use std::{fs, fs::File, path::Path};
 

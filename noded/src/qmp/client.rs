@@ -1,4 +1,5 @@
-//! The connection: one task reads, whoever asks writes, answers find their way back by their ids.
+//! The QMP connection: one task reads, each caller writes its own commands, and responses are matched to commands by
+//! id.
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +33,7 @@ const EVENT_BYTES_MAX: usize = 64 * 1024;
 /// The longest line: a listing of all block nodes has some tens of KiB.
 const LINE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// A connection to a QEMU; ended when it is dropped.
+/// A connection to a QEMU process, closed on drop.
 pub struct Qmp {
     writer: tokio::sync::Mutex<OwnedWriteHalf>,
     shared: Arc<Shared>,

@@ -1,7 +1,8 @@
 //! A small client of QEMU's machine protocol (QMP), for guests and for storage daemons.
 //!
-//! One connection a socket: QEMU serves one client at a time. Commands go out with an id and may be answered in any order;
-//! out-of-band ones overtake those that wait. Fields that are not known are ignored, so that every version will do.
+//! There is one connection per socket, because QEMU serves one client at a time. Commands carry an id and may be
+//! answered in any order; out-of-band commands overtake queued ones. Unknown fields are ignored, so that every QEMU
+//! version works.
 
 mod client;
 pub(crate) mod objects;
@@ -20,7 +21,7 @@ pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How long an ordinary command may take: QEMU answers within milliseconds, unless its main loop hangs.
 pub const COMMAND_LIMIT: Duration = Duration::from_secs(10);
 
-/// Why QMP did not do what was asked.
+/// An error of a QMP connection or command.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum QmpError {

@@ -1,4 +1,4 @@
-//! What QEMU's programs are told of disks and of other nodes, on command lines as well as by QMP.
+//! The descriptions of disks and of other nodes that QEMU's programs receive, on command lines and through QMP.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ pub(crate) fn disk(name: &str, address: &DiskAddress) -> Value {
     }
 }
 
-/// Which end of a connection this is.
+/// The side of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Client,

@@ -1,8 +1,9 @@
-//! Lines of the protocol: what goes out, and what comes in.
+//! The QMP wire format: outgoing and incoming lines.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// A QMP command.
 #[derive(Debug, Serialize)]
 pub(super) struct Request<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,7 +22,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Something that happened in a QEMU.
+/// An asynchronous QMP event.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub struct Event {
     /// For example `SHUTDOWN`.
@@ -31,18 +32,21 @@ pub struct Event {
     pub data: Value,
 }
 
+/// The first line that a QMP server sends.
 #[derive(Debug, Deserialize)]
 pub(super) struct Greeting {
     #[serde(rename = "QMP")]
     pub(super) qmp: Hello,
 }
 
+/// The capabilities that a QMP server announces.
 #[derive(Debug, Deserialize)]
 pub(super) struct Hello {
     #[serde(default)]
     pub(super) capabilities: Vec<String>,
 }
 
+/// A QMP error response.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub(super) struct Failure {
     #[serde(default)]
@@ -51,7 +55,7 @@ pub(super) struct Failure {
     pub(super) description: String,
 }
 
-/// A line after the greeting.
+/// A line received after the handshake.
 #[derive(Debug, PartialEq)]
 pub(super) enum Line {
     Event(Event),

@@ -1,4 +1,4 @@
-//! The command line of a storage daemon: a pure function.
+//! A pure function that builds the command line of a storage daemon.
 
 use std::{net::IpAddr, os::fd::RawFd, path::Path};
 
@@ -16,6 +16,7 @@ const CONNECTIONS_MAX: u32 = 900;
 /// The export's name on the control socket.
 pub(super) const EXPORT_ID: &str = "copy";
 
+/// The NBD export of one replica.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Export<'a> {
     pub(super) copy: Uuid,

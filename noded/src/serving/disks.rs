@@ -1,4 +1,4 @@
-//! The node's disks, none of which is served while something else changes it.
+//! A disk store wrapper that ensures that no disk is served while something else modifies it.
 
 use std::{fs::File, sync::Arc};
 
@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::Serving;
 use crate::storage::{DiskAddress, DiskReport, DiskStore, Listing, Space, StorageError};
 
-/// Disks of another store; one that is removed, resized or written to is not served any more.
+/// A wrapper around a disk store that stops serving a disk when it is removed, resized or written to.
 pub(crate) struct UnservedDisks {
     disks: Arc<dyn DiskStore>,
     serving: Arc<Serving>,

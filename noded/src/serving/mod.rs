@@ -1,5 +1,5 @@
-//! Serving copies to the nodes that mirror disks to them: for each copy a storage daemon of QEMU, which outlives this
-//! daemon and is found again, and lets one peer in, by the name in its certificate.
+//! Serves replicas to the nodes that mirror disks to them. Each replica has a QEMU storage daemon, which outlives this
+//! daemon and is found again after a restart, and which admits one peer, identified by the name in its certificate.
 
 mod argv;
 mod disks;
@@ -56,7 +56,7 @@ const CUT_PERIOD: Duration = Duration::from_secs(10);
 /// Bytes in a MiB.
 const MIB: u64 = 1024 * 1024;
 
-/// Why a copy is not served.
+/// An error serving a replica.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServingError {
@@ -109,7 +109,7 @@ struct Files {
     control: PathBuf,
 }
 
-/// All copies that this node serves. Calls block.
+/// All replicas that this node serves. Calls block.
 pub(crate) struct Serving {
     state: PathBuf,
     run: PathBuf,

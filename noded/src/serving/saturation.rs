@@ -1,7 +1,7 @@
 //! Decides whether a running storage daemon can be offered to its peer again.
 //!
-//! QEMU can't drop single connections. A daemon that is saturated by idle ones is replaced, on another port, unless a mirror
-//! is connected to it.
+//! QEMU cannot drop individual connections. A daemon that is saturated by idle ones is replaced, on another port,
+//! unless a mirror is connected to it.
 
 use std::{net::SocketAddr, path::Path};
 

@@ -1,10 +1,11 @@
-//! Disks and exports: the traits that every storage implements, and [`DiskStores`], which knows all that keep disks.
+//! The traits that every storage backend implements for disks and exports, and [`DiskStores`], which dispatches to the
+//! disk stores.
 //!
-//! To add one for disks: a folder here that implements [`DiskStore`], a field of [`DiskStores`], and a variant of
-//! [`DiskTemplate`] by which operators choose it. The compiler then names the matches that must know of the template: here,
-//! and in `core` what its instances can do. A store whose disks are no files adds a variant of [`DiskAddress`], and the
-//! compiler names what turns it into a disk of QEMU's and tells it to OS definitions; copying whole images
-//! (`crate::image`) still takes a file that can have holes.
+//! To add a disk store, add a directory here that implements [`DiskStore`], a field of [`DiskStores`], and a variant of
+//! [`DiskTemplate`] by which operators select it. The compiler then points to the matches to extend: here, and in
+//! `core` for its instances' capabilities. A store whose disks are not files also adds a variant of [`DiskAddress`],
+//! and the compiler points to the code that converts it to a QEMU disk and passes it to OS definitions. Copying whole
+//! images (`crate::image`) still requires a file that can be sparse.
 
 mod file;
 mod stores;
@@ -23,7 +24,7 @@ pub use self::stores::DiskStores;
 
 use crate::cancel::{Cancel, ENDED};
 
-/// Why storage did not do what was asked.
+/// An error of a storage operation.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
@@ -88,7 +89,7 @@ pub enum StorageError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageName(String);
 
-/// A text is no image name.
+/// An invalid image name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("image name {0:?} is not valid: it must be a word and `.raw`, for example sda.raw")]
 pub struct ImageNameError(String);
@@ -122,7 +123,7 @@ impl std::fmt::Display for ImageName {
     }
 }
 
-/// A disk that is here.
+/// A store's report of one disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskReport {
     /// The disk (or mirror component).
@@ -133,7 +134,7 @@ pub struct DiskReport {
     pub used_bytes: u64,
 }
 
-/// Where a disk's content is, for programs that use it.
+/// The location of a disk's content, for programs that use it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DiskAddress {
     /// A raw file.
@@ -149,7 +150,7 @@ impl DiskAddress {
     }
 }
 
-/// What a store has room for.
+/// The capacity of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
     /// All bytes.
@@ -158,7 +159,7 @@ pub struct Space {
     pub free: u64,
 }
 
-/// What is in a store's directory.
+/// The contents of a store's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listing<T> {
     /// The store's own, by uuid.
@@ -167,8 +168,8 @@ pub struct Listing<T> {
     pub unknown: Vec<String>,
 }
 
-/// Keeps disks by uuid. Calls block; several may come at once, but never two for one disk. What a call answered survives
-/// a crash of the host.
+/// A store of disks, keyed by uuid. Calls block; several may come at once, but never two for one disk. What a call
+/// answered survives a crash of the host.
 pub trait DiskStore: Send + Sync {
     /// Makes a disk that reads as zeros; one that exists with the same size is left as it is (a repeated call is fine).
     /// On failure nothing but what [`DiskStore::remove`] removes is left behind.
@@ -203,8 +204,9 @@ pub trait DiskStore: Send + Sync {
     fn space(&self) -> Result<Space, StorageError>;
 }
 
-/// Keeps exports by uuid: staged ones, which may be half-written, and published ones, which are whole.
-/// Calls block; several may come at once, but never two for one export. What a call answered survives a crash of the host.
+/// A store of exports, keyed by uuid: staged ones, which may be incomplete, and published ones, which are complete.
+/// Calls block; several may come at once, but never two for one export. What a call answered survives a crash of the
+/// host.
 pub trait ExportStore: Send + Sync {
     /// Makes an empty staging area; what an earlier attempt left in it is removed.
     fn stage(&self, export: Uuid) -> Result<(), StorageError>;

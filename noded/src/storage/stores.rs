@@ -7,7 +7,8 @@ use uuid::Uuid;
 
 use super::{DiskStore, StorageError};
 
-/// The disk stores of a node: the template of a new disk says which is meant, and all else goes to the one that has the disk.
+/// The disk stores of a node: the template selects the store of a new disk, and every other call goes to the store that
+/// has the disk.
 #[derive(Clone)]
 pub struct DiskStores {
     own: Arc<dyn DiskStore>,

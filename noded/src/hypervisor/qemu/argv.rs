@@ -1,4 +1,4 @@
-//! The command line of a guest, by a pure function: what stands here is all that QEMU is told at the start.
+//! A pure function that builds a guest's QEMU command line, which is all the configuration that QEMU gets at the start.
 
 use std::{os::fd::RawFd, path::Path};
 
@@ -11,7 +11,7 @@ use crate::{qmp::objects, storage::DiskAddress};
 /// Spare ports into which network cards and disks can be plugged while the guest runs.
 const SPARE_PORTS: u32 = 4;
 
-/// A guest as QEMU is to make it.
+/// The virtual machine that QEMU is to create.
 #[derive(Debug, Clone)]
 pub(crate) struct Machine<'a> {
     pub(crate) uuid: Uuid,
@@ -30,7 +30,7 @@ pub(crate) struct Machine<'a> {
     pub(crate) begin: StartMode,
 }
 
-/// How its network card is connected.
+/// The connection mode of a guest's NIC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Nic {
     None,
@@ -39,7 +39,7 @@ pub(crate) enum Nic {
     Tap(RawFd),
 }
 
-/// The numbers under which it has its sockets open; it listens at them.
+/// The file descriptors of the sockets on which QEMU listens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sockets {
     /// The daemon's control socket.
@@ -49,7 +49,7 @@ pub(crate) struct Sockets {
     pub(crate) console: RawFd,
 }
 
-/// What a guest does first.
+/// The mode in which a guest starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StartMode {
     Running,

@@ -13,7 +13,7 @@ const CONSOLE_LOG_BYTES_MAX: u64 = 1024 * 1024;
 /// How much of a log that begins anew is kept.
 const CONSOLE_LOG_BYTES_KEPT: i64 = 256 * 1024;
 
-/// Where a guest's files are. Names hold uuids only, never a name from outside.
+/// The paths of a guest's files. Names hold uuids only, never a name from outside.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GuestFiles {
     /// Its directory, which holds all files that are no sockets.

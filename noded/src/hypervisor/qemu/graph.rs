@@ -1,4 +1,4 @@
-//! The block nodes of a guest: which disk is which, and what stands on top of it.
+//! A guest's block graph: the node of each disk, and the nodes stacked on top of it.
 
 use serde_json::{Value, json};
 use uuid::Uuid;

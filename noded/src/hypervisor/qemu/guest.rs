@@ -1,7 +1,7 @@
-//! A running guest, watched: one task holds its control connection and tells what becomes of it.
+//! Monitors a running guest: one task holds its control connection and reports its state changes.
 //!
-//! A guest that shuts itself down waits in the state `shutdown` (see `argv`). There its end is recorded and QEMU told to
-//! quit; or, where the guest is to start anew, it is reset and goes on.
+//! A guest that shuts itself down waits in the state `shutdown` (see `argv`). Its exit is then recorded and QEMU is
+//! requested to quit; or, if the guest is to reboot, it is reset and resumed.
 
 use std::{fs, io, sync::Arc, time::Duration};
 
@@ -34,6 +34,7 @@ const GONE_AGAIN: Duration = Duration::from_millis(20);
 /// How often the guest's logs are looked at. A guest under the translator writes some MiB in this time.
 const TRIM_PERIOD: Duration = Duration::from_secs(10);
 
+/// The observed state of a guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
     /// QEMU runs, and has not told anything yet.
@@ -53,6 +54,7 @@ impl State {
     }
 }
 
+/// A monitored QEMU guest.
 pub(crate) struct Guest {
     pub(crate) files: GuestFiles,
     pub(crate) record: Record,

@@ -1,4 +1,4 @@
-//! Starts QEMU: as the guest's own user, with all that it may not open itself handed over open.
+//! Starts QEMU as the guest's own user, passing it open descriptors for everything that it may not open itself.
 
 use std::{fs, time::Duration};
 

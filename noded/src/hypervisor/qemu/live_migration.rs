@@ -1,13 +1,14 @@
-//! Guests that move to another host while they run, under TLS by the nodes' data certificates.
+//! Live migration of guests to another host, over TLS with the nodes' data certificates.
 //!
-//! The source's QEMU stops the guest before the last of its state is sent, and says `pre-switchover`. Without KVM the guest is
-//! stopped before all of it, since QEMU's translator misses some of what it writes meanwhile. Then its mirrors end. Until
-//! then, and until QEMU was told to go on, whatever fails leaves the guest to the source. From then on QEMU itself decides: the
-//! receiver's word that it has everything ends the source's part; without it the guest runs on here.
+//! The source QEMU pauses the guest before the last of its state is sent, and reports `pre-switchover`. Without KVM the
+//! guest is paused before any of it is sent, because TCG misses some of the writes made meanwhile. Then its mirrors are
+//! stopped. Until QEMU has been instructed to continue, any failure leaves the guest on the source. From then on QEMU
+//! decides: the receiver's confirmation that it has everything ends the source's part, and without it the guest
+//! continues to run here.
 //!
-//! What must be known after a crash of the daemon is in two files of the guest, `incoming.json` on the one side and
-//! `sending.json` on the other. Copies whose mirrors were ended count as broken until the guest has gone: they would be
-//! if it had to go on here.
+//! The state needed after a daemon crash is in two files of the guest, `incoming.json` on the target and `sending.json`
+//! on the source. Replicas whose mirrors were stopped count as broken until the guest has left, because they would be
+//! if it had to resume here.
 
 use std::{fs, net::IpAddr, sync::Arc, time::Duration};
 

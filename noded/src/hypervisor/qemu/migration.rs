@@ -1,11 +1,11 @@
-//! How far a migration is, as QEMU tells it.
+//! The progress of a migration, as reported by QEMU.
 
 use serde_json::Value;
 
 use super::{super::HypervisorError, ask, guest::Guest, status};
 use crate::qmp::Qmp;
 
-/// How far a migration is, by QEMU's words for it.
+/// The stage of a migration, derived from QEMU's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     /// Nothing is sent.
@@ -22,7 +22,7 @@ pub(super) enum Stage {
     Completed,
 }
 
-/// A migration as QEMU tells it.
+/// A migration as reported by QEMU.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Migration {
     pub(super) stage: Stage,

@@ -1,4 +1,5 @@
-//! Guests under QEMU: each a process of its own that outlives this daemon, and is found again by its command line.
+//! The QEMU hypervisor. Each guest is a separate process that outlives this daemon and is found again by its command
+//! line.
 
 mod argv;
 mod files;
@@ -64,7 +65,7 @@ const GONE_AGAIN: Duration = Duration::from_millis(20);
 /// The longest path of a socket: what its address has room for, without the NUL at the end.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
-/// All guests of this host.
+/// The QEMU hypervisor, with all its guests on this host.
 pub(super) struct Qemu {
     /// Holds a directory for each guest.
     state: PathBuf,

@@ -1,4 +1,4 @@
-//! Who computes for guests on this host.
+//! Selects the QEMU accelerator for this host.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -9,7 +9,7 @@ use crate::guest_users::GuestUsers;
 
 const KVM: &str = "/dev/kvm";
 
-/// Who computes.
+/// A QEMU accelerator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Accel {
     /// The processor, by KVM.

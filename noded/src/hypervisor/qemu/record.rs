@@ -1,4 +1,4 @@
-//! What the daemon keeps of a guest, so that a later one knows it again.
+//! The stored record of a guest, from which a restarted daemon recovers it.
 
 use std::{io, path::Path};
 
@@ -29,7 +29,7 @@ pub(crate) struct Record {
     pub(crate) ended: Option<Ended>,
 }
 
-/// How a guest ended that nobody stopped.
+/// The way in which a guest exited without being stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Ended {

@@ -1,10 +1,10 @@
-//! What all disks of a running guest hold at one moment, copied into other files while the guest goes on.
+//! Copies a point-in-time snapshot of all disks of a guest into other files while the guest keeps running.
 //!
-//! A disk that is mirrored is in use by the mirror's job, and so is the mirror's filter above it. So a root of our own is put
-//! on top of all, and taken away afterwards. The guest's device then goes back to the node that was on top before: were it
-//! given the disk's own node, its writes would pass the filters by, and the copies would not follow.
+//! A mirrored disk is in use by the mirror's job, and so is the mirror's filter above it. A separate root is therefore
+//! put on top of everything and removed afterwards. The guest's device then returns to the node that was on top before:
+//! on the disk's own node, its writes would bypass the filters and the replicas would fall out of sync.
 //!
-//! Everything has a name that tells it from a mirror's, so that what a broken attempt left in a guest is found and cleared.
+//! All names are distinct from a mirror's, so that the leftovers of a failed attempt can be found and removed.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The network device of a guest at a bridge. The daemon makes it and hands it over open, so that QEMU needs no rights for it;
-//! it disappears when nobody has it open any more.
+//! A guest's tap device on a bridge. The daemon creates it and passes it to QEMU open, so QEMU needs no privileges for
+//! it. It disappears when its last descriptor is closed.
 
 use std::{
     fs::File,

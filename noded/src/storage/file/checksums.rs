@@ -12,7 +12,7 @@ use crate::{
 
 pub(super) const CHECKSUMS: &str = "SHA256SUMS";
 
-/// Why a file has no digest.
+/// An error computing a file's digest.
 #[derive(Debug)]
 pub(super) enum DigestError {
     /// It can't be read.

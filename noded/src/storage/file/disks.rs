@@ -1,4 +1,4 @@
-//! Disks as sparse raw files: `<uuid>.raw`; `<uuid>.raw.new` while one is made.
+//! Disks as sparse raw files: `<uuid>.raw`, or `<uuid>.raw.new` during creation.
 
 use std::{
     fs::{self, File, OpenOptions},

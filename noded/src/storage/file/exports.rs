@@ -1,4 +1,4 @@
-//! Exports as directories: `<uuid>.staging/` while one is written, renamed to `<uuid>/` when it is whole.
+//! Exports as directories: `<uuid>.staging/` while being written, renamed to `<uuid>/` when complete.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Storage in plain files: a sparse raw file a disk, a directory an export.
+//! Storage in plain files: one sparse raw file per disk, one directory per export.
 
 mod checksums;
 mod disks;

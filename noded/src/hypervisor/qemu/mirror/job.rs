@@ -1,8 +1,9 @@
-//! One mirror within QEMU: its credentials, its connection to the peer, its job, and where it stands above its disk.
+//! One mirror within QEMU: its credentials, its connection to the peer, its job, and its position above its disk in the
+//! block graph.
 //!
-//! All names come from the copy's uuid, so that what an earlier daemon or a broken attempt left is found. Two jobs can't use
-//! the same node, so a second mirror of a disk stands on a root of its own above the first one's filter; roots that nobody
-//! stands on any more are taken away from the top down.
+//! All names derive from the replica's uuid, so that leftovers of a previous daemon or a failed attempt can be found.
+//! Two jobs cannot use the same node, so a second mirror of a disk gets its own root above the first one's filter.
+//! Unused roots are removed from the top down.
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
@@ -58,7 +59,7 @@ impl Names {
     }
 }
 
-/// Where a copy is served.
+/// The endpoint at which a replica is served.
 pub(super) struct Peer<'a> {
     pub(super) name: &'a str,
     pub(super) address: IpAddr,
@@ -67,6 +68,7 @@ pub(super) struct Peer<'a> {
     pub(super) certificates: &'a Path,
 }
 
+/// The state of a mirror's block job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Job {
     None,

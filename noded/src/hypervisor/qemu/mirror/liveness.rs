@@ -1,7 +1,7 @@
-//! Tells a replica's server that hangs from one that only accepts no new connections.
+//! Distinguishes a hung replica server from one that merely accepts no new connections.
 //!
-//! A greeting is the cheapest sign of life. Without one the mirror's own connection decides, which idle clients can't affect:
-//! the mirror makes progress, or a read through it is answered.
+//! A handshake is the cheapest liveness check. If it fails, the mirror's own connection decides, which idle clients
+//! cannot affect: either the mirror makes progress, or a read through it is answered.
 
 use std::{net::SocketAddr, pin::pin, time::Duration};
 

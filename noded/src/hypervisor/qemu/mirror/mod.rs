@@ -1,7 +1,8 @@
-//! Mirrors of guests' disks: begun, watched, ended, and what becomes of their copies.
+//! Starts, monitors and stops the mirrors of guests' disks, and tracks the state of their replicas.
 //!
-//! One task for each guest looks at its mirrors and after the nodes that serve their copies. A copy whose node is silent, or
-//! whose disk hangs, is cut off out of band before anything else is tried: everything else would wait for it, the guest too.
+//! One task per guest monitors its mirrors and the nodes that serve their replicas. A replica whose node is
+//! unresponsive or whose disk hangs is first disconnected out of band, because everything else, including the guest,
+//! would block on it.
 
 mod job;
 mod liveness;

@@ -1,7 +1,7 @@
-//! What is known of copies, kept in a file for each, so that a later daemon knows it again.
+//! The recorded state of replicas, stored in one file each so that it survives a restart of the daemon.
 //!
-//! Of a guest that is down, a copy that is `clean` is the same as its disk. One whose mirror was `ready` when its guest
-//! crashed may differ from the disk by writes that the guest had no answer to, and holds all others.
+//! When a guest is down, a `clean` replica is identical to its disk. A replica whose mirror was `ready` when its guest
+//! crashed may differ from the disk by writes that were not acknowledged to the guest, and contains all others.
 
 use std::{
     collections::BTreeMap,
@@ -22,6 +22,7 @@ use super::super::{
 };
 use crate::storage::{file_uuid, names};
 
+/// The recorded status of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Status {
@@ -35,7 +36,7 @@ pub(crate) enum Status {
     Clean,
 }
 
-/// A copy of one of this node's disks.
+/// The record of a replica of one of this node's disks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CopyRecord {
     pub(crate) instance: Uuid,
@@ -53,7 +54,7 @@ fn is_going(kept: &CopyRecord) -> bool {
     matches!(kept.status, Status::Syncing | Status::Ready)
 }
 
-/// All copies of this node's disks.
+/// The records of all replicas of this node's disks.
 pub(crate) struct Records {
     folder: PathBuf,
     copies: Mutex<BTreeMap<Uuid, CopyRecord>>,

@@ -1,7 +1,7 @@
-//! Looks after what serves a guest's copies, so that nothing that hangs there holds the guest up.
+//! Monitors the servers of a guest's replicas, so that a hung server does not block the guest.
 //!
-//! A peer without a sign of life hangs as a whole. One that is alive while its disk hangs is known by the mirror itself: the
-//! guest's writes are under way, and none of them gets done.
+//! A peer that shows no sign of life is hung as a whole. A live peer whose disk hangs is detected through the mirror
+//! itself: the guest has writes in flight, and none of them completes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +37,7 @@ const COPYING_HANG_LIMIT: Duration = Duration::from_secs(30);
 /// daemon or QEMU that stood still, and nobody knows what the peer did.
 const GAP_MAX: Duration = Duration::from_millis(1200);
 
-/// A mirror that goes on, as a look has seen it.
+/// One observation of an active mirror.
 #[derive(Debug, Clone)]
 pub(super) struct ObservedMirror {
     pub(super) copy: Uuid,
