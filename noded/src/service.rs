@@ -106,7 +106,7 @@ fn storage_status(error: &StorageError) -> Status {
         | StorageError::OtherExport(_)
         | StorageError::HoldsData { .. }
         | StorageError::NoStore(_)
-        | StorageError::SurvivedKill(_) => Status::failed_precondition(text),
+        | StorageError::FileExists(_) => Status::failed_precondition(text),
         StorageError::DamagedImage { .. } | StorageError::Format(_) | StorageError::Served { .. } => {
             Status::failed_precondition(text)
         }

@@ -63,7 +63,7 @@ pub enum StorageError {
     NoDisk(Uuid),
     /// A disk that should be lost is here.
     #[error("its file still exists: {}", .0.display())]
-    SurvivedKill(PathBuf),
+    FileExists(PathBuf),
     /// No export (or no staged export) of this uuid is here.
     #[error("{what} {export} is not on this node")]
     NoExport {

@@ -121,7 +121,7 @@ impl DiskStore for FileDisks {
     fn absent(&self, disk: Uuid) -> Result<(), StorageError> {
         let path = self.file(disk);
         match fs::symlink_metadata(&path) {
-            Ok(_) => Err(StorageError::SurvivedKill(path)),
+            Ok(_) => Err(StorageError::FileExists(path)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             Err(source) => Err(failed("inspect", &path)(source)),
         }
@@ -257,11 +257,11 @@ mod tests {
         disks.absent(DISK).unwrap();
         disks.create(DISK, 1).unwrap();
         assert!(
-            matches!(disks.absent(DISK), Err(StorageError::SurvivedKill(path)) if path == disks.file(DISK))
+            matches!(disks.absent(DISK), Err(StorageError::FileExists(path)) if path == disks.file(DISK))
         );
         disks.remove(DISK).unwrap();
         std::os::unix::fs::symlink("/nowhere", disks.file(DISK)).unwrap();
-        assert!(matches!(disks.absent(DISK), Err(StorageError::SurvivedKill(_))));
+        assert!(matches!(disks.absent(DISK), Err(StorageError::FileExists(_))));
     }
 
     #[test]
