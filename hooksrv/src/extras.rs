@@ -61,7 +61,10 @@ impl Drop for RunFiles {
     fn drop(&mut self) {
         for path in &self.0 {
             if let Err(error) = fs::remove_file(path) {
-                tracing::warn!(%error, path = %path.display(), "cannot remove a file of a hook run; it will be removed with the run's output");
+                tracing::warn!(
+                    %error, path = %path.display(),
+                    "cannot remove a file of a hook run; it will be removed with the run's output"
+                );
             }
         }
     }

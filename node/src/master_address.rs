@@ -136,7 +136,10 @@ async fn hold(
     let HoldAddressRequest { before_giving_up, after_giving_up, .. } = lock(&newest).clone();
     run_before(&agent, before_giving_up).await;
     if let Err(error) = Arc::clone(&device).change(DeviceAddress::remove).await {
-        tracing::error!(%address, %error, "could not remove the master address; the kernel will remove it within {LEASE_LIMIT:?}");
+        tracing::error!(
+            %address, %error,
+            "could not remove the master address; the kernel will remove it within {LEASE_LIMIT:?}"
+        );
     }
     drop(lease);
     run_after(&agent, after_giving_up);

@@ -267,7 +267,10 @@ impl KeptRun {
 
     fn remove_report(&self) {
         if let Err(error) = self.run_dir.remove_report() {
-            tracing::warn!(call = %self.id, error = error_chain(&error), "cannot remove the report of a hook run; it will be removed with the run's output");
+            tracing::warn!(
+                call = %self.id, error = error_chain(&error),
+                "cannot remove the report of a hook run; it will be removed with the run's output"
+            );
         }
     }
 }

@@ -28,7 +28,8 @@ use crate::{
     script::RunWatch,
 };
 
-/// How the process is called where processes are listed; else it would have the name of the link it was started by.
+/// The name in process listings, which would otherwise be that of the link that started the process. It keeps the old name
+/// "keeper" to match the argument, which a running older daemon uses.
 const PROCESS_NAME: &str = "hook-keeper";
 
 /// Runs a supervisor, or the process that forks them, where the arguments (without the program's own name) ask for one.

@@ -265,7 +265,9 @@ impl Serving {
                 }
             };
             let served = tokio::select! {
-                served = timeout(SERVE_LIMIT, serves) => served.map_err(|_| "the storage daemon did not start serving in time".to_owned()),
+                served = timeout(SERVE_LIMIT, serves) => {
+                    served.map_err(|_| "the storage daemon did not start serving in time".to_owned())
+                }
                 _ended = process.exited() => Err(format!("{PROGRAM} exited{}", tail(&files.log))),
             };
             // It is reaped when it ends, if this daemon is still there.

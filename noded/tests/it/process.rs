@@ -100,7 +100,7 @@ async fn run_hooks(program: &Program) -> tonic::Streaming<v1::RunHooksEvent> {
     HookServiceClient::new(channel).run_hooks(request).await.expect("it is taken").into_inner()
 }
 
-/// The keeper of a script's run.
+/// The supervisor of a script's run.
 fn parent_of(pid: Pid) -> Pid {
     let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).expect("it runs");
     let (_, fields) = stat.rsplit_once(')').expect("the name stands in parentheses");
@@ -143,7 +143,7 @@ async fn r8_a_run_goes_on_without_its_daemon_and_the_next_one_answers_for_it() {
 }
 
 #[tokio::test]
-async fn r8_a_run_whose_daemon_and_keeper_died_is_lost_and_nothing_of_it_is_left() {
+async fn r8_a_run_whose_daemon_and_supervisor_died_is_lost_and_nothing_of_it_is_left() {
     let mut program = Program::start().await;
     let (folder, pid) = (program.path("hooks_dir/node-add-pre.d"), program.path("pid"));
     fs::create_dir_all(&folder).unwrap();
@@ -154,7 +154,7 @@ async fn r8_a_run_whose_daemon_and_keeper_died_is_lost_and_nothing_of_it_is_left
     let read = async || fs::read_to_string(&pid).ok()?.trim().parse::<i32>().ok();
     let script_pid = Pid::from_raw(wait_for(read).await).unwrap();
     program.kill();
-    kill_process(parent_of(script_pid), Signal::KILL).expect("its keeper goes on without the daemon");
+    kill_process(parent_of(script_pid), Signal::KILL).expect("its supervisor goes on without the daemon");
     rustix::process::test_kill_process(script_pid).expect("the script goes on without both");
     program.begin().await;
     let mut stream = run_hooks(&program).await;

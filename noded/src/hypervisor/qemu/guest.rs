@@ -135,7 +135,10 @@ impl Guest {
         if let Err(error) = fs::remove_file(&self.files.rebooting)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(guest = %self.record.instance, %error, "cannot remove the reboot marker; the guest may restart when it shuts down");
+            tracing::warn!(
+                guest = %self.record.instance, %error,
+                "cannot remove the reboot marker; the guest may restart when it shuts down"
+            );
         }
     }
 
