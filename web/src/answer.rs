@@ -1,4 +1,4 @@
-//! What a client is answered: JSON, and errors in the form that Ganeti's tools read.
+//! HTTP responses: JSON, and errors in the format that Ganeti's tools expect.
 
 use std::convert::Infallible;
 
@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 
 use crate::users::{REALM, UsersError};
 
-/// Why a request is not answered with what it asks for.
+/// An HTTP error: its status and its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) status: StatusCode,
@@ -22,9 +22,10 @@ pub(crate) struct Refusal {
 /// More characters of a text that a client sent are not repeated, neither to the client nor in the log.
 const REPEATED_MAX: usize = 2000;
 
-/// What is sent: a whole, or a stream.
+/// A response body, complete or streamed.
 pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
+/// The result of a remote API request.
 pub(crate) type Answer = Result<Value, Refusal>;
 
 /// The beginning of a text that may be of any length.
@@ -97,10 +98,10 @@ impl From<Error> for Refusal {
 
 impl From<UsersError> for Refusal {
     fn from(error: UsersError) -> Self {
-        tracing::error!(%error, "the users' file can't be used");
+        tracing::error!(%error, "cannot load the users file");
         Self::new(
             StatusCode::INTERNAL_SERVER_ERROR,
-            "the users' file can't be used; the server's log says why",
+            "cannot load the users file; see the server log for the cause",
         )
     }
 }

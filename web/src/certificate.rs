@@ -35,13 +35,13 @@ pub(crate) enum CertificateError {
     #[error("{} is not a valid PEM file", .path.display())]
     Pem { path: PathBuf, source: rustls::pki_types::pem::Error },
     #[error(
-        "neither {CERTIFICATE} nor {KEY} in {} holds {what}; add it, or move both files away to get a self-signed certificate",
+        "neither {CERTIFICATE} nor {KEY} in {} contains {what}; add it, or move both files away to get a self-signed certificate",
         .directory.display()
     )]
     Missing { directory: PathBuf, what: &'static str },
-    #[error("the private key in {} cannot be used; it must be RSA with 2048 to 4096 bits, ECDSA or Ed25519", .path.display())]
+    #[error("cannot use the private key in {}; it must be RSA with 2048 to 4096 bits, ECDSA or Ed25519", .path.display())]
     Key { path: PathBuf, source: rustls::Error },
-    #[error("the private key in {} does not belong to the certificate; the server's must be the first in its file", .0.display())]
+    #[error("the private key in {} does not match the certificate; the server certificate must be the first in its file", .0.display())]
     Mismatch(PathBuf),
     #[error("cannot set up TLS")]
     Tls(#[from] rustls::Error),
@@ -84,7 +84,7 @@ pub(crate) fn load(directory: &Path) -> Result<Arc<ServerConfig>, CertificateErr
 fn exists(path: &Path) -> Result<bool, FileError> {
     match path.symlink_metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        found => found.map(|_| true).map_err(failed("look for", path)),
+        found => found.map(|_| true).map_err(failed("check for", path)),
     }
 }
 
@@ -156,9 +156,9 @@ mod tests {
         load_unchanged(&[(KEY, &combined)]).unwrap();
         load_unchanged(&[(CERTIFICATE, &combined), (KEY, &other_key)]).unwrap();
         for (files, why) in [
-            (&[(CERTIFICATE, &*certificate)][..], "holds an unencrypted private key"),
-            (&[(KEY, &*key)], "holds a certificate"),
-            (&[(CERTIFICATE, &*certificate), (KEY, &*other_key)], "does not belong to the certificate"),
+            (&[(CERTIFICATE, &*certificate)][..], "contains an unencrypted private key"),
+            (&[(KEY, &*key)], "contains a certificate"),
+            (&[(CERTIFICATE, &*certificate), (KEY, &*other_key)], "does not match the certificate"),
         ] {
             let error = load_unchanged(files).unwrap_err();
             assert!(error.contains(why), "{error}");

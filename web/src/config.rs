@@ -1,4 +1,4 @@
-//! What the site says in `web.toml`.
+//! The configuration file, `web.toml`.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -12,6 +12,7 @@ const FILE: &str = "/etc/muster/web.toml";
 /// The port at which tools look for Ganeti's remote API.
 const PORT: u16 = 5080;
 
+/// The settings in `web.toml`.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Config {

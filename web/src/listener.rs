@@ -1,4 +1,4 @@
-//! Accepts connections, each for one request, and gives every caller a limit: of connections, of time, of bytes.
+//! The HTTPS listener. It serves one request per connection, and limits each client's connections, time and bytes.
 
 use std::{
     collections::HashMap,
@@ -100,7 +100,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: S
         let acceptor = acceptor.clone();
         tokio::spawn(async move {
             if timeout(limit, serve_one(stream, address, &acceptor, site)).await.is_err() {
-                log_refusal(|| tracing::info!(%address, ?limit, "a connection took too long"));
+                log_refusal(|| tracing::info!(%address, ?limit, "connection timed out"));
             }
             drop((place, permit));
         });
@@ -110,7 +110,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: S
 /// Answers one request; without a site, that its address has too many connections.
 async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAcceptor, site: Option<Arc<Site>>) {
     let Ok(Ok(stream)) = timeout(HEAD_LIMIT, acceptor.accept(stream)).await else {
-        tracing::debug!(%address, "no TLS handshake");
+        tracing::debug!(%address, "TLS handshake failed or timed out");
         return;
     };
     let service = service_fn(move |request| {
@@ -120,7 +120,7 @@ async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAccepto
                 Some(site) => site.answer(request, address).await,
                 None => refused(&Refusal::new(
                     StatusCode::SERVICE_UNAVAILABLE,
-                    format!("{} has {ADDRESS_MAX} connections already", address.ip()),
+                    format!("too many connections: {} already has {ADDRESS_MAX}", address.ip()),
                 )),
             })
         }
@@ -133,6 +133,6 @@ async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAccepto
         .keep_alive(false)
         .max_buf_size(HEAD_BYTES_MAX);
     if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
-        tracing::debug!(%address, %error, "a connection ended early");
+        tracing::debug!(%address, %error, "connection closed early");
     }
 }

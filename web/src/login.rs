@@ -1,4 +1,4 @@
-//! Names and passwords of those who ask, at a pace that leaves guessing hopeless.
+//! Password authentication, rate-limited so that guessing is impractical.
 
 use std::{
     collections::HashMap,
@@ -22,6 +22,7 @@ const GUESS_PAUSE: Duration = Duration::from_secs(1);
 /// and so many guesses of one address wait at a time.
 const GUESSES_MAX: usize = 16;
 
+/// The password checker, which limits failed attempts per address.
 pub(crate) struct Logins {
     users: Users,
     guesses: Guesses,
@@ -74,7 +75,7 @@ impl Logins {
     ) -> Result<(Role, Stamp), Refusal> {
         // A right one has to wait for its turn, too: it would be known by its answer.
         let Some(guess) = self.guesses.begin(from) else {
-            let why = format!("too many wrong passwords from {from}; try again later");
+            let why = format!("too many failed logins from {from}; try again later");
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
         };
         if let Some(known) = self.users.login(name, password)? {
@@ -86,7 +87,7 @@ impl Logins {
             drop(guess);
         });
         pause.await.ok();
-        Err(Refusal::new(StatusCode::UNAUTHORIZED, "wrong name or password"))
+        Err(Refusal::new(StatusCode::UNAUTHORIZED, "wrong username or password"))
     }
 
     /// What a user may do who has logged in; `None` if he has left or has another password since.

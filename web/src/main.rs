@@ -1,4 +1,4 @@
-//! muster-web: the console in the browser, and Ganeti's remote API for the tools that know it. A client of the master like any other.
+//! muster-web: the web console, and Ganeti's remote API for existing tools. It is an ordinary client of the master.
 
 mod answer;
 mod certificate;
@@ -27,14 +27,14 @@ use crate::{config::Config, login::Logins, site::Site, users::Users};
 /// Between two looks for a master.
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 
-/// The console in the browser, and Ganeti's remote API, for a Muster cluster
+/// Web console and Ganeti remote API for a Muster cluster
 #[derive(Parser)]
 #[command(version = env!("MUSTER_LONG_VERSION"))]
 struct Arguments {
     /// Configuration file; default /etc/muster/web.toml
     #[arg(long)]
     config: Option<PathBuf>,
-    /// How the log is written
+    /// Log format
     #[arg(long, value_name = "text|json", default_value = "text")]
     log_format: LogFormat,
 }

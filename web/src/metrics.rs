@@ -1,4 +1,4 @@
-//! `/metrics`, as Prometheus reads it: what the master has counted, and how things are now.
+//! `/metrics` in the Prometheus text format: the master's histograms, and gauges of the current state.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -15,10 +15,10 @@ const MIB: u64 = 1 << 20;
 
 /// What the durations are of that the master counts.
 const HISTOGRAMS: [(&str, &str); 4] = [
-    ("commit_duration", "From a job's last step until its changes are durable."),
-    ("hook_script_duration", "Runs of hook scripts, by directory and result."),
-    ("job_duration", "Jobs from their submission to their end, by operation and result."),
-    ("job_wait", "How long jobs waited for locks or a slot, by operation."),
+    ("commit_duration", "Time from a job's last step until its changes are durable."),
+    ("hook_script_duration", "Run time of hook scripts, by directory and result."),
+    ("job_duration", "Time from job submission to completion, by operation and result."),
+    ("job_wait", "Time that jobs waited for locks or a slot, by operation."),
 ];
 
 /// Lines in the text format of Prometheus, each metric with its head.
@@ -85,27 +85,27 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     of_nodes(&mut page, &ask_master(master, nodes).await?.nodes);
     let instances: Vec<InstanceInfo> = ask_master(master, instances).await?.instances;
     let states = instances.iter().map(|instance| instance.status.as_str());
-    page.counts("instances", "status", "Instances by the state of their guests.", states);
+    page.counts("instances", "status", "Number of instances, by status.", states);
     let degraded = instances.iter().filter(|instance| instance.degraded).count();
-    page.gauge("instances_degraded", "Instances of which a copy of a disk is not in sync.", degraded);
+    page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
     histograms(&mut page, &ask_master(master, counted).await?);
     Ok(page.0)
 }
 
 fn of_cluster(page: &mut Page, cluster: &ClusterInfo, queue: &QueueInfo) {
-    page.head("build_info", "gauge", "The master's version, and the host that it is on.");
+    page.head("build_info", "gauge", "Version and host of the master.");
     page.line("build_info", &[("version", &cluster.version), ("master", &cluster.master)], 1);
     page.gauge(
         "master_epoch",
-        "Counts changes of master; it jumps when an admin continues without a majority.",
+        "Increases with each change of master; jumps when an administrator continues without a quorum.",
         cluster.epoch,
     );
     page.gauge(
         "ca_expiry_seconds",
-        "Until the cluster's certificate authority expires.",
+        "Time until the cluster's certificate authority expires.",
         cluster.ca_days * DAY_S,
     );
-    page.head("jobs", "gauge", "Jobs that are not over, by what they do.");
+    page.head("jobs", "gauge", "Number of active jobs, by state.");
     for (state, count) in [("waiting", queue.waiting), ("running", queue.running), ("blocked", queue.blocked)]
     {
         page.line("jobs", &[("state", state)], count);
@@ -117,7 +117,7 @@ fn of_nodes(page: &mut Page, nodes: &[NodeInfo]) {
     let present = |node: &NodeInfo| (!node.offline).then(|| is_up(node));
     page.of_nodes(
         "node_up",
-        "Whether the master reaches the node; none for one marked offline.",
+        "Whether the master can reach the node; absent for nodes marked offline.",
         nodes,
         present,
     );
@@ -125,25 +125,35 @@ fn of_nodes(page: &mut Page, nodes: &[NodeInfo]) {
     let bytes = |read: fn(&muster_proto::v1::NodeState) -> u64| {
         move |node: &NodeInfo| state(node).map(|state| read(&state).saturating_mul(MIB))
     };
-    page.of_nodes("node_memory_bytes", "The node's memory.", nodes, bytes(|state| state.memory_total_mib));
+    page.of_nodes(
+        "node_memory_bytes",
+        "Total memory of the node.",
+        nodes,
+        bytes(|state| state.memory_total_mib),
+    );
     page.of_nodes(
         "node_memory_free_bytes",
-        "Memory for further guests.",
+        "Memory available for new guests.",
         nodes,
         bytes(|state| state.memory_free_mib),
     );
     page.of_nodes(
         "node_disk_free_bytes",
-        "Disk space for further instances.",
+        "Disk space available for new instances.",
         nodes,
         bytes(|state| state.disk_free_mib),
     );
     let expires = |node: &NodeInfo| state(node).map(|state| state.certificate_days * DAY_S);
-    page.of_nodes("node_certificate_expiry_seconds", "Until the node's certificate expires.", nodes, expires);
+    page.of_nodes(
+        "node_certificate_expiry_seconds",
+        "Time until the node's certificate expires.",
+        nodes,
+        expires,
+    );
     let behind = |node: &NodeInfo| node.copy.map(|copy| copy.behind);
     page.of_nodes(
         "copy_behind_entries",
-        "By how many commits a master candidate's copy of the configuration is behind.",
+        "Number of commits by which a master candidate's store replica lags.",
         nodes,
         behind,
     );

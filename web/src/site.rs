@@ -1,5 +1,5 @@
-//! From a request to its answer: the console's, or that of Ganeti's remote API. There: who asks, what for, and on whose behalf the
-//! master is asked.
+//! Routes each request to the console or to Ganeti's remote API. For the API, it also authenticates the user, parses the request
+//! and calls the master on that user's behalf.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -48,6 +48,7 @@ const WAIT_LIMIT: Duration = Duration::from_secs(20);
 /// Answers that are made and not sent yet, in KiB: slow clients must not fill the memory.
 const ANSWERS_KIB_MAX: u32 = 64 << 10;
 
+/// The top-level request handler, with its concurrency limits.
 pub(crate) struct Site {
     master: Master,
     logins: Arc<Logins>,
@@ -116,7 +117,7 @@ impl Site {
         };
         let size = u32::try_from(text.len() / 1024 + 1).unwrap_or(u32::MAX).min(ANSWERS_KIB_MAX);
         let room = timeout(TURN_LIMIT, self.answers.clone().acquire_many_owned(size)).await;
-        let Ok(Ok(room)) = room else { return Err(busy("answers that clients are slow to read")) };
+        let Ok(Ok(room)) = room else { return Err(busy("responses waiting for slow clients")) };
         Ok(whole(kind, Bytes::from_owner(Sending { text, _room: room })))
     }
 
@@ -135,7 +136,7 @@ impl Site {
         })
         .await;
         let (path, person) = known?;
-        let too_slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time");
+        let too_slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body");
         let body = match body.map_err(too_slow)??.trim_ascii() {
             [] => Value::Null,
             _ if !rapi::is_read(&head.method, &path) && !is_json(&head.headers) => {
@@ -143,7 +144,7 @@ impl Site {
                     .headers
                     .get(header::CONTENT_TYPE)
                     .map_or("missing".to_owned(), |kind| format!("{kind:?}"));
-                let explain = format!("the header Content-Type is {given}; a body must be {JSON}");
+                let explain = format!("the Content-Type header is {given}; the body must be {JSON}");
                 return Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, explain));
             }
             text => serde_json::from_slice(text).map_err(|error| not_json(&error))?,
@@ -168,10 +169,10 @@ impl Site {
             None if is_read && self.open_reads && !rapi::needs_login(&path) => {
                 ("anybody".to_owned(), Role::Reader)
             }
-            None => return Err(Refusal::new(StatusCode::UNAUTHORIZED, "name and password are missing")),
+            None => return Err(Refusal::new(StatusCode::UNAUTHORIZED, "username and password are required")),
         };
         if !is_read && role == Role::Reader {
-            return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{name} may only read")));
+            return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{name} has read-only access")));
         }
         Ok((path, Forwarded { role, user: name, node: "web".to_owned() }))
     }
@@ -179,7 +180,10 @@ impl Site {
 
 fn busy(with: &str) -> Refusal {
     let limit = TURN_LIMIT.as_secs();
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("too many {with} for {limit} s; try again later"))
+    Refusal::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("timed out after {limit} s: too many {with}; try again later"),
+    )
 }
 
 /// Refuses a change that a page of another origin sent: browsers add a remembered password to it. Other clients name no origin.
@@ -188,7 +192,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Refusal> {
     match named {
         Some((name, value)) if !console::is_from_here(headers) => Err(Refusal::new(
             StatusCode::FORBIDDEN,
-            format!("the header {name} is {value:?}; changes from another origin are refused"),
+            format!("the {name} header is {value:?}; changes from another origin are refused"),
         )),
         Some(_) | None => Ok(()),
     }
@@ -200,7 +204,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 }
 
 fn not_json(error: &serde_json::Error) -> Refusal {
-    let mut explain = format!("the body is not JSON: {error}");
+    let mut explain = format!("the body is not valid JSON: {error}");
     if explain.contains("recursion limit") {
         explain.push_str(&format!("; the limit is {JSON_DEPTH_MAX} levels of nesting"));
     }
@@ -210,7 +214,7 @@ fn not_json(error: &serde_json::Error) -> Refusal {
 async fn read(body: &mut Incoming, bytes_max: usize) -> Result<Vec<u8>, Refusal> {
     let mut kept = Vec::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Refusal::bad(format!("the body can't be read: {error}")))?;
+        let frame = frame.map_err(|error| Refusal::bad(format!("cannot read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         if kept.len() + data.len() > bytes_max {
             skip(body).await;
@@ -244,6 +248,6 @@ fn credentials(headers: &HeaderMap) -> Result<Option<(String, String)>, Refusal>
         text.split_once(':').map(|(name, password)| (name.to_owned(), password.to_owned()))
     };
     read().map(Some).ok_or_else(|| {
-        Refusal::bad("the header Authorization is not valid: it is Basic, with name and password")
+        Refusal::bad("invalid Authorization header: use Basic authentication with a username and password")
     })
 }

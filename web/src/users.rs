@@ -1,4 +1,4 @@
-//! Who may log in: the file that Ganeti's tools know, a line for each user with password and rights.
+//! The users file, in Ganeti's format: one line per user, with a password and rights.
 
 use std::{
     collections::HashMap,
@@ -37,7 +37,7 @@ struct User {
     role: Role,
 }
 
-/// What a user logged in with: another one after a change of his password.
+/// A digest of the password that a user logged in with; it changes with the password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp([u8; 32]);
 
@@ -118,7 +118,7 @@ fn parse(file: &UserFile) -> (HashMap<String, User>, Vec<UserFileError>) {
     for line in file.lines() {
         match user_of(line) {
             Ok(Some(user)) => drop(users.insert(line.first_word().to_owned(), user)),
-            Ok(None) => errors.push(line.error("it has no password; a line is: name password rights")),
+            Ok(None) => errors.push(line.error("it has no password; the format is: name password rights")),
             Err(error) => {
                 // It may have been meant to take rights away, so no earlier line counts in its place.
                 users.remove(line.first_word());
@@ -137,7 +137,7 @@ fn user_of(line: Line<'_>) -> Result<Option<User>, UserFileError> {
     let is_rights = |word: &str| matches!(role_of(&[word]), Ok(Some(_)));
     // `carol write` and `carol read, write` lack the password, and anyone could guess the word in its place.
     if is_rights(password) && (rights.is_empty() || password.ends_with(',')) {
-        return Err(line.error("it has rights but no password; a line is: name password rights"));
+        return Err(line.error("it has rights but no password; the format is: name password rights"));
     }
     let role = role_of(&rights).map_err(|why| line.error(why))?.unwrap_or(Role::Reader);
     Ok(Some(User { password: password_of(password).map_err(|why| line.error(why))?, role }))
@@ -166,7 +166,7 @@ fn password_of(text: &str) -> Result<Password, String> {
             Ok(Password::Hashed(rest.to_owned()))
         }
         "HA1" => Err("{HA1} must be followed by 32 hexadecimal digits".to_owned()),
-        _ => Err(format!("{{{scheme}}} is not a kind of password; there are {{CLEARTEXT}} and {{HA1}}")),
+        _ => Err(format!("unknown password scheme {{{scheme}}}; use {{CLEARTEXT}} or {{HA1}}")),
     }
 }
 
@@ -227,7 +227,7 @@ mod tests {
             (b"\nalice write", "rights but no password"),
             (b"\nalice read, write", "rights but no password"),
             (b"alice one admin\nalice one rite", "must be read, write or admin"),
-            (b"\nalice {sha}one", "{sha} is not a kind of password"),
+            (b"\nalice {sha}one", "unknown password scheme {sha}"),
             (b"\nalice {HA1}one", "32 hexadecimal digits"),
             (b"\nalice m\xfcller write", "not UTF-8"),
         ] {

@@ -1,5 +1,5 @@
-//! What can be done from the console. Each has a page of its own: it says what will happen and which scripts will be asked, and takes
-//! the confirmation.
+//! The console's actions. Each has its own page, which describes the effect, previews the hook scripts that will run, and takes the
+//! confirmation.
 
 use http::{Response, StatusCode};
 use maud::{Markup, html};
@@ -21,6 +21,7 @@ use super::{
 };
 use crate::answer::{Body, Refusal};
 
+/// An operation that the console offers, with its form.
 pub(crate) struct Action {
     /// Its place below an object, as in `/console/instances/web1/migrate`; without an object its own place.
     pub(crate) name: &'static str,
@@ -53,22 +54,22 @@ const fn switch(name: &'static str, label: &'static str, hint: &'static str) -> 
 
 const TARGET: Field = text(
     "node",
-    "To node",
-    "Needed for instances without disks or on shared storage; others go to their secondary node",
+    "Target node",
+    "Required for diskless instances and those on shared storage; others move to their secondary node",
     Known::Nodes,
 );
 /// Asked for where the node is marked offline.
 const FENCED: Field = switch(
     "fenced",
-    "I have made sure that the node is powered off",
-    "If it is still running, its instances will run twice and damage their data.",
+    "I have verified that the node is powered off",
+    "If it is still running, its instances will run twice and corrupt their data.",
 );
 
 const OF_INSTANCES: &[Action] = &[
     Action {
         name: "start",
         title: "Start",
-        about: "The instance is started on its primary node.",
+        about: "Starts the instance on its primary node.",
         is_harsh: false,
         fields: &[],
         operation: |instance, _| Ok(Operation::InstanceStart(InstanceStart { instance, force: false })),
@@ -76,17 +77,17 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "shutdown",
         title: "Shut down",
-        about: "The guest is asked to shut down. If it has not after the time below, it is switched off.",
+        about: "Requests a clean shutdown, and powers the guest off if it is still running after the timeout.",
         is_harsh: true,
         fields: &[Field {
             name: "timeout",
-            label: "Time to shut down",
+            label: "Shutdown timeout",
             hint: "",
             kind: Kind::Choice(&[
                 ("120", "2 minutes"),
                 ("30", "30 seconds"),
                 ("600", "10 minutes"),
-                ("0", "none: switch it off"),
+                ("0", "none: power off immediately"),
             ]),
         }],
         operation: |instance, form| {
@@ -97,16 +98,16 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "reboot",
         title: "Reboot",
-        about: "The instance is down for a moment.",
+        about: "The instance is briefly unavailable.",
         is_harsh: true,
         fields: &[Field {
             name: "kind",
-            label: "How",
+            label: "Reboot type",
             hint: "",
             kind: Kind::Choice(&[
-                ("soft", "soft: the guest's system reboots"),
-                ("hard", "reset: without a shutdown; unwritten data is lost"),
-                ("full", "full: shut down, then started anew"),
+                ("soft", "soft: reboot the guest OS"),
+                ("hard", "hard: reset without a shutdown; unwritten data is lost"),
+                ("full", "full: shut down, then start again"),
             ]),
         }],
         operation: |instance, form| {
@@ -117,7 +118,7 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "migrate",
         title: "Migrate",
-        about: "The instance moves to another node while it runs.",
+        about: "Moves the running instance to another node.",
         is_harsh: false,
         fields: &[TARGET],
         operation: |instance, form| {
@@ -127,12 +128,16 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "failover",
         title: "Fail over",
-        about: "The instance is shut down, if it runs, and started on another node from the copy there.",
+        about: "Shuts the instance down if it is running, and starts it on another node from the replica there.",
         is_harsh: true,
         fields: &[
             TARGET,
             FENCED,
-            switch("ignore_consistency", "Even if the copy is not in sync", "What the copy lacks is lost."),
+            switch(
+                "ignore_consistency",
+                "Fail over even if the replica is out of sync",
+                "Writes that the replica missed are lost.",
+            ),
         ],
         operation: |instance, form| {
             Ok(Operation::InstanceFailover(InstanceFailover {
@@ -146,17 +151,17 @@ const OF_INSTANCES: &[Action] = &[
     },
     Action {
         name: "modify",
-        title: "Change",
-        about: "A new size holds from the next start on.",
+        title: "Modify",
+        about: "Changes take effect at the next start.",
         is_harsh: false,
         fields: &[
-            text("memory", "Memory in MiB", "Leave empty to keep it", Known::Nothing),
-            text("vcpus", "vCPUs", "Leave empty to keep them", Known::Nothing),
+            text("memory", "Memory in MiB", "Leave empty to keep the current value", Known::Nothing),
+            text("vcpus", "vCPUs", "Leave empty to keep the current value", Known::Nothing),
         ],
         operation: |instance, form| {
             let (memory_mib, vcpus) = (form.number("memory")?, form.number("vcpus")?);
             if memory_mib.is_none() && vcpus.is_none() {
-                return Err(Refusal::bad("nothing is to be changed: enter a new size"));
+                return Err(Refusal::bad("nothing to change: enter a memory size or a number of vCPUs"));
             }
             let change = InstanceModify { instance, memory_mib, vcpus, ..InstanceModify::default() };
             Ok(Operation::InstanceModify(change))
@@ -165,14 +170,12 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "remove",
         title: "Remove",
-        about: "The instance and all that its disks hold are gone for good.",
+        about: "Permanently deletes the instance and all data on its disks.",
         is_harsh: true,
-        fields: &[needed("confirm", "Enter its name to confirm", "", Known::Nothing)],
+        fields: &[needed("confirm", "Enter the instance name to confirm", "", Known::Nothing)],
         operation: |instance, form| {
             if form.value("confirm") != instance {
-                return Err(Refusal::bad(format!(
-                    "enter {instance} to confirm that it is the one that you mean"
-                )));
+                return Err(Refusal::bad(format!("enter {instance} to confirm the removal")));
             }
             Ok(Operation::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }))
         },
@@ -187,15 +190,15 @@ const OF_NODES: &[Action] = &[
     Action {
         name: "drain",
         title: "Drain",
-        about: "The node gets no new instances. Those that it has stay.",
+        about: "No new instances are placed on the node. Existing instances stay.",
         is_harsh: false,
         fields: &[],
         operation: |name, _| modified(name, NodeModify { drained: Some(true), ..NodeModify::default() }),
     },
     Action {
         name: "undrain",
-        title: "End the drain",
-        about: "The node can get new instances again.",
+        title: "Undrain",
+        about: "New instances can be placed on the node again.",
         is_harsh: false,
         fields: &[],
         operation: |name, _| modified(name, NodeModify { drained: Some(false), ..NodeModify::default() }),
@@ -203,7 +206,7 @@ const OF_NODES: &[Action] = &[
     Action {
         name: "evacuate",
         title: "Evacuate",
-        about: "Instances and copies leave the node, each in a job of its own. Running instances are migrated.",
+        about: "Moves instances and replicas off the node, each in a separate job. Running instances are migrated.",
         is_harsh: false,
         fields: &[
             Field {
@@ -212,13 +215,13 @@ const OF_NODES: &[Action] = &[
                 hint: "",
                 kind: Kind::Choice(&[
                     ("all", "everything"),
-                    ("primaries", "the instances that run here"),
-                    ("secondaries", "copies of other nodes' instances"),
+                    ("primaries", "primary instances"),
+                    ("secondaries", "replicas of other nodes' instances"),
                 ]),
             },
             text(
                 "new_secondary",
-                "New node for copies",
+                "New secondary node",
                 "Leave empty to use the nodes with the least memory assigned to instances",
                 Known::Nodes,
             ),
@@ -237,7 +240,8 @@ const OF_NODES: &[Action] = &[
     Action {
         name: "offline",
         title: "Mark offline",
-        about: "For a node that is off or about to be: it is not asked any more, and its scripts deny nothing.",
+        about: "For a node that is powered off or about to be. The master stops contacting it, and its hook scripts \
+                can no longer deny operations.",
         is_harsh: true,
         fields: &[],
         operation: |name, _| modified(name, NodeModify { offline: Some(true), ..NodeModify::default() }),
@@ -245,7 +249,7 @@ const OF_NODES: &[Action] = &[
     Action {
         name: "online",
         title: "Mark online",
-        about: "The node takes part again.",
+        about: "Returns the node to service.",
         is_harsh: false,
         fields: &[],
         operation: |name, _| modified(name, NodeModify { offline: Some(false), ..NodeModify::default() }),
@@ -267,7 +271,7 @@ const NEW: &[Action] = &[
                 label: "Disk",
                 hint: "",
                 kind: Kind::Choice(&[
-                    ("mirror", "on two nodes: survives the loss of one"),
+                    ("mirror", "mirrored on two nodes: survives the loss of one"),
                     ("file", "on one node"),
                     ("diskless", "none"),
                 ]),
@@ -275,7 +279,7 @@ const NEW: &[Action] = &[
             text(
                 "secondary",
                 "Secondary node",
-                "Needed for a disk on two nodes; otherwise leave it empty",
+                "Required for a mirrored disk; otherwise leave empty",
                 Known::Nodes,
             ),
             text("disk", "Disk size in MiB", "", Known::Nothing),
@@ -286,17 +290,18 @@ const NEW: &[Action] = &[
             text(
                 "ip",
                 "IP address",
-                "Optional; type \"pool\" to get the network's first free one",
+                "Optional; type \"pool\" for the network's first free address",
                 Known::Nothing,
             ),
-            switch("no_start", "Do not start it yet", ""),
+            switch("no_start", "Do not start the instance", ""),
         ],
         operation: |_, form| Ok(Operation::InstanceAdd(new_instance(form)?)),
     },
     Action {
         name: "new-node",
-        title: "Add the node",
-        about: "Have you compared the key that the overview shows with the one that `muster-noded join` showed on the host? It tells this host from another one that uses its name.",
+        title: "Add node",
+        about: "First compare the key on the overview page with the one that `muster-noded join` printed on the host. \
+                The key distinguishes this host from any other that uses the same name.",
         is_harsh: false,
         fields: &[needed("name", "Name", "", Known::Nothing)],
         operation: |_, form| {
@@ -327,7 +332,7 @@ fn new_instance(form: &PageRequest) -> Result<InstanceAdd, Refusal> {
 pub(crate) const KINDS: [(&str, &[Action]); 3] =
     [("instances", OF_INSTANCES), ("nodes", OF_NODES), ("", NEW)];
 
-/// What an action's page says of what it is done to.
+/// The instance or node that an action targets, as shown on the action's page.
 #[derive(Default)]
 pub(crate) struct Object {
     pub(crate) contents: Markup,
@@ -415,7 +420,7 @@ impl Asked<'_> {
                 Err(refusal) => html! { p .error { (refusal.explain) } },
             }
         } else {
-            html! { p .more { "When the form is filled in, this shows which hook scripts run first." } }
+            html! { p .more { "Fill in the form to see which hook scripts will run first." } }
         };
         // From the form that asks what would run: nothing is done from there.
         let is_question = visit.has("do");
@@ -429,7 +434,7 @@ impl Asked<'_> {
                 form .card method=(if is_question { "get" } else { "post" }) action=(self.address()) data-check {
                     input type="hidden" name="form" value=(secret()?);
                     @for field in fields { (field) }
-                    label { "Reason" input name="reason" value=(visit.value("reason")) maxlength="1024"; small { "Saved with the job, and shown to hook scripts" } }
+                    label { "Reason" input name="reason" value=(visit.value("reason")) maxlength="1024"; small { "Stored with the job and passed to hook scripts" } }
                     div #preview role="status" { (preview) }
                     div .actions {
                         @if visit.may_change() && !is_question { button .(if self.action.is_harsh { "danger" } else { "primary" }) { (self.action.title) } }
@@ -466,7 +471,7 @@ pub(crate) async fn submit(
     asked: &str,
 ) -> Result<Response<Body>, Refusal> {
     if !visit.may_change() {
-        return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{} may only read", person.name)));
+        return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{} has read-only access", person.name)));
     }
     if let ["jobs", id, "cancel"] = path {
         return cancel(visit, id).await;
@@ -504,10 +509,10 @@ async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, Refusal> {
             h1 { "Cancel job " (id) ": " (job.title) }
             p { (job::sentence(&job)) }
             form .card method="post" action={ "/console/jobs/" (job.id) "/cancel" } {
-                p { "A job that has begun stops at its next safe point, and what it did is undone." }
-                label .switch { input type="checkbox" name="kill" value="yes"; "End its scripts and calls at once" }
-                small { "For a job that hangs." }
-                div .actions { button .danger { "Cancel it" } a .button href={ "/console/jobs/" (job.id) } { "Back" } }
+                p { "A running job stops at its next safe point, and its changes are undone." }
+                label .switch { input type="checkbox" name="kill" value="yes"; "Kill its scripts and calls immediately" }
+                small { "Use this if the job hangs." }
+                div .actions { button .danger { "Cancel job" } a .button href={ "/console/jobs/" (job.id) } { "Back" } }
             }
         },
     ))

@@ -1,4 +1,5 @@
-//! What pages load beside themselves. Browsers keep it until it has another address, as it has in a program with other content.
+//! Static assets: the style sheet, the script and the icon. Browsers cache them; the URL contains a digest, so it changes with the
+//! content.
 
 use std::sync::LazyLock;
 
@@ -8,6 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::answer::{Body, whole};
 
+/// A static file embedded in the program.
 pub(crate) struct Asset {
     name: &'static str,
     kind: &'static str,

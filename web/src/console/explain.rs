@@ -1,4 +1,4 @@
-//! Which scripts an operation would ask, before it is asked for.
+//! The preview of the hook scripts that an operation would run, shown before it is submitted.
 
 use maud::{Markup, html};
 use muster_client::{
@@ -28,7 +28,7 @@ pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup
     };
     match ask(&visit.master, explain).await {
         Ok(explained) => html! {
-            @if has_jobs_of_its_own { p { "Each move asks its own hook scripts for permission." } }
+            @if has_jobs_of_its_own { p { "Each move runs its own pre hooks, which can deny it." } }
             (shown(&explained, has_jobs_of_its_own))
         },
         Err(status) => {
@@ -46,9 +46,9 @@ fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Markup {
     let (before, after) = (scripts(HookPhase::Pre), scripts(HookPhase::Post));
     html! {
         p {
-            @if before == 0 { @if !is_in_parts { "No hook scripts run before this." } }
-            @else { (counted(before, "script")) @if before == 1 { " is" } @else { " are" } " asked for permission first." }
-        " " @if after > 0 { (counted(after, "script")) @if after == 1 { " is" } @else { " are" } " told afterwards." } }
+            @if before == 0 { @if !is_in_parts { "No hook scripts run before this operation." } }
+            @else { (counted(before, "script")) " will run before this operation and can deny it." }
+        " " @if after > 0 { (counted(after, "script")) " will run afterwards." } }
         @for explained in &explained.phases { (one_phase(explained)) }
         (environment(explained))
     }
@@ -78,7 +78,7 @@ fn scripts(node: &ExplainedNode) -> Markup {
     let names = node.scripts.iter().filter_map(|explained| explained.script.as_ref());
     html! {
         @for script in names {
-            div { code { (visible_line(&script.name)) } @if script.r#unsafe { " (others than root can write it)" } }
+            div { code { (visible_line(&script.name)) } @if script.r#unsafe { " (writable by users other than root)" } }
         }
         @for entry in &node.skipped {
             div .more { code { (visible_line(&entry.name)) } " is skipped: " (skip_reason(entry.reason())) }
@@ -94,7 +94,7 @@ fn environment(explained: &ExplainResponse) -> Markup {
     html! {
         @if let Some(node) = node {
             details #environment {
-                summary { "What they get to see on " (node.node) }
+                summary { "Environment on " (node.node) }
                 pre { @for variable in &node.env { (variable.name) "=" (visible_line(&variable.value)) "\n" } }
             }
         }

@@ -1,4 +1,4 @@
-//! The fields of a form: how they look, and what was entered.
+//! Form fields: rendering them, and parsing the submitted values.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use crate::answer::Refusal;
 /// Nodes have so long to tell of their OS definitions.
 const OSES_LIMIT: Duration = Duration::from_secs(1);
 
+/// A form field.
 pub(crate) struct Field {
     pub(crate) name: &'static str,
     pub(crate) label: &'static str,
@@ -21,6 +22,7 @@ pub(crate) struct Field {
     pub(crate) kind: Kind,
 }
 
+/// The input type of a form field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A text that must be there.
@@ -33,7 +35,7 @@ pub(crate) enum Kind {
     Switch,
 }
 
-/// What a text is the name of: the browser proposes those that there are.
+/// The kind of object that a text field names; the browser suggests the existing ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Known {
     Nothing,
@@ -141,7 +143,7 @@ impl PageRequest {
         if value.is_empty() {
             return Ok(None);
         }
-        let wrong = |_| Refusal::bad(format!("{name} is {value:?}; a whole number is expected"));
+        let wrong = |_| Refusal::bad(format!("{name} is {value:?}; it must be a whole number"));
         value.parse().map(Some).map_err(wrong)
     }
 }

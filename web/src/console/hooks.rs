@@ -1,4 +1,4 @@
-//! Hook scripts: what would run where, what is skipped and why, and what they did.
+//! The hook pages: which scripts are installed on which nodes, which are skipped and why, and the history of runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +33,7 @@ pub(crate) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         html! {
             div .title { h1 { "Hooks" } a .button href="/console/hooks/runs" { "Hook runs" } }
             (explain_form())
-            p .more { "Where each script is installed. An operation runs only those of the nodes that it concerns." }
+            p .more { "The nodes on which each script is installed. An operation runs scripts only on the nodes that it affects." }
             (directories(&nodes))
             (problems(&nodes))
         },
@@ -51,7 +51,7 @@ fn explain_form() -> Markup {
                     } }
                 }
             }
-            label { " on " input name="of" required placeholder="name of the instance or node" autocapitalize="off" spellcheck="false"; }
+            label { " on " input name="of" required placeholder="instance or node name" autocapitalize="off" spellcheck="false"; }
             button { "Show scripts" }
         }
     }
@@ -80,7 +80,7 @@ fn directories(nodes: &[NodeHooks]) -> Markup {
     }
     directories.retain(|_, found| !found.scripts.is_empty() || !found.skipped.is_empty());
     html! {
-        @if directories.is_empty() { p .empty { "No node has any hook scripts." } }
+        @if directories.is_empty() { p .empty { "No hook scripts are installed on any node." } }
         @for ((_, name), found) in directories {
             h2 { (heading(name)) }
             dl .facts {
@@ -126,7 +126,8 @@ fn problems(nodes: &[NodeHooks]) -> Markup {
         let failures = node.not_reached.iter().chain(listed.and_then(|listed| listed.failure.as_ref()));
         found.extend(failures.map(|why| (node.node.as_str(), visible_line(why))));
         for unused in &node.unused {
-            let nearest = unused.nearest.as_ref().map(|name| format!("; {name} is one")).unwrap_or_default();
+            let nearest =
+                unused.nearest.as_ref().map(|name| format!("; did you mean {name}?")).unwrap_or_default();
             found.insert((
                 &node.node,
                 format!("{}: no operation uses this directory{nearest}", visible_line(&unused.name)),
@@ -135,7 +136,7 @@ fn problems(nodes: &[NodeHooks]) -> Markup {
     }
     html! {
         @if !found.is_empty() {
-            h2 { "What does not run" }
+            h2 { "Hooks that will not run" }
             ul .findings { @for (node, text) in found { li { (badge(Severity::Warning, "warning")) p { (link("nodes", node)) ": " (text) } } } }
         }
     }
@@ -165,18 +166,18 @@ pub(crate) async fn runs(visit: &PageRequest) -> Result<Page, Refusal> {
                 button { "Show" }
             }
             table .list {
-                thead { tr { @for title in ["Script", "Outcome", "Node", "Job", "When (UTC)", "Took", "Details"] { th scope="col" { (title) } } } }
+                thead { tr { @for title in ["Script", "Outcome", "Node", "Job", "Time (UTC)", "Duration", "Details"] { th scope="col" { (title) } } } }
                 tbody { @for run in &found.runs { tr {
                     td data-title="Script" { code { (visible_line(&run.directory)) @if let Some(script) = &run.script { "/" (visible_line(script)) } } }
                     td data-title="Outcome" { (badge(mood(&run.outcome), &run.outcome)) }
                     td data-title="Node" { (link("nodes", &run.node)) }
                     td data-title="Job" { (link("jobs", &run.job_id.to_string())) " " (visible_line(&run.target)) }
-                    td data-title="When (UTC)" { (moment(run.time_ms)) }
-                    td data-title="Took" { @if let Some(ms) = run.duration_ms { (duration(ms)) } }
+                    td data-title="Time (UTC)" { (moment(run.time_ms)) }
+                    td data-title="Duration" { @if let Some(ms) = run.duration_ms { (duration(ms)) } }
                     td data-title="Details" { @if run.outcome != "ok" { (visible_line(&run.detail)) } }
                 } } }
             }
-            @if found.runs.is_empty() { p .empty { "No script ran." } }
+            @if found.runs.is_empty() { p .empty { "No hook runs found." } }
             @for note in found.notes.iter().chain(&found.stopped) { p .more { (visible_line(note)) } }
         },
     ))

@@ -1,4 +1,4 @@
-//! Instances: the list, and a page for each.
+//! The instance list and the page of a single instance.
 
 use maud::{Markup, html};
 use muster_client::words::text::{size, visible_line};
@@ -72,17 +72,17 @@ fn disk_mib(instance: &InstanceInfo) -> u64 {
 /// The state in words. What should be and what is are one matter where they agree.
 pub(crate) fn words(instance: &InstanceInfo) -> (Severity, &'static str) {
     match instance.status.as_str() {
-        "running" if instance.degraded => (Severity::Warning, "running, copy not in sync"),
+        "running" if instance.degraded => (Severity::Warning, "running, replica out of sync"),
         "running" => (Severity::Good, "running"),
         "ADMIN_down" => (Severity::Off, "shut down"),
-        "USER_down" => (Severity::Warning, "shut down by its own system"),
+        "USER_down" => (Severity::Warning, "shut down by the guest"),
         "paused" => (Severity::Warning, "paused"),
         "ERROR_crashed" => (Severity::Bad, "crashed"),
-        "ERROR_down" => (Severity::Bad, "down, should run"),
-        "ERROR_up" => (Severity::Bad, "runs, should be down"),
-        "ERROR_wrongnode" => (Severity::Bad, "runs on another node"),
-        "ERROR_nodedown" => (Severity::Bad, "node does not answer"),
-        "ERROR_nodeoffline" => (Severity::Bad, "node is offline"),
+        "ERROR_down" => (Severity::Bad, "down, should be running"),
+        "ERROR_up" => (Severity::Bad, "running, should be down"),
+        "ERROR_wrongnode" => (Severity::Bad, "running on the wrong node"),
+        "ERROR_nodedown" => (Severity::Bad, "node unreachable"),
+        "ERROR_nodeoffline" => (Severity::Bad, "node offline"),
         _ => (Severity::Warning, "unknown"),
     }
 }
@@ -141,7 +141,7 @@ fn head(visit: &PageRequest, instance: &InstanceInfo, has_terminal: bool) -> Mar
             h1 { (instance.name) }
             (state(instance))
             @if let Some(job) = instance.blocked_by {
-                (badge(Severity::Warning, "held by a killed job")) (link("jobs", &job.to_string()))
+                (badge(Severity::Warning, "locked by a killed job")) (link("jobs", &job.to_string()))
             }
         }
         @if visit.may_change() {
@@ -162,7 +162,7 @@ fn about(instance: &InstanceInfo) -> Markup {
         ("Memory", text(size(instance.memory_mib))),
         ("vCPUs", text(instance.vcpus.to_string())),
         ("OS", text(&instance.os)),
-        ("Address", text(instance.ip.as_deref().unwrap_or_default())),
+        ("IP address", text(instance.ip.as_deref().unwrap_or_default())),
         ("Network", text(instance.network.as_deref().unwrap_or_default())),
         ("MAC address", text(&instance.mac)),
         ("Tags", text(instance.tags.join(", "))),
@@ -175,7 +175,7 @@ fn disks(instance: &InstanceInfo) -> Markup {
         @if !instance.disks.is_empty() {
             h2 { "Disks" }
             table .list {
-                thead { tr { th scope="col" { "Disk" } th scope="col" { "Size" } th scope="col" { "Copies" } } }
+                thead { tr { th scope="col" { "Disk" } th scope="col" { "Size" } th scope="col" { "Replicas" } } }
                 tbody { @for disk in &instance.disks { (disk_row(disk)) } }
             }
         }
@@ -187,7 +187,7 @@ fn disk_row(disk: &DiskInfo) -> Markup {
         tr {
             td data-title="Disk" { (disk.name) }
             td data-title="Size" { (size(disk.size_mib)) }
-            td data-title="Copies" {
+            td data-title="Replicas" {
                 @if disk.mirrors.is_empty() { "none" }
                 @for copy in &disk.mirrors { div { (link("nodes", &copy.node)) " " (copy_state(copy)) } }
             }
@@ -197,8 +197,8 @@ fn disk_row(disk: &DiskInfo) -> Markup {
 
 fn copy_state(copy: &MirrorInfo) -> Markup {
     let (mood, text) = match (copy.state.as_str(), copy.mirror()) {
-        (_, MirrorStatus::Syncing) => (Severity::Busy, "being brought in sync"),
-        (_, MirrorStatus::Broken) => (Severity::Bad, "misses writes"),
+        (_, MirrorStatus::Syncing) => (Severity::Busy, "syncing"),
+        (_, MirrorStatus::Broken) => (Severity::Bad, "out of sync"),
         ("consistent", MirrorStatus::Ready) => (Severity::Good, "in sync"),
         ("consistent", MirrorStatus::Unspecified) => (Severity::Good, "consistent"),
         (state, MirrorStatus::Ready | MirrorStatus::Unspecified) => {

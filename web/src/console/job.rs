@@ -1,4 +1,4 @@
-//! One job: what it does, what its scripts say, and why it was denied.
+//! The page of a single job: its progress, the results of its hook scripts, and the reasons for a denial.
 
 use maud::{Markup, html};
 use muster_client::{
@@ -23,7 +23,7 @@ use super::{
 use crate::answer::Refusal;
 
 pub(crate) async fn find(visit: &PageRequest, id: &str) -> Result<Job, Refusal> {
-    let wrong = || Refusal::bad(format!("{id:?} is not the number of a job"));
+    let wrong = || Refusal::bad(format!("{id:?} is not a valid job ID"));
     let id = id.parse().map_err(|_| wrong())?;
     let get =
         |master: muster_client::Master| async move { master.jobs().get_job(GetJobRequest { id }).await };
@@ -82,7 +82,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
         @if !job.parameters.is_empty() { p { "Requested: " (visible_line(&job.parameters)) } }
         p .sentence {
             (sentence(job))
-            @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "Look at job " (other) } }
+            @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }
         }
         @if visit.may_change() && is_going(job) {
             p .actions { a .button .danger href={ "/console/jobs/" (id) "/cancel" } { "Cancel job" } }
@@ -90,7 +90,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
         @for undo in job.failed_undos.iter().filter(|undo| !undo.repaired) {
             p .error {
                 "Could not undo: " (visible_line(&place_text(&undo.step, &undo.node))) ": " (visible_line(&undo.error))
-                ". To try again: " code { "gnt-job repair " (id) }
+                ". To retry, run " code { "gnt-job repair " (id) }
             }
         }
     }
@@ -101,13 +101,11 @@ pub(crate) fn sentence(job: &Job) -> String {
     match job.status() {
         JobStatus::Success => String::new(),
         JobStatus::Queued | JobStatus::Waiting if !job.waiting_for.is_empty() => {
-            format!("Waits for {}", visible_line(&job.waiting_for))
+            format!("Waiting for {}", visible_line(&job.waiting_for))
         }
         JobStatus::Running | JobStatus::Canceling | JobStatus::Queued | JobStatus::Waiting => {
-            let hooks = |phase, words: &str| {
-                Some(format!("{words} the hook scripts{}", job.doing.strip_prefix(phase)?))
-            };
-            let hooks = hooks("pre hooks", "Asking").or_else(|| hooks("post hooks", "Telling"));
+            let hooks = |phase, words: &str| Some(format!("{words} hooks{}", job.doing.strip_prefix(phase)?));
+            let hooks = hooks("pre hooks", "Running pre").or_else(|| hooks("post hooks", "Running post"));
             hooks.unwrap_or_else(|| capitalized(&job.doing))
         }
         JobStatus::Canceled | JobStatus::Error | JobStatus::Unspecified => {
@@ -159,7 +157,7 @@ fn why(objection: &Objection) -> Markup {
     let written: Vec<String> = written.filter(|text| !text.trim().is_empty()).collect();
     html! {
         @for text in &written { pre { (text.trim_end()) } }
-        @if written.is_empty() { p { "It wrote nothing." } }
+        @if written.is_empty() { p { "The script produced no output." } }
         p .more {
             (visible_line(&script.name)) " on " (objection.node) ": " (visible_line(&outcome_text(script))) ", after "
             (duration(script.duration_ms))
@@ -205,14 +203,14 @@ fn about(job: &Job) -> Markup {
         ("Job", text(job.id.to_string())),
         ("Object", object(job)),
         ("Submitted by", text(who(job).0)),
-        ("Through", who(job).1.and_then(|service| text(format!("a service that runs as {service}")))),
+        ("Submitted via", who(job).1.and_then(|service| text(format!("a service running as {service}")))),
         ("Reason", text(&job.reason)),
         ("Submitted (UTC)", Some(moment(job.submitted_ms))),
         ("Started (UTC)", job.started_ms.map(moment)),
-        ("Took", took.map(|ms| html! { (duration(ms)) })),
-        ("Holds", job.blocked.as_ref().and_then(|call| text(call.locks.join(", ")))),
-        ("After jobs", jobs(&depends)),
-        ("Asked for by job", jobs(&parent)),
-        ("Asked for jobs", jobs(&job.child_jobs)),
+        ("Duration", took.map(|ms| html! { (duration(ms)) })),
+        ("Locks held", job.blocked.as_ref().and_then(|call| text(call.locks.join(", ")))),
+        ("Depends on", jobs(&depends)),
+        ("Parent job", jobs(&parent)),
+        ("Child jobs", jobs(&job.child_jobs)),
     ])
 }

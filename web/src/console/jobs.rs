@@ -1,4 +1,4 @@
-//! The list of jobs.
+//! The job list.
 
 use maud::html;
 use muster_client::words::{

@@ -1,4 +1,4 @@
-//! Lists that can be searched and sorted, a page of them at a time. All of that is in the address: it can be kept, and sent to others.
+//! Searchable, sortable and paginated lists. All their state is in the URL, so a view can be bookmarked and shared.
 
 use maud::{Markup, html};
 
@@ -16,7 +16,7 @@ pub(crate) struct Column<T> {
     pub(crate) order: fn(&T) -> Order,
 }
 
-/// Numbers come with the highest first, texts in the alphabet's order.
+/// A sort key. Numbers sort in descending order, text alphabetically.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Order {
     Text(String),
@@ -33,7 +33,7 @@ impl Order {
     }
 }
 
-/// What is searched for, which rows there are, and how they are sorted.
+/// The definition of a list: its columns, their sort keys, and the text that a search matches.
 pub(crate) struct List<'a, T> {
     pub(crate) path: &'a str,
     /// What there is: `instances`.
@@ -88,7 +88,7 @@ impl<T> List<'_, T> {
                     }
                 }
             }
-            @if rows.is_empty() { p .empty { "No " (self.what) @if total > 0 { " with these words" } "." } }
+            @if rows.is_empty() { p .empty { "No " (self.what) @if total > 0 { " match this search" } "." } }
             p .pages {
                 @if rows.len() == total { (total) " " (self.what) } @else { (rows.len()) " of " (total) " " (self.what) }
                 @if page > 1 { " " a href=(self.address(visit, visit.value("sort"), page - 1)) rel="prev" { "Previous" } }

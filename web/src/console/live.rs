@@ -1,5 +1,5 @@
-//! Pages that change by themselves. However many browsers show them, the master is watched once, and a page is made once for all who
-//! may see the same of it.
+//! Live page updates. The master is watched once, however many browsers are connected, and each page is rendered once for all users
+//! with the same role.
 
 use std::{
     collections::HashMap,
@@ -41,6 +41,7 @@ const BEGIN: &[u8] = b"retry: 500\n\n";
 /// A browser hears something at least so often: then it knows that its page is up to date, and one that has gone is noticed.
 const SIGN_PERIOD: Duration = Duration::from_secs(5);
 
+/// The live pages that browsers are showing, and the cluster changes that refresh them.
 pub(crate) struct Live {
     changes: broadcast::Sender<Arc<ClusterChange>>,
     pages: Mutex<HashMap<Key, Arc<watch::Sender<RenderedPage>>>>,
@@ -53,7 +54,7 @@ struct Key {
     address: String,
 }
 
-/// A page at a moment.
+/// A snapshot of a page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RenderedPage {
     pub(crate) parts: Vec<(&'static str, Arc<str>)>,

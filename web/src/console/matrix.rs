@@ -1,4 +1,4 @@
-//! The matrix of nodes and scripts: what each has said, and what is still to come.
+//! The matrix of nodes and hook scripts on a job's page: the result of each script, and those still to run.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ impl<'a> Row<'a> {
             }
         }
         let is_over = said.is_some_and(|said| said.over);
-        let remark = if said.is_none() { "no answer yet".to_owned() } else { String::new() };
+        let remark = if said.is_none() { "no response yet".to_owned() } else { String::new() };
         let running_ms = said.map_or(0, |said| said.running_ms);
         Row { node, scripts, ended, time: None, remark, is_over, running_ms }
     }
@@ -76,8 +76,8 @@ enum Cell<'a> {
 /// A phase of a job's hooks; empty for one that has not begun, or in which there was nothing to run.
 pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
     let (reports, nodes, title) = match phase {
-        HookPhase::Pre => (&job.pre, &job.pre_nodes, "Asked for permission"),
-        HookPhase::Post => (&job.post, &job.post_nodes, "Told afterwards"),
+        HookPhase::Pre => (&job.pre, &job.pre_nodes, "Pre hooks"),
+        HookPhase::Post => (&job.post, &job.post_nodes, "Post hooks"),
         HookPhase::Failed | HookPhase::Unspecified => return html! {},
     };
     let going = job.hooks.as_ref().filter(|going| reports.is_empty() && going.phase() == phase);
@@ -127,7 +127,7 @@ fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Markup {
             td .busy data-title=(visible_line(name)) { b { "running" } " " small { (duration(ms)) } }
         },
         Cell::Waiting => html! {
-            td .off data-title=(visible_line(name)) { @if row.is_over { "did not run" } @else { "waits" } }
+            td .off data-title=(visible_line(name)) { @if row.is_over { "did not run" } @else { "waiting" } }
         },
     }
 }

@@ -1,5 +1,5 @@
-//! The console: pages for people at a browser, made here from what the master says at that moment. All of it works without scripts;
-//! with them, pages change by themselves.
+//! The web console: HTML pages rendered on the server from the master's current state. Everything works without JavaScript; with
+//! it, pages update live.
 
 mod actions;
 mod assets;
@@ -77,6 +77,7 @@ pub(crate) fn is_for_people(request: &Request<Incoming>) -> bool {
     }
 }
 
+/// The console's request handler and shared state.
 pub(crate) struct Console {
     master: Master,
     logins: Arc<Logins>,
@@ -130,9 +131,14 @@ impl Console {
             (&Method::GET, _) => {}
             (&Method::POST, _) if is_from_here(&head.headers) => {}
             (&Method::POST, _) => {
-                return Err(Refusal::new(StatusCode::FORBIDDEN, "this was sent by a page of another site"));
+                return Err(Refusal::new(StatusCode::FORBIDDEN, "cross-site requests are refused"));
             }
-            _ => return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "pages are read with GET")),
+            _ => {
+                return Err(Refusal::new(
+                    StatusCode::METHOD_NOT_ALLOWED,
+                    "method not allowed: use GET to read a page",
+                ));
+            }
         }
         let is_sent = head.method == Method::POST;
         let values = if is_sent { form(body).await? } else { query(head.uri.query().unwrap_or_default())? };
@@ -142,7 +148,7 @@ impl Console {
         let Some(person) = self.sessions.person(&head.headers, &self.logins)? else {
             return match (is_sent, &path[..]) {
                 (false, ["login"]) => Ok(login_page(&values, None)),
-                (false, ["live"]) => Err(Refusal::new(StatusCode::UNAUTHORIZED, "nobody is logged in")),
+                (false, ["live"]) => Err(Refusal::new(StatusCode::UNAUTHORIZED, "not logged in")),
                 _ => Ok(redirect(
                     &address("/console/login", &[("next", if is_sent { "" } else { &asked })]),
                     None,
@@ -189,8 +195,7 @@ impl Console {
         let path = segments(path)?;
         let path: Vec<&str> = path.iter().skip(1).map(String::as_str).collect();
         let visit = &PageRequest { values: query(values)?, ..visit.clone() };
-        let busy =
-            |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many pages are asked for; try again");
+        let busy = |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many page requests; try again");
         let _turn = timeout(TURN_LIMIT, self.turns.acquire()).await.map_err(busy)?;
         match &path[..] {
             [] => overview::page(visit, &self.health).await,
@@ -218,7 +223,7 @@ impl Console {
                 Ok(redirect(next(value("next")), Some(&self.sessions.begin(name, stamp)?)))
             }
             Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
-                tracing::info!(user = name, "could not log in to the console");
+                tracing::info!(user = name, "console login failed");
                 Ok(login_page(values, Some(&refusal.explain)))
             }
             Err(refusal) => Err(refusal),
@@ -240,10 +245,10 @@ fn next(wanted: &str) -> &str {
 /// What a form sent.
 async fn form(body: Incoming) -> Result<Vec<(String, String)>, Refusal> {
     let limited = http_body_util::Limited::new(body, FORM_BYTES_MAX);
-    let slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "the form did not arrive in time");
+    let slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the form");
     let read = timeout(FORM_LIMIT, limited.collect()).await.map_err(slow)?;
-    let read = read.map_err(|error| Refusal::bad(format!("the form can't be read: {error}")))?.to_bytes();
-    query(str::from_utf8(&read).map_err(|_| Refusal::bad("the form is not UTF-8 text"))?)
+    let read = read.map_err(|error| Refusal::bad(format!("cannot read the form: {error}")))?.to_bytes();
+    query(str::from_utf8(&read).map_err(|_| Refusal::bad("the form is not valid UTF-8"))?)
 }
 
 fn login_page(values: &[(String, String)], wrong: Option<&str>) -> Response<Body> {
@@ -268,10 +273,10 @@ fn login_page(values: &[(String, String)], wrong: Option<&str>) -> Response<Body
 /// A page that can't be shown.
 fn trouble(refusal: &Refusal) -> Response<Body> {
     let title = match refusal.status {
-        StatusCode::NOT_FOUND => "There is no such page",
-        StatusCode::SERVICE_UNAVAILABLE => "Not possible at the moment",
-        StatusCode::FORBIDDEN => "Not allowed",
-        _ => "That did not work",
+        StatusCode::NOT_FOUND => "Page not found",
+        StatusCode::SERVICE_UNAVAILABLE => "Temporarily unavailable",
+        StatusCode::FORBIDDEN => "Access denied",
+        _ => "Request failed",
     };
     let explain: Markup = html! {
         h1 { (title) }

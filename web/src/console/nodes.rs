@@ -1,4 +1,4 @@
-//! Nodes: the list, and a page for each.
+//! The node list and the page of a single node.
 
 use maud::{Markup, html};
 use muster_client::words::text::{counted, size, visible_line};
@@ -74,10 +74,10 @@ fn disk(state: &NodeState) -> Markup {
 pub(crate) fn words(node: &NodeInfo) -> (Severity, &'static str) {
     match node {
         NodeInfo { offline: true, .. } => (Severity::Off, "offline"),
-        NodeInfo { incompatible: true, .. } => (Severity::Bad, "runs an incompatible release"),
-        NodeInfo { not_reached: Some(_), .. } => (Severity::Bad, "does not answer"),
+        NodeInfo { incompatible: true, .. } => (Severity::Bad, "incompatible release"),
+        NodeInfo { not_reached: Some(_), .. } => (Severity::Bad, "unreachable"),
         NodeInfo { drained: true, .. } => (Severity::Warning, "drained"),
-        NodeInfo { state: None, .. } => (Severity::Warning, "no answer yet"),
+        NodeInfo { state: None, .. } => (Severity::Warning, "no response yet"),
         NodeInfo { master: true, .. } => (Severity::Good, "up, master"),
         NodeInfo { .. } => (Severity::Good, "up"),
     }
@@ -127,7 +127,7 @@ fn head(visit: &PageRequest, node: &NodeInfo) -> Markup {
         div .title { h1 { (node.name) } (state(node)) }
         @if let Some(why) = &node.not_reached { p .error { (visible_line(why)) } }
         @if let Some(job) = node.blocked_by {
-            p .error { "A killed job holds it until the node confirms its end: " (link("jobs", &job.to_string())) }
+            p .error { "Locked by a killed job until the node confirms that the job has stopped: " (link("jobs", &job.to_string())) }
         }
         @if visit.may_change() { p .actions { (actions::buttons("nodes", &node.name, &offered)) } }
     }
@@ -140,8 +140,8 @@ fn about(node: &NodeInfo) -> Markup {
         ("Memory", said.map(memory)),
         ("Disk", said.map(disk)),
         ("CPUs", said.and_then(|state| text(state.cpus.to_string()))),
-        ("Address", text(&node.primary_ip)),
-        ("Address for copies", secondary.and_then(text)),
+        ("IP address", text(&node.primary_ip)),
+        ("Replication address", secondary.and_then(text)),
         ("Group", text(&node.group)),
         ("Master candidate", node.master_candidate.then(|| html! { "yes" })),
         ("Tags", text(node.tags.join(", "))),
@@ -183,7 +183,7 @@ async fn contents(visit: &PageRequest, node: &NodeInfo) -> Result<Markup, Refusa
             p .more { (counted(own.len(), "instance")) ", " (size(running)) " of memory in use" }
         }
         @if let Some(names) = links("instances", &node.secondary_instances) {
-            h2 { "Holds copies of" }
+            h2 { "Secondary instances" }
             p { (names) }
         }
     })

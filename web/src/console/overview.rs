@@ -1,4 +1,4 @@
-//! Is everything well? What is not comes first, with what to do about it.
+//! The overview page: the health of the cluster, with problems and their remedies first.
 
 use std::{
     sync::Arc,
@@ -44,7 +44,7 @@ const CHECK_PATIENCE: Duration = Duration::from_secs(2);
 
 type Found = Option<(Instant, VerifyResponse)>;
 
-/// What the last check found.
+/// The cached result of the last cluster verification.
 pub(crate) struct Health {
     last: Arc<watch::Sender<Found>>,
     turn: Arc<Semaphore>,
@@ -115,7 +115,7 @@ async fn pending(visit: &PageRequest) -> Result<Vec<PendingNode>, Refusal> {
 
 fn head(cluster: &ClusterInfo, found: Option<&VerifyResponse>) -> Markup {
     let Some(found) = found else {
-        return html! { div .title { h1 { (cluster.name) } (badge(Severity::Busy, "being checked")) } };
+        return html! { div .title { h1 { (cluster.name) } (badge(Severity::Busy, "checking")) } };
     };
     let errors = found.findings.iter().filter(|finding| finding.error).count();
     let warnings = found.findings.len() - errors;
@@ -145,7 +145,7 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
             a href="/console/nodes" { b { (up) } " of " (counted(all_nodes.len(), "node")) " up" }
             a href="/console/instances" {
                 b { (running) } " of " (counted(all_instances.len(), "instance")) " running"
-                @if wrong > 0 { ", " (wrong) " not as wanted" }
+                @if wrong > 0 { ", " (wrong) " in error" }
             }
             a href="/console/jobs" { b { (jobs) } @if jobs == 1 { " job" } @else { " jobs" } " running or waiting" }
             div { "Memory" (usage(memory.saturating_sub(sum(|state| state.memory_free_mib)), memory)) }
@@ -157,7 +157,7 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
 fn findings(found: &VerifyResponse) -> Markup {
     html! {
         @if !found.findings.is_empty() || !found.advice.is_empty() {
-            h2 { "What needs care" }
+            h2 { "Needs attention" }
             ul .findings {
                 @for finding in &found.findings { (one(finding)) }
                 @for advice in &found.advice { li { (badge(Severity::Off, "advice")) p { (visible(advice)) } } }
@@ -187,13 +187,13 @@ fn one(finding: &VerifyFinding) -> Markup {
 fn waiting(pending: &[PendingNode]) -> Markup {
     html! {
         @if !pending.is_empty() {
-            h2 { "Hosts that ask to join" }
+            h2 { "Join requests" }
             ul .findings {
                 @for host in pending {
                     li {
                         (badge(Severity::Busy, "new"))
                         p { b { (host.name) } " from " (host.source_ip) ", key " code { (host.key) } }
-                        a .button href=(address("/console/new-node", &[("name", &host.name)])) { "Add it" }
+                        a .button href=(address("/console/new-node", &[("name", &host.name)])) { "Add node" }
                     }
                 }
             }

@@ -1,4 +1,4 @@
-//! What all pages have in common: the frame, and small things that several of them show.
+//! The layout that all pages share, and small components that several of them use.
 
 use http::{Response, StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::answer::{Body, whole};
 
-/// Where in the console a page belongs.
+/// The navigation tab that a page belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tab {
     Overview,
@@ -64,7 +64,7 @@ pub(crate) async fn document(
     let cluster = visit.cluster().await.map(|cluster| cluster.name).unwrap_or_default();
     let live = page.is_live.then(|| format!("/console/live?page={}", encoded(address)));
     let content = html! {
-        a .skip href="#main" { "Skip to the content" }
+        a .skip href="#main" { "Skip to content" }
         header {
             a .brand href="/console" { "Muster" @if !cluster.is_empty() { " · " (cluster) } }
             nav aria-label="Main" {
@@ -158,7 +158,7 @@ pub(crate) fn usage(used_mib: u64, total_mib: u64) -> Markup {
     }
 }
 
-/// Whether all is well with something, by its colour and by a word.
+/// The severity of a status, which sets the colour of its badge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Severity {
     Good,

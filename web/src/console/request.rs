@@ -1,4 +1,4 @@
-//! One look at a page: on whose behalf the master is asked, and what the address says beside the page's name.
+//! A request for a page: the user on whose behalf the master is queried, and the query or form values.
 
 use std::fmt::Write;
 
@@ -13,6 +13,7 @@ use muster_proto::{
 
 use crate::answer::Refusal;
 
+/// A logged-in user's request for a page.
 #[derive(Clone)]
 pub(crate) struct PageRequest {
     pub(crate) master: Master,

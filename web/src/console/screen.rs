@@ -1,4 +1,4 @@
-//! A terminal's screen as a part of a page: its colours are classes, and everything that a guest writes is text.
+//! Renders a terminal screen as HTML. Colours become CSS classes, and all guest output is escaped as text.
 
 use maud::{Markup, html};
 use vt100::{Cell, Color, Screen};

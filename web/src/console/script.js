@@ -31,7 +31,7 @@ let alarm;
 function expect() {
   clearTimeout(alarm);
   alarm = setTimeout(() => {
-    say("No connection to the server: this page is out of date.");
+    say("Connection to the server lost. This page is out of date.");
     news?.close();
     news = undefined;
     follow();
@@ -55,7 +55,7 @@ function follow() {
       // It connects again by itself, but not after a refusal: nobody is logged in any more.
       if (news?.readyState !== EventSource.CLOSED) return;
       clearTimeout(alarm);
-      say("This page is out of date: load it again.");
+      say("This page is out of date. Reload it.");
     };
   }
 }
@@ -99,7 +99,7 @@ if (field) {
       const body = new URLSearchParams({ keys: typed });
       typed = "";
       const answer = await fetch(field.form.action, { method: "POST", body }).catch(() => undefined);
-      if (!answer?.ok) say("What was typed did not arrive.");
+      if (!answer?.ok) say("Could not send your input to the guest.");
     }
     sending = false;
   }

@@ -1,4 +1,4 @@
-//! Who has logged in with a browser, by the secret in its cookie.
+//! Browser login sessions, identified by the secret in a cookie.
 
 use std::{
     collections::HashMap,
@@ -21,6 +21,7 @@ const LIFETIME: Duration = Duration::from_secs(12 * 3600);
 const USER_SESSIONS_MAX: usize = 20;
 const SECRET_BYTES: usize = 32;
 
+/// The active sessions, by secret.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<HashMap<String, Session>>);
 
@@ -30,7 +31,7 @@ struct Session {
     began: Instant,
 }
 
-/// Somebody who has logged in.
+/// A logged-in user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct User {
     pub(crate) name: String,
@@ -105,7 +106,8 @@ pub(crate) fn is_from_elsewhere(headers: &HeaderMap) -> bool {
 /// A text that nobody can guess.
 pub(crate) fn secret() -> Result<String, Refusal> {
     let mut secret = [0; SECRET_BYTES];
-    let no_secret = |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the system gives no randomness");
+    let no_secret =
+        |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "cannot get random bytes from the system");
     ring::default_provider().secure_random.fill(&mut secret).map_err(no_secret)?;
     Ok(hex_of(&secret))
 }

@@ -1,4 +1,5 @@
-//! An instance's serial console in a page: the terminal is emulated here, and the browser shows its screen and sends what is typed.
+//! An instance's serial console in the browser. The server emulates the terminal; the browser shows the screen and sends
+//! keystrokes.
 
 use std::{
     collections::HashMap,
@@ -36,7 +37,7 @@ const PICTURE_PERIOD: Duration = Duration::from_millis(50);
 /// A terminal that no browser shows is closed after so long.
 const LEFT_LIMIT: Duration = Duration::from_secs(10);
 
-/// One for each instance and user, in however many windows.
+/// The open terminals: one per instance and user, shared by all of that user's windows.
 #[derive(Default)]
 pub(crate) struct Terminals(Mutex<HashMap<(String, String), Terminal>>);
 
@@ -50,7 +51,7 @@ impl Terminals {
     /// The terminal of an instance; a new one where there is none, or it has ended.
     async fn open(&self, person: &User, visit: &PageRequest, name: &str) -> Result<Terminal, Refusal> {
         if !visit.may_change() {
-            return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{} may only read", person.name)));
+            return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{} has read-only access", person.name)));
         }
         let key = (person.name.clone(), name.to_owned());
         {
@@ -60,7 +61,7 @@ impl Terminals {
                 return Ok(terminal.clone());
             }
             if known.len() >= TERMINALS_MAX {
-                let why = format!("{TERMINALS_MAX} consoles are open already; try again later");
+                let why = format!("{TERMINALS_MAX} consoles are already open; try again later");
                 return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
             }
         }
@@ -105,12 +106,11 @@ impl Terminals {
         let terminal = self.open(person, visit, name).await?;
         let is_script = visit.has("keys");
         let data = if is_script {
-            hex_bytes(visit.value("keys"))
-                .ok_or_else(|| Refusal::bad("keys are expected as hexadecimal digits"))?
+            hex_bytes(visit.value("keys")).ok_or_else(|| Refusal::bad("keys must be hexadecimal digits"))?
         } else {
             format!("{}\r", visit.value("line")).into_bytes()
         };
-        let full = |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "the guest does not read what is typed");
+        let full = |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "the guest is not reading its input");
         terminal.typed.try_send(InstanceConsoleInput { input: Some(Input::Data(data)) }).map_err(full)?;
         if is_script {
             let mut done = whole("text/plain", "");
@@ -145,7 +145,7 @@ async fn show(mut output: Streaming<ConsoleOutput>, picture: watch::Sender<Rende
                 is_new = true;
             }
             Ok(Ok(None)) => {
-                break "The guest's side has ended; load the page again to connect anew.".to_owned();
+                break "The guest closed the console. Reload the page to reconnect.".to_owned();
             }
             Ok(Err(status)) => break Refusal::from(status).explain,
             Err(_) => {}

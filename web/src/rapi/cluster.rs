@@ -1,4 +1,4 @@
-//! The cluster as a whole, and the parameters of Ganeti that it does not have.
+//! The remote API's cluster resource, including the Ganeti parameters that Muster lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 

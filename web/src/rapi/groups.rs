@@ -1,4 +1,4 @@
-//! Groups of nodes.
+//! The remote API's node group resources.
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{GroupInfo, ListGroupsRequest};

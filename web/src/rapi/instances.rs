@@ -1,4 +1,4 @@
-//! Instances, and where their console is.
+//! The remote API's instance resources, including console access.
 
 use std::collections::HashMap;
 
@@ -112,7 +112,7 @@ fn seconds(ms: u64) -> Value {
 pub(super) async fn console(ask: &ApiRequest, name: &str) -> Answer {
     let instance = &one(ask, name).await?;
     if runs(instance) != Some(true) {
-        let explain = format!("instance {} does not run ({})", instance.name, instance.status);
+        let explain = format!("instance {} is not running ({})", instance.name, instance.status);
         return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, explain));
     }
     let cluster = cluster::get(ask).await?;

@@ -1,4 +1,4 @@
-//! Jobs, and waiting for one to change.
+//! The remote API's job resources, including waiting for a job to change.
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{
@@ -14,7 +14,7 @@ use crate::answer::{Answer, Refusal};
 const JOB_SUBMITTERS: [&str; 2] = ["OP_NODE_MIGRATE", "OP_NODE_EVACUATE"];
 
 fn number(id: &str) -> Result<u64, Refusal> {
-    id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not the number of a job")))
+    id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not a valid job ID")))
 }
 
 async fn get(ask: &ApiRequest, id: u64) -> Result<Job, Refusal> {
@@ -86,7 +86,7 @@ fn shown(job: &Job) -> Value {
     })
 }
 
-/// A request to wait until a job is no longer as the client knows it.
+/// A request to wait until a job differs from the state that the client last saw.
 pub(super) struct Wait {
     id: u64,
     fields: Vec<String>,
@@ -100,10 +100,11 @@ impl Wait {
     pub(super) fn parse(id: &str, mut params: Params) -> Result<Self, Refusal> {
         let id = number(id)?;
         let fields = query::take_fields(&mut params)?;
-        let fields = fields.ok_or_else(|| Refusal::bad(r#"fields is missing: {"fields": ["status"]}"#))?;
+        let fields =
+            fields.ok_or_else(|| Refusal::bad(r#"fields is missing; example: {"fields": ["status"]}"#))?;
         let all = shown(&Job::default());
         if let Some(unknown) = fields.iter().find(|field| all.get(field).is_none()) {
-            return Err(Refusal::bad(format!("fields has {unknown:?}; jobs have no such field")));
+            return Err(Refusal::bad(format!("fields contains {unknown:?}; jobs have no such field")));
         }
         let known = params.list("previous_job_info")?.into();
         // Clients that have no entry yet send null, 0 or -1.
@@ -143,7 +144,7 @@ impl Wait {
 
 pub(super) async fn cancel(ask: &ApiRequest, id: &str, mut params: Params) -> Answer {
     params.alias("dry-run", "dry_run");
-    params.only_flag("dry-run", false, "a cancellation has no dry run")?;
+    params.only_flag("dry-run", false, "canceling a job does not support a dry run")?;
     params.finish()?;
     let request = CancelJobRequest { id: number(id)?, kill: false };
     let cancel = |master: muster_client::Master| async move { master.jobs().cancel_job(request).await };

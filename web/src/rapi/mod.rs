@@ -1,4 +1,4 @@
-//! Ganeti's remote API, version 2: its resources, and what stands behind them here.
+//! Ganeti's remote API, version 2: its resources and their handlers.
 //!
 //! A feature that Muster lacks is answered as Ganeti answers for a cluster that does not use it. Every parameter is honoured
 //! or refused: see `params`.
@@ -88,7 +88,7 @@ const RESOURCES: &[&str] = &[
     "2/tags",
 ];
 
-/// One request, by somebody who is known.
+/// An authorized remote API request.
 pub(crate) struct ApiRequest {
     /// Asked on that person's behalf.
     pub(crate) master: Master,
@@ -118,7 +118,7 @@ pub(crate) fn query(text: &str) -> Result<Vec<(String, String)>, Refusal> {
 
 /// `%41` is A; in a query a plus is a blank.
 fn decoded(text: &str, is_query: bool) -> Result<String, Refusal> {
-    let wrong = || Refusal::bad(format!("{text:?} is not a valid part of an address"));
+    let wrong = || Refusal::bad(format!("{text:?} is not a valid URL component"));
     let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     while let [first, more @ ..] = rest {
         rest = more;
@@ -165,7 +165,7 @@ impl ApiRequest {
     }
 
     fn not_implemented(&self) -> Refusal {
-        Refusal::not_here(format!("Muster has nothing for {} /{}", self.method, self.path.join("/")))
+        Refusal::not_here(format!("Muster does not implement {} /{}", self.method, self.path.join("/")))
     }
 }
 

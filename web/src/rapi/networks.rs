@@ -1,4 +1,4 @@
-//! Networks.
+//! The remote API's network resources.
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{ListNetworksRequest, NetworkInfo};

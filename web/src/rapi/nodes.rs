@@ -1,4 +1,4 @@
-//! Nodes, as tools that balance a cluster read them.
+//! The remote API's node resources, in the form that cluster balancing tools read.
 
 use std::collections::HashMap;
 

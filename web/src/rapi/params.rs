@@ -143,7 +143,7 @@ impl Params {
     pub(super) fn text(&mut self, key: &str) -> Result<Option<String>, Refusal> {
         // Ganeti's client writes a missing value as `name=`.
         self.given.retain(|given| !(given.key == key && given.is_in_query && given.value == ""));
-        self.parsed(key, "it must be text", |value| value.as_str().map(str::to_owned))
+        self.parsed(key, "it must be a string", |value| value.as_str().map(str::to_owned))
     }
 
     pub(super) fn required_text(&mut self, key: &str) -> Result<String, Refusal> {
@@ -190,13 +190,13 @@ impl Params {
     pub(super) fn texts(&mut self, key: &str) -> Result<Option<Vec<String>>, Refusal> {
         let read =
             |given: &Given| given.as_list()?.iter().map(|item| item.as_str().map(str::to_owned)).collect();
-        self.take(key, "it must be a list of texts", read)
+        self.take(key, "it must be a list of strings", read)
     }
 
     /// Takes a parameter that is repeated for each of its values: `?tag=a&tag=b`.
     pub(super) fn repeated(&mut self, key: &str) -> Result<Vec<String>, Refusal> {
         let read = |given: &Given| {
-            given.value.as_str().map(str::to_owned).ok_or_else(|| given.refused("it must be text"))
+            given.value.as_str().map(str::to_owned).ok_or_else(|| given.refused("it must be a string"))
         };
         self.remove(key).iter().map(read).collect()
     }

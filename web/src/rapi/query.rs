@@ -1,4 +1,4 @@
-//! Queries: the fields that Ganeti has for each kind of object, in any order.
+//! The remote API's queries: any of Ganeti's fields for each kind of object, in any order.
 
 use muster_client::{
     ask as ask_master,
@@ -95,7 +95,7 @@ pub(super) fn take_fields(params: &mut Params) -> Result<Option<Vec<String>>, Re
     let fields = params.texts("fields")?;
     match fields.as_ref().map_or(0, Vec::len) {
         0..=FIELDS_MAX => Ok(fields),
-        count => Err(Refusal::bad(format!("{count} fields are too many; {FIELDS_MAX} are possible"))),
+        count => Err(Refusal::bad(format!("too many fields: {count}; the limit is {FIELDS_MAX}"))),
     }
 }
 
@@ -118,7 +118,7 @@ impl<'a> Query<'a> {
     pub(super) fn parse(what: &'a str, mut params: Params) -> Result<Self, Refusal> {
         let known = names(what)?;
         let wanted = take_fields(&mut params)?
-            .ok_or_else(|| Refusal::bad("fields are missing: ?fields=name,status"))?;
+            .ok_or_else(|| Refusal::bad("fields is missing; example: ?fields=name,status"))?;
         params.without_effect(&["use_locking"])?;
         params.alias("filter", "qfilter");
         // In the query string the list form is text too.
@@ -163,7 +163,7 @@ impl<'a> Query<'a> {
         };
         match self.filter.iter().flat_map(Filter::fields).find(|name| !is_filled(name)) {
             Some(name) => Err(Refusal::bad(format!(
-                "filter reads {name:?}; Muster has no such field for the kind {}",
+                "filter uses {name:?}; Muster has no such field for resource {}",
                 self.what
             ))),
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! Requests that change nothing.
+//! The remote API's read-only requests.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Tags of the cluster, its groups, nodes, networks and instances.
+//! The remote API's tags of the cluster, groups, nodes, networks and instances.
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};
@@ -43,7 +43,7 @@ fn named(params: &mut Params) -> Result<Vec<String>, Refusal> {
     params.alias("tags", WHOLE_BODY);
     match (params.repeated("tag")?, params.texts("tags")?.unwrap_or_default()) {
         (tags, listed) if tags.is_empty() && listed.is_empty() => {
-            Err(Refusal::bad("no tag is named: ?tag=a&tag=b"))
+            Err(Refusal::bad("no tags given; example: ?tag=a&tag=b"))
         }
         (tags, listed) if tags.is_empty() => Ok(listed),
         (tags, listed) if listed.is_empty() || listed == tags => Ok(tags),

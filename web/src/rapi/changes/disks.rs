@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-const INDICES: &str = "an instance has the disks 0 and, for swap, 1";
+const INDICES: &str = "an instance has only disk 0 and, for swap, disk 1";
 
 /// Returns Muster's name for the disk with an index.
 fn disk_name(index: &Value) -> Option<String> {
@@ -45,7 +45,7 @@ fn take_disks(params: &mut Params) -> Result<BTreeSet<String>, Refusal> {
 pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // Only the disks of a stopped instance grow, and their replicas with them: there is nothing to synchronize.
     params.without_effect(&["wait_for_sync", "ignore_ipolicy"])?;
-    params.only_flag("absolute", false, "give the amount by which the disk grows")?;
+    params.only_flag("absolute", false, "specify the amount to add to the disk")?;
     let disk = disk_name(&index.into())
         .ok_or_else(|| Refusal::bad(format!("there is no disk {index:?}; {INDICES}")))?;
     let by_mib = params.number("amount", 1..=DISK_MIB_MAX)?.ok_or_else(|| params.missing("amount"))?;
@@ -100,7 +100,7 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
     let mode = mode.ok_or_else(|| params.missing("mode"))?;
     if moves && mode != Mode::NewSecondary {
         let given = if node.is_some() { "remote_node" } else { "iallocator" };
-        return Err(Refusal::bad(format!("{given} needs the mode replace_new_secondary")));
+        return Err(Refusal::bad(format!("{given} requires mode replace_new_secondary")));
     }
     let disks = take_disks(params)?;
     if !disks.is_empty() {
@@ -108,7 +108,7 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
             instances::one(ask, name).await?.disks.into_iter().map(|disk| disk.name).collect();
         if disks != all {
             return Err(Refusal::bad(format!(
-                "disks names {disks:?}; the disks of {name} are {all:?}, and Muster replaces them all together"
+                "disks is {disks:?}; {name} has the disks {all:?}, and Muster can only replace all of them together"
             )));
         }
     }
@@ -118,7 +118,7 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
     };
     Ok(match mode {
         Mode::NewSecondary if !moves => {
-            return Err(Refusal::bad("the mode replace_new_secondary needs remote_node or iallocator"));
+            return Err(Refusal::bad("mode replace_new_secondary requires remote_node or iallocator"));
         }
         Mode::NewSecondary if node.is_none() => {
             let instance = instances::one(ask, name).await?;
@@ -141,8 +141,8 @@ fn has_faulty_replica(instance: &InstanceInfo) -> bool {
 pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // The first matters only with `remove_instance`, and the guest always stays down until its disks are copied.
     params.without_effect(&["ignore_remove_failures", "long_sleep"])?;
-    params.only_text("mode", &["local"], "only local exports are possible")?;
-    params.only_text("compress", &["none"], "the compression of exports cannot be chosen")?;
+    params.only_text("mode", &["local"], "only local exports are supported")?;
+    params.only_text("compress", &["none"], "export compression is not configurable")?;
     params.only_flag(
         "remove_instance",
         false,

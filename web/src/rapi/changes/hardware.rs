@@ -1,4 +1,4 @@
-//! The memory, processors and network card of an instance, and the request that modifies them.
+//! An instance's memory, vCPUs and NIC, and the request that modifies them.
 
 use muster_core::{
     disk_template::DiskTemplate,
@@ -46,15 +46,15 @@ impl Backend {
         let maxmem = memory_mib.unwrap_or(present_mib);
         let why = format!("it must equal maxmem, {maxmem}: the memory of a running guest is fixed");
         backend.only_number("minmem", maxmem, &why)?;
-        backend.only_flag("auto_balance", true, "no instance can be left out of balancing")?;
-        backend.only_flag("always_failover", false, "no instance can be excluded from migration")?;
+        backend.only_flag("auto_balance", true, "instances cannot be excluded from balancing")?;
+        backend.only_flag("always_failover", false, "instances cannot be excluded from migration")?;
         backend.only_number("spindle_use", 1, "Muster does not count spindles")?;
         backend.finish()?;
         Ok(Self { memory_mib, vcpus })
     }
 }
 
-/// The settings of a network card that an instance can have.
+/// The NIC settings that an instance can have.
 #[derive(Default)]
 pub(super) struct Nic {
     pub(super) ip: Option<String>,
@@ -73,11 +73,11 @@ impl Nic {
         let (ip, network) = (nic.text("ip")?.map(lowercase_none), nic.text("network")?.map(lowercase_none));
         let effective = network.as_ref().or(present.and_then(|instance| instance.network.as_ref()));
         let (bridge, why) = match effective.filter(|name| *name != "none") {
-            Some(name) => (None, format!("the card is connected as network {name} is")),
+            Some(name) => (None, format!("the NIC uses the settings of network {name}")),
             None => (
                 cluster.nic.strip_prefix("bridge:"),
                 format!(
-                    "a card without a network has the cluster's setting, {}: name a network",
+                    "a NIC without a network uses the cluster's setting, {}: specify a network",
                     cluster.nic
                 ),
             ),
@@ -85,13 +85,17 @@ impl Nic {
         nic.alias("link", "bridge");
         nic.only_text("link", &["", bridge.unwrap_or_default()], &why)?;
         nic.only_text("mode", &["bridged", "auto"], &why)?;
-        nic.only_text("vlan", &[""], "Muster sets no VLAN: name a network whose bridge is in it")?;
-        nic.only_text("name", &["", "none"], "cards have no names")?;
+        nic.only_text(
+            "vlan",
+            &[""],
+            "Muster does not configure VLANs: specify a network whose bridge is in the VLAN",
+        )?;
+        nic.only_text("name", &["", "none"], "NICs cannot be named")?;
         let is_honoured = |mac: &str| match present {
             Some(instance) => mac.eq_ignore_ascii_case(&instance.mac),
             None => matches!(mac, "auto" | "generate"),
         };
-        let why = "Muster assigns the address when it creates the instance";
+        let why = "Muster assigns the MAC address when it creates the instance";
         nic.parsed("mac", why, |mac| mac.as_str().is_some_and(is_honoured).then_some(()))?;
         nic.finish()?;
         Ok(Self { ip, network })
@@ -118,7 +122,7 @@ pub(super) fn take_unsupported(params: &mut Params) -> Result<(), Refusal> {
     params.without_effect(&["force_variant", "ignore_ipolicy", "conflicts_check"])?;
     params.only_defaults("hvparams", NO_HVPARAMS)?;
     params.only_defaults("osparams", NO_OSPARAMS)?;
-    params.only_text("file_driver", &["loop"], "the driver of disk files cannot be chosen")?;
+    params.only_text("file_driver", &["loop"], "the file driver is not configurable")?;
     params.only_flag("instance_communication", false, "Muster has no instance communication network")
 }
 
@@ -141,7 +145,8 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         NodeName::parse(wanted.as_str()?).ok().filter(|wanted| wanted.as_str() == present.primary)
     })?;
     let Backend { memory_mib, vcpus } = Backend::parse(params, present.memory_mib)?;
-    let why = r#"an instance has one card, which can only be changed: [["modify", 0, {"ip": ADDRESS}]]"#;
+    let why =
+        r#"an instance has exactly one NIC, which can only be modified: [["modify", 0, {"ip": ADDRESS}]]"#;
     let Nic { ip, network } = match params.parsed("nics", why, nic_settings)?.flatten() {
         Some(settings) => {
             Nic::parse(Params::nested("nics[0]", &settings)?, &cluster::get(ask).await?, Some(&present))?

@@ -17,8 +17,9 @@ pub(super) const SHUTDOWN_TIMEOUT_S: u32 = 120;
 pub(super) const NO_HVPARAMS: &str = "instances have no hypervisor parameters";
 pub(super) const NO_OSPARAMS: &str = "OS definitions have no parameters";
 const REMEMBERS: &str = "Muster always records the new state";
-const OFFLINE: &str = "the state of an instance on an offline node cannot be changed by the remote API";
-const NO_CLEANUP: &str = "Muster undoes a failed job itself; gnt-job repair does what is left";
+const OFFLINE: &str = "the remote API cannot change the state of an instance on an offline node";
+const NO_CLEANUP: &str =
+    "Muster undoes a failed job automatically; run gnt-job repair to clean up what is left";
 
 pub(super) fn shutdown_timeout(params: &mut Params) -> Result<Option<u32>, Refusal> {
     let seconds = params.number("shutdown_timeout", 0..=SHUTDOWN_TIMEOUT_S_MAX)?;
@@ -39,7 +40,11 @@ pub(super) fn start(name: &str, params: &mut Params) -> Result<Operation, Refusa
     params.only_flag("no_remember", false, REMEMBERS)?;
     params.only_flag("ignore_offline_nodes", false, OFFLINE)?;
     params.only_flag("startup_paused", false, "a guest cannot be started paused")?;
-    params.only_number("shutdown_timeout", SHUTDOWN_TIMEOUT_S.into(), "a start takes no shutdown timeout")?;
+    params.only_number(
+        "shutdown_timeout",
+        SHUTDOWN_TIMEOUT_S.into(),
+        "a shutdown timeout does not apply to a start",
+    )?;
     Ok(Operation::InstanceStart(InstanceStart { instance: name.to_owned(), force: params.is_on("force")? }))
 }
 
@@ -51,7 +56,7 @@ pub(super) fn shutdown(name: &str, params: &mut Params) -> Result<Operation, Ref
     params.only_text(
         "admin_state_source",
         &["admin"],
-        "a shutdown is always recorded as the administrator's",
+        "a shutdown is always recorded as requested by the administrator",
     )?;
     params.alias("shutdown_timeout", "timeout");
     let timeout_s = shutdown_timeout(params)?;

@@ -38,7 +38,11 @@ pub(super) fn rename(name: &str, params: &mut Params) -> Result<Operation, Refus
 
 pub(super) fn connect(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     params.without_effect(&["conflicts_check"])?;
-    params.only_text("network_vlan", &[""], "Muster sets no VLAN: name a bridge that is in it")?;
+    params.only_text(
+        "network_vlan",
+        &[""],
+        "Muster does not configure VLANs: specify a bridge that is in the VLAN",
+    )?;
     Ok(Operation::NetworkConnect(NetworkConnect {
         network: name.to_owned(),
         group: params.required_text("group_name")?,

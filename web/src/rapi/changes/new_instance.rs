@@ -24,15 +24,13 @@ pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operati
         let primary = nodes::one(ask, &wanted.primary).await?;
         if primary.group != *group {
             let (node, other) = (primary.name, primary.group);
-            return Err(Refusal::bad(format!(
-                "group_name is {group:?}; pnode {node} is in the group {other}"
-            )));
+            return Err(Refusal::bad(format!("group_name is {group:?}; pnode {node} is in group {other}")));
         }
     }
     match placement::is_requested(params)? {
         true => place(ask, wanted, group).await,
         false if wanted.primary.is_empty() => {
-            Err(Refusal::bad("pnode is missing: name a node, or an iallocator for any"))
+            Err(Refusal::bad("pnode is missing: specify a node, or an iallocator to choose one"))
         }
         false => Ok(Operation::InstanceAdd(wanted)),
     }
@@ -64,7 +62,7 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
     let (os, no_install) = (params.text("os")?, params.is_on("no_install")?);
     let os = match os {
         Some(os) if no_install && os != "none" && template.has_disks() => {
-            return Err(Refusal::bad(format!("no_install is true; it needs the OS none, not {os:?}")));
+            return Err(Refusal::bad(format!("no_install is true; it requires the OS none, not {os:?}")));
         }
         Some(os) => os,
         None if no_install => "none".to_owned(),
@@ -90,7 +88,7 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
 }
 
 fn take_unsupported(params: &mut Params, cluster: &ClusterInfo) -> Result<(), Refusal> {
-    const IMPORT: &str = "the remote API cannot import: use gnt-backup import";
+    const IMPORT: &str = "the remote API cannot import instances: use gnt-backup import";
     const RESERVE: &str = "instances cannot be reserved";
     hardware::take_unsupported(params)?;
     // Muster neither resolves nor pings names, its node locks are shared, and it has no defaults that could change later.
@@ -121,7 +119,7 @@ fn disk_sizes(params: &mut Params) -> Result<(u64, u64), Refusal> {
         [size] => Ok((size, 0)),
         [size, swap] => Ok((size, swap)),
         _ => Err(Refusal::bad(format!(
-            "disks has {} entries; an instance has one disk, and one for swap",
+            "disks has {} entries; an instance has at most one disk and one swap disk",
             sizes.len()
         ))),
     }
@@ -134,9 +132,9 @@ fn nic(params: &mut Params, cluster: &ClusterInfo) -> Result<Nic, Refusal> {
     match (nics.len(), nics.pop()) {
         (1, Some(nic)) => Nic::parse(nic, cluster, None),
         (0, _) if !connects_guests => Ok(Nic::default()),
-        (count, _) => Err(Refusal::bad(format!(
-            "nics has {count} entries; every instance has exactly one card: [{{}}]"
-        ))),
+        (count, _) => {
+            Err(Refusal::bad(format!("nics has {count} entries; every instance has exactly one NIC: [{{}}]")))
+        }
     }
 }
 

@@ -15,7 +15,11 @@ pub(super) fn migrate(name: &str, params: &mut Params) -> Result<Operation, Refu
     take_migration_mode(params)?;
     // The operation always chooses the nodes itself.
     placement::is_requested(params)?;
-    params.only_text("target_node", &[], "Muster chooses the nodes: migrate each instance to name one")?;
+    params.only_text(
+        "target_node",
+        &[],
+        "Muster chooses the target nodes: to specify one, migrate each instance separately",
+    )?;
     Ok(Operation::NodeMigrate(NodeMigrate { name: name.to_owned(), ignore_unmovable: false }))
 }
 
@@ -80,7 +84,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         primary_ip: None,
         secondary_ip: params.text("secondary_ip")?,
     };
-    params.only_flag("powered", true, "Muster does not record whether a node is powered")?;
+    params.only_flag("powered", true, "Muster does not record whether a node is powered on")?;
     params.only_unchanged(&nodes::all(ask, &[name]).await?.pop().unwrap_or_default())?;
     Ok(match change == (NodeModify { name: name.to_owned(), ..NodeModify::default() }) {
         true => Change::DryRun(Operation::NodeModify(NodeModify { offline: Some(node.offline), ..change })),

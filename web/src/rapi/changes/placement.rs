@@ -1,4 +1,4 @@
-//! The choice of nodes for requests with an `iallocator`. This module ranks the nodes; the master's checks say which are allowed.
+//! Node selection for requests with an `iallocator`. This module ranks the nodes; the master's checks decide which are allowed.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -21,7 +21,7 @@ pub(super) fn is_requested(params: &mut Params) -> Result<bool, Refusal> {
     params.only_text(
         "iallocator",
         &["hail", "."],
-        "Muster runs no allocator programs: hail selects its own placement",
+        "Muster does not run allocator programs: use hail to select its built-in placement",
     )
 }
 
@@ -79,7 +79,7 @@ pub(super) fn no_node(instance: &InstanceInfo) -> Refusal {
     let (name, primary) = (&instance.name, &instance.primary);
     Refusal::new(
         StatusCode::CONFLICT,
-        format!("iallocator cannot place {name}: too few nodes answer in the group of {primary}"),
+        format!("iallocator cannot place {name}: too few reachable nodes in the group of {primary}"),
     )
 }
 

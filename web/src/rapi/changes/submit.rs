@@ -31,6 +31,7 @@ pub(super) enum Change {
     },
 }
 
+/// The parameters that every job takes.
 #[derive(Clone)]
 pub(super) struct JobOptions {
     reason: String,
@@ -48,7 +49,9 @@ impl JobOptions {
         let form =
             r#"it must be a list of [JOB, ["success", "error" or "canceled", ...]] with absolute job IDs"#;
         Ok(Self {
-            reason: params.parsed("reason", "it must be text or a reason trail", reason)?.unwrap_or_default(),
+            reason: params
+                .parsed("reason", "it must be a string or a reason trail", reason)?
+                .unwrap_or_default(),
             dry_run: params.is_on("dry-run")?,
             priority: params.number("priority", -20..=19)?.unwrap_or(0),
             depends: params.parsed("depends", form, dependencies)?.unwrap_or_default(),
