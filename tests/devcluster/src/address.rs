@@ -1,4 +1,4 @@
-//! Which loopback network a cluster uses: the first one that nobody holds.
+//! Allocation of a cluster's loopback network: the first free one is locked.
 //!
 //! The lock is a listening socket in the abstract namespace, named after the network. Such a name belongs to one network
 //! namespace, as the loopback addresses themselves do, and goes away with the last process that has the socket open; no file
@@ -10,7 +10,7 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 
 use crate::error::DevclusterError;
 
-/// A network that is ours as long as the listener is open somewhere.
+/// A loopback network, reserved for as long as any process has the listener open.
 #[derive(Debug)]
 pub(super) struct Claim {
     /// First three numbers, for example `127.64.1`.

@@ -12,7 +12,7 @@ use crate::layout::{Daemon, Layout};
 use crate::up::{NODES_MAX, Wanted};
 use crate::{down, holder, up, verbs};
 
-/// A cluster of real daemons on loopback addresses, for trying things and for tests. Needs no root.
+/// Run a cluster of real daemons on loopback addresses, for experiments and tests. Does not require root.
 #[derive(Debug, Parser)]
 #[command(name = "muster-devcluster", version = env!("MUSTER_LONG_VERSION"))]
 struct Args {
@@ -25,55 +25,55 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Start a master and node daemons, make the cluster `dev` of them, write DIR/env.
+    /// Start the master and node daemons, create the cluster `dev`, and write DIR/env.
     Up {
         /// Number of nodes, node1 to nodeN.
         #[arg(long, default_value_t = 3)]
         nodes: u32,
-        /// What runs instances.
+        /// Hypervisor that runs the instances.
         #[arg(long, value_enum, default_value_t = Hypervisor::Fake)]
         hypervisor: Hypervisor,
-        /// Number of master candidates: with 3, on node1, node2 and node3.
+        /// Number of master candidates; 3 means node1, node2 and node3.
         #[arg(long, default_value_t = 1)]
         masters: u32,
-        /// Give each daemon the host name of its node, for scripts that compare it; for root.
+        /// Give each daemon the host name of its node, for scripts that check it. Requires root.
         #[arg(long)]
         isolate: bool,
-        /// Start the daemons only; make no cluster.
+        /// Start the daemons without creating a cluster.
         #[arg(long)]
         bare: bool,
-        /// Each node is a host by itself: `DIR/nodeK/netns` names its network namespace, in which it has the address HOSTS.K.
+        /// Run each node as a separate host: `DIR/nodeK/netns` names its network namespace, in which it has the address HOSTS.K.
         #[arg(long, hide = true)]
         hosts: Option<String>,
-        /// End and delete the cluster when this process ends.
+        /// Stop and delete the cluster when this process exits.
         #[arg(long, hide = true)]
         owner: Option<u32>,
     },
-    /// End everything: daemons (paused ones too), scripts, guests. The directory stays.
+    /// Terminate all daemons (including paused ones), scripts and guests. The directory is kept.
     Down,
     /// Kill a daemon (SIGKILL).
     Kill {
         /// node1, node2, ..., master, master2 or master3.
         node: Daemon,
     },
-    /// Stop a daemon (SIGSTOP).
+    /// Pause a daemon (SIGSTOP).
     Pause {
         /// node1, node2, ..., master, master2 or master3.
         node: Daemon,
     },
-    /// Let a paused daemon go on (SIGCONT).
+    /// Resume a paused daemon (SIGCONT).
     Resume {
         /// node1, node2, ..., master, master2 or master3.
         node: Daemon,
     },
-    /// Start a daemon that was killed; returns when it serves.
+    /// Restart a killed daemon and wait until it is ready.
     Start {
         /// node1, node2, ..., master, master2 or master3.
         node: Daemon,
     },
-    /// A line for each daemon: name, process, state.
+    /// List the name, process ID and state of each daemon.
     Status,
-    /// Holds the cluster's addresses.
+    /// Keep the cluster's addresses reserved.
     #[command(hide = true)]
     Hold {
         #[arg(long)]
@@ -83,9 +83,9 @@ enum Verb {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Hypervisor {
-    /// Instances are files that say what would run.
+    /// Simulated instances: files that record what would run.
     Fake,
-    /// Virtual machines.
+    /// Real virtual machines.
     Qemu,
 }
 
@@ -125,7 +125,7 @@ fn run(args: Args) -> Result<String, DevclusterError> {
             let hosts = hosts.as_deref();
             let wanted = Wanted { nodes, masters, isolate, hypervisor, bare, hosts, owner };
             let layout = up::up(&args.dir, wanted)?;
-            let what = if bare { "daemons serve" } else { "cluster dev is up" };
+            let what = if bare { "daemons are running" } else { "cluster dev is up" };
             Ok(format!("{what} in {0}; to use it: . {0}/env\n", layout.dir().display()))
         }
         Verb::Down => done(down::down(&open()?)),

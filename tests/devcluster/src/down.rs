@@ -1,4 +1,4 @@
-//! `down`: ends everything that belongs to a cluster, paused daemons, scripts and guests too.
+//! `down`: terminates every process of a cluster, including paused daemons, scripts and guests.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(super) fn down(layout: &Layout) -> Result<(), DevclusterError> {
         // The holder goes last: until here the addresses were ours.
         let _ = kill_process(pid, Signal::KILL);
         if !wait_until(SIGNAL_LIMIT, || ended(pid)) {
-            let what = "the holder of the addresses is left".to_owned();
+            let what = "the process that reserves the addresses is still running".to_owned();
             return Err(DevclusterError::SurvivedKill { what, limit: SIGNAL_LIMIT });
         }
     }

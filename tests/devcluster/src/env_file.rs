@@ -1,4 +1,4 @@
-//! `DIR/env`, which a shell reads to talk to the cluster, and `DIR/bin` with the commands.
+//! `DIR/env`, which a shell sources to use the cluster, and `DIR/bin`, which links to the commands.
 
 use std::fs;
 use std::io;
@@ -27,7 +27,7 @@ const OTHER_PROGRAMS: [&str; 5] =
 /// Writes the file and makes the links.
 pub(super) fn write(layout: &Layout, masters: u32) -> Result<(), DevclusterError> {
     let bin = layout.bin();
-    fs::create_dir_all(&bin).map_err(DevclusterError::file("make", &bin))?;
+    fs::create_dir_all(&bin).map_err(DevclusterError::file("create", &bin))?;
     let gnt = GNT_NAMES.iter().map(|name| (*name, "gnt"));
     for (name, target) in gnt.chain(OTHER_PROGRAMS.iter().map(|name| (*name, *name))) {
         let link = bin.join(name);
@@ -37,7 +37,7 @@ pub(super) fn write(layout: &Layout, masters: u32) -> Result<(), DevclusterError
             }
             Ok(()) | Err(_) => {}
         }
-        symlink(program(target)?, &link).map_err(DevclusterError::file("link", link))?;
+        symlink(program(target)?, &link).map_err(DevclusterError::file("create the symlink", link))?;
     }
     let path = layout.dir().join("env");
     fs::write(&path, text(layout, masters)).map_err(DevclusterError::file("write", path))

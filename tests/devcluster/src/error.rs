@@ -1,4 +1,4 @@
-//! Why a verb of `muster-devcluster` failed.
+//! The errors of `muster-devcluster`.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::layout::Daemon;
 
+/// The failure of a `muster-devcluster` subcommand.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DevclusterError {
@@ -19,7 +20,8 @@ pub enum DevclusterError {
     },
     /// The directory's name makes socket paths too long.
     #[error(
-        "directory {dir} is too long: the socket path {socket} would have {len} bytes, and a unix socket's path must stay under {limit}"
+        "directory path {dir} is too long: the socket path {socket} would be {len} bytes, but a Unix socket path \
+         must be shorter than {limit}"
     )]
     PathTooLong {
         dir: PathBuf,
@@ -29,26 +31,26 @@ pub enum DevclusterError {
         limit: usize,
     },
     /// The directory holds no cluster.
-    #[error("{0} holds no cluster: `muster-devcluster up --dir` makes one")]
+    #[error("no cluster in {0}: create one with `muster-devcluster up --dir {0}`")]
     NoCluster(PathBuf),
     /// The directory holds a cluster that runs.
-    #[error("the cluster in {0} is up already: `muster-devcluster down --dir {0}` ends it")]
+    #[error("the cluster in {0} is already up: stop it with `muster-devcluster down --dir {0}`")]
     AlreadyUp(PathBuf),
     /// `up` would replace files that belong to no cluster.
-    #[error("{0} would be replaced, and belongs to no cluster: name another --dir")]
+    #[error("cannot replace {0}, which does not belong to a cluster: choose another --dir")]
     InUse(PathBuf),
     /// The record of the cluster can't be read.
-    #[error("the cluster's record {path} is damaged")]
+    #[error("the cluster record {path} is damaged")]
     Record {
         path: PathBuf,
         #[source]
         source: serde_json::Error,
     },
     /// No free addresses.
-    #[error("no free 127.A.B.0/24 was found: {0} were tried")]
+    #[error("cannot find a free loopback network (127.A.B.0/24): tried {0}")]
     NoAddresses(usize),
     /// Something that only root may do.
-    #[error("{0} is for root only")]
+    #[error("{0} requires root")]
     NotRoot(&'static str),
     /// A number out of its range.
     #[error("{what} must be {from} to {to}, not {got}")]
@@ -64,9 +66,9 @@ pub enum DevclusterError {
     #[error("this cluster has no daemon {0}")]
     NoDaemon(Daemon),
     /// The daemon does not run.
-    #[error("{0} does not run")]
+    #[error("{0} is not running")]
     NotRunning(Daemon),
-    #[error("{0} runs already")]
+    #[error("{0} is already running")]
     Running(Daemon),
     /// A program could not be started.
     #[error("could not start {program}")]
@@ -83,7 +85,7 @@ pub enum DevclusterError {
         source: io::Error,
     },
     /// The daemon ended while it was waited for.
-    #[error("{daemon} ended with {status}; the end of its log {log}:\n{tail}")]
+    #[error("{daemon} exited ({status}); last lines of {log}:\n{tail}")]
     Ended {
         daemon: Daemon,
         status: String,
@@ -92,7 +94,7 @@ pub enum DevclusterError {
         tail: String,
     },
     /// The daemon does not serve.
-    #[error("{daemon} does not serve after {limit:?}; the end of its log {log}:\n{tail}")]
+    #[error("{daemon} is not ready after {limit:?}; last lines of {log}:\n{tail}")]
     NotServing {
         daemon: Daemon,
         /// How long it was waited for.
@@ -109,7 +111,7 @@ pub enum DevclusterError {
         limit: Duration,
     },
     /// A command that builds the cluster failed.
-    #[error("`{command}` ended with {status}:\n{output}")]
+    #[error("`{command}` failed ({status}):\n{output}")]
     Command { command: String, status: String, output: String },
 }
 

@@ -1,7 +1,7 @@
-//! The one process that lasts as long as its cluster: it holds the claim on the addresses, whichever daemons are killed.
+//! The holder: the one process that lives as long as its cluster. It keeps the addresses reserved, whichever daemons are killed.
 //!
-//! It also ends the cluster when nobody can want it any more: its directory is gone, or the process it was made for (a test, say)
-//! has ended without ending it.
+//! It also terminates an abandoned cluster: one whose directory was removed, or whose owner process (a test, for example) exited
+//! without stopping it.
 
 use std::fs;
 use std::os::fd::OwnedFd;

@@ -1,4 +1,4 @@
-//! Where things are in a cluster's directory, and the record of what the cluster is.
+//! The layout of a cluster's directory, and the record that describes the cluster.
 
 use std::fmt;
 use std::fs;
@@ -41,12 +41,12 @@ impl FromStr for Daemon {
             text.strip_prefix("node").and_then(number).map(Daemon::Node)
         };
         daemon.filter(|daemon| daemon.to_string() == text).ok_or_else(|| {
-            format!("`{text}` is no daemon: say node1, node2, ..., master, master2 or master3")
+            format!("unknown daemon `{text}`: use node1, node2, ..., master, master2 or master3")
         })
     }
 }
 
-/// What a cluster's directory says about it.
+/// The description of a cluster that is stored in its directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     /// First three numbers of the addresses, for example `127.64.1`.

@@ -1,7 +1,7 @@
-//! What a cluster's daemons may leave behind when they end: scripts, children of scripts, guests.
+//! Finds and kills the processes that a cluster's daemons leave behind: scripts, their children, and guests.
 //!
-//! They are known by their environment: what a daemon starts inherits its mark, and a hook script, whose environment is cleared,
-//! has a `GANETI_DATA_DIR` in the cluster's directory. A guest's process is known by the files that its command line names.
+//! They are identified by their environment: a daemon's children inherit its marker variable, and a hook script, whose environment
+//! is cleared, has a `GANETI_DATA_DIR` in the cluster's directory. A guest is identified by the files on its command line.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -27,7 +27,7 @@ pub(super) fn kill_all(dir: &Path, spare: Option<Pid>) -> Result<(), DevclusterE
         return Ok(());
     }
     Err(DevclusterError::SurvivedKill {
-        what: format!("processes of {} are left", dir.display()),
+        what: format!("processes of the cluster in {} are still running", dir.display()),
         limit: SIGNAL_LIMIT,
     })
 }

@@ -1,8 +1,7 @@
-//! `muster-devcluster`: starts, stops and breaks a cluster whose daemons are processes of this host.
+//! `muster-devcluster`: starts, stops and disrupts a cluster whose daemons are processes on this host.
 //!
-//! A cluster lives in one directory: everything that is needed to act on it stands there, so each run of the program reads the
-//! directory, does one thing and ends. What has to last as long as the cluster (the claim on its addresses) is held by a small
-//! process of its own, `holder`.
+//! A cluster's entire state is in one directory, so each run of the program reads the directory, performs one action and exits. The
+//! reservation of its addresses must last as long as the cluster, so a small separate process, `holder`, keeps it.
 
 mod address;
 mod args;

@@ -1,4 +1,4 @@
-//! `muster-devcluster`: a cluster of real daemons on loopback addresses, for trying things and for tests.
+//! `muster-devcluster`: a cluster of real daemons on loopback addresses, for experiments and tests.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Daemons as processes: starting one so that it outlives the caller, finding it again, signalling it, waiting for its states.
+//! Daemon processes: starting one detached from the caller, finding it again, signalling it, and waiting for it to change state.
 
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};

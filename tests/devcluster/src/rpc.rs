@@ -1,4 +1,4 @@
-//! Calls to a daemon's unix socket, for programs and tests that are not async themselves.
+//! Blocking calls to a daemon's Unix socket, for synchronous programs and tests.
 
 use std::future::Future;
 use std::path::Path;
@@ -9,7 +9,7 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-/// Why a call brought no answer.
+/// The failure of a call to a daemon.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RpcError {
@@ -20,7 +20,7 @@ pub enum RpcError {
     #[error("the call failed: {0}")]
     Status(#[from] Box<tonic::Status>),
     /// No answer within the limit.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Silent(Duration),
 }
 

@@ -1,4 +1,4 @@
-//! Starting one daemon and waiting until it serves.
+//! Starts one daemon and waits until it is ready.
 
 use std::fs;
 use std::process::Child;
@@ -14,7 +14,7 @@ const SERVE_LIMIT: Duration = Duration::from_secs(60);
 /// One look at a daemon's health.
 const LOOK_LIMIT: Duration = Duration::from_secs(3);
 
-/// A daemon that was started and has not been seen to serve.
+/// A daemon that was started but is not yet known to be ready.
 pub(super) struct Started {
     daemon: Daemon,
     child: Child,
@@ -27,7 +27,7 @@ pub(super) fn start(layout: &Layout, daemon: Daemon) -> Result<Started, Devclust
     if let Some(pid) = dying(layout, daemon)
         && !wait_until(SIGNAL_LIMIT, || ended(pid))
     {
-        let what = format!("threads of the {daemon} before are left");
+        let what = format!("threads of the previous {daemon} process are still running");
         return Err(DevclusterError::SurvivedKill { what, limit: SIGNAL_LIMIT });
     }
     // A socket left by a killed daemon would only tell that nobody listens, but a fresh start looks the same every time.

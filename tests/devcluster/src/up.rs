@@ -1,4 +1,4 @@
-//! `up`: directories and configuration files, daemons, and a cluster of all nodes.
+//! `up`: creates the directories and configuration files, starts the daemons, and forms a cluster of all nodes.
 
 use std::fs;
 use std::io::Write;
@@ -10,7 +10,7 @@ use crate::error::DevclusterError;
 use crate::layout::{Daemon, Layout, Record};
 use crate::{address, down, env_file, holder, process, start};
 
-/// What `up` is asked for.
+/// The options of `up`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wanted<'a> {
     pub(super) nodes: u32,
@@ -37,7 +37,7 @@ pub(super) fn up(dir: &Path, wanted: Wanted<'_>) -> Result<Layout, DevclusterErr
     if wanted.isolate && !rustix::process::geteuid().is_root() {
         return Err(DevclusterError::NotRoot("--isolate"));
     }
-    fs::create_dir_all(dir).map_err(DevclusterError::file("make", dir))?;
+    fs::create_dir_all(dir).map_err(DevclusterError::file("create", dir))?;
     let layout = Layout::open(dir)?;
     check_unused(&layout, wanted.nodes)?;
     let_guests_pass(layout.dir())?;
@@ -75,7 +75,7 @@ fn check_unused(layout: &Layout, nodes: u32) -> Result<(), DevclusterError> {
 
 fn make(layout: &Layout, record: &Record, wanted: Wanted<'_>) -> Result<(), DevclusterError> {
     let shared = layout.shared_storage();
-    fs::create_dir_all(&shared).map_err(DevclusterError::file("make", shared))?;
+    fs::create_dir_all(&shared).map_err(DevclusterError::file("create", shared))?;
     for daemon in record.daemons() {
         prepare(layout, record, daemon)?;
     }
@@ -90,14 +90,17 @@ fn make(layout: &Layout, record: &Record, wanted: Wanted<'_>) -> Result<(), Devc
 
 /// Guests are users of their own, and their files lie below.
 fn let_guests_pass(dir: &Path) -> Result<(), DevclusterError> {
-    let mode = fs::metadata(dir).map_err(DevclusterError::file("look at", dir))?.permissions().mode();
+    let mode = fs::metadata(dir)
+        .map_err(DevclusterError::file("read the permissions of", dir))?
+        .permissions()
+        .mode();
     let open = fs::Permissions::from_mode(mode | 0o001);
-    fs::set_permissions(dir, open).map_err(DevclusterError::file("open to guests", dir))
+    fs::set_permissions(dir, open).map_err(DevclusterError::file("give guests access to", dir))
 }
 
 /// A daemon's directories and its configuration file.
 fn prepare(layout: &Layout, record: &Record, daemon: Daemon) -> Result<(), DevclusterError> {
-    let make_dir = |path: &Path| fs::create_dir_all(path).map_err(DevclusterError::file("make", path));
+    let make_dir = |path: &Path| fs::create_dir_all(path).map_err(DevclusterError::file("create", path));
     if let Daemon::Node(number) = daemon {
         let node = layout.node(number);
         for name in NODE_DIRS_FRESH {

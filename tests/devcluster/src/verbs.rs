@@ -1,4 +1,4 @@
-//! The verbs that act on one daemon of a cluster that is there, and `status`.
+//! The subcommands that act on one daemon of an existing cluster, and `status`.
 
 use rustix::process::Signal;
 
@@ -16,21 +16,21 @@ fn known(layout: &Layout, daemon: Daemon) -> Result<(), DevclusterError> {
 pub(super) fn kill(layout: &Layout, daemon: Daemon) -> Result<(), DevclusterError> {
     known(layout, daemon)?;
     let pid = signal(layout, daemon, Signal::KILL)?;
-    settle(daemon, "still runs", || ended(pid))
+    settle(daemon, "is still running", || ended(pid))
 }
 
 /// Stops a daemon (SIGSTOP): it keeps its connections and answers nothing.
 pub(super) fn pause(layout: &Layout, daemon: Daemon) -> Result<(), DevclusterError> {
     known(layout, daemon)?;
     let pid = signal(layout, daemon, Signal::STOP)?;
-    settle(daemon, "is not stopped", || stopped(pid) || ended(pid))
+    settle(daemon, "has not paused", || stopped(pid) || ended(pid))
 }
 
 /// Lets a paused daemon go on.
 pub(super) fn resume(layout: &Layout, daemon: Daemon) -> Result<(), DevclusterError> {
     known(layout, daemon)?;
     let pid = signal(layout, daemon, Signal::CONT)?;
-    settle(daemon, "is still stopped", || !stopped(pid))
+    settle(daemon, "is still paused", || !stopped(pid))
 }
 
 /// Starts a daemon that was killed.
