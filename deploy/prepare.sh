@@ -50,13 +50,13 @@ as_root() {
     elif command -v sudo >/dev/null; then
         sudo "$@"
     else
-        echo "root's password is asked for:"
+        echo "Enter the root password:"
         su root -c "$*"
     fi
 }
 
 command -v cargo >/dev/null || {
-    echo "cargo is missing: install Rust first (rustup, or Debian's package rustup)" >&2
+    echo "cargo is missing: install Rust first (with rustup, or Debian's rustup package)" >&2
     exit 1
 }
 
@@ -83,7 +83,7 @@ if [ -n "$purpose" ] && { lacks qemu-system-x86_64 || lacks qemu-img || lacks qe
     missing="$missing qemu-system-x86 qemu-utils"
 fi
 if [ -n "$missing" ]; then
-    echo "Installing Debian's packages$missing (as root; up to a minute) ..."
+    echo "Installing Debian packages as root (up to a minute):$missing ..."
     # shellcheck disable=SC2086
     as_root deploy/prepare.sh install $missing
 fi
@@ -108,7 +108,7 @@ fetch_ganeti() {
     )
 }
 if [ "$purpose" = tests ] && [ ! -d tests/.cache/ganeti ]; then
-    echo "Fetching Ganeti's own tests of its remote API ..."
+    echo "Fetching Ganeti's remote API tests ..."
     rm -rf tests/.cache/ganeti.new
     mkdir -p tests/.cache/ganeti.new
     if fetch_ganeti || { as_root deploy/prepare.sh install && fetch_ganeti; }; then
@@ -119,7 +119,7 @@ fi
 if [ "$purpose" = tests ]; then
     venv=tests/.cache/venv
     if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff' 2>/dev/null; then
-        echo "Making $venv for the Python client ..."
+        echo "Creating $venv for the Python client ..."
         rm -rf "$venv"
         mkdir -p tests/.cache
         python3 -m venv "$venv"

@@ -8,7 +8,7 @@ versions=${2:-1 2}
 status=0
 for version in $versions; do
     [ "$version" = 1 ] || [ "$version" = 2 ] || {
-        echo "install.sh: there is no version $version of the hook interface" >&2
+        echo "install.sh: unknown hook interface version $version; use 1 or 2" >&2
         exit 2
     }
 done
@@ -16,7 +16,7 @@ done
 # put SCRIPT DIRECTORY
 put() {
     if [ -e "$to/$2/$1" ] && ! cmp -s "$from/$1" "$to/$2/$1"; then
-        echo "install.sh: kept $to/$2/$1, which differs from the example; remove it to get the example" >&2
+        echo "install.sh: kept $to/$2/$1, which differs from the example; remove it to install the example" >&2
         status=1
         return
     fi

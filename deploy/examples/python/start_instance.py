@@ -24,7 +24,7 @@ def start(channel, instance):
     """Submits the operation and follows its job; gives the job as it is in the end."""
     request = operation_pb2.SubmitRequest(
         operation=operation_pb2.Operation(instance_start=operation_pb2.InstanceStart(instance=instance)),
-        reason="asked by start_instance.py",
+        reason="requested by start_instance.py",
         # A request that is sent again, because its answer was lost, makes no second job.
         request_id=str(uuid.uuid4()),
     )
@@ -34,7 +34,7 @@ def start(channel, instance):
             print(event.log.text)
         elif event.HasField("done"):
             return event.done
-    sys.exit(f"the master stopped telling of job {job_id}")
+    sys.exit(f"the master closed the event stream before job {job_id} finished")
 
 
 def main():
@@ -46,7 +46,7 @@ def main():
     except grpc.RpcError as error:
         sys.exit(f"{SOCKET}: {error.details()}")
     if job.status == job_pb2.JOB_STATUS_SUCCESS:
-        print(f"{sys.argv[1]} is started")
+        print(f"started {sys.argv[1]}")
         return
     print(f"job {job.id} failed: {job.error.message}", file=sys.stderr)
     for objection in job.error.objections:
