@@ -44,25 +44,25 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Default, Clone)]
 struct Addresses(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
-/// One of an address' places.
-struct Place {
+/// One of the connection slots of an address.
+struct ConnectionSlot {
     addresses: Addresses,
     ip: IpAddr,
 }
 
 impl Addresses {
-    fn take(&self, ip: IpAddr) -> Option<Place> {
+    fn take(&self, ip: IpAddr) -> Option<ConnectionSlot> {
         let mut taken = lock(&self.0);
         let count = taken.entry(ip).or_default();
         if *count >= ADDRESS_MAX {
             return None;
         }
         *count += 1;
-        Some(Place { addresses: self.clone(), ip })
+        Some(ConnectionSlot { addresses: self.clone(), ip })
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut taken = lock(&self.addresses.0);
         if let Some(count) = taken.get_mut(&self.ip) {

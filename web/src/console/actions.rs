@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     explain,
-    forms::{Field, Kind, Known},
+    forms::{Field, Kind, Suggest},
     instances, job, nodes,
     page::{Page, Tab, document, redirect},
     request::{PageRequest, encoded},
@@ -36,11 +36,11 @@ pub(crate) struct Action {
     operation: fn(String, &PageRequest) -> Result<Operation, Refusal>,
 }
 
-const fn text(name: &'static str, label: &'static str, hint: &'static str, known: Known) -> Field {
+const fn text(name: &'static str, label: &'static str, hint: &'static str, known: Suggest) -> Field {
     Field { name, label, hint, kind: Kind::Text(known) }
 }
 
-const fn needed(name: &'static str, label: &'static str, hint: &'static str, known: Known) -> Field {
+const fn needed(name: &'static str, label: &'static str, hint: &'static str, known: Suggest) -> Field {
     Field { name, label, hint, kind: Kind::Needed(known) }
 }
 
@@ -56,7 +56,7 @@ const TARGET: Field = text(
     "node",
     "Target node",
     "Required for diskless instances and those on shared storage; others move to their secondary node",
-    Known::Nodes,
+    Suggest::Nodes,
 );
 /// Asked for where the node is marked offline.
 const FENCED: Field = switch(
@@ -155,8 +155,8 @@ const OF_INSTANCES: &[Action] = &[
         about: "Changes take effect at the next start.",
         is_harsh: false,
         fields: &[
-            text("memory", "Memory in MiB", "Leave empty to keep the current value", Known::Nothing),
-            text("vcpus", "vCPUs", "Leave empty to keep the current value", Known::Nothing),
+            text("memory", "Memory in MiB", "Leave empty to keep the current value", Suggest::Nothing),
+            text("vcpus", "vCPUs", "Leave empty to keep the current value", Suggest::Nothing),
         ],
         operation: |instance, form| {
             let (memory_mib, vcpus) = (form.number("memory")?, form.number("vcpus")?);
@@ -172,7 +172,7 @@ const OF_INSTANCES: &[Action] = &[
         title: "Remove",
         about: "Permanently deletes the instance and all data on its disks.",
         is_harsh: true,
-        fields: &[needed("confirm", "Enter the instance name to confirm", "", Known::Nothing)],
+        fields: &[needed("confirm", "Enter the instance name to confirm", "", Suggest::Nothing)],
         operation: |instance, form| {
             if form.value("confirm") != instance {
                 return Err(Refusal::bad(format!("enter {instance} to confirm the removal")));
@@ -223,7 +223,7 @@ const OF_NODES: &[Action] = &[
                 "new_secondary",
                 "New secondary node",
                 "Leave empty to use the nodes with the least memory assigned to instances",
-                Known::Nodes,
+                Suggest::Nodes,
             ),
             FENCED,
         ],
@@ -264,8 +264,8 @@ const NEW: &[Action] = &[
         about: "",
         is_harsh: false,
         fields: &[
-            needed("name", "Name", "", Known::Nothing),
-            needed("primary", "Node", "", Known::Nodes),
+            needed("name", "Name", "", Suggest::Nothing),
+            needed("primary", "Node", "", Suggest::Nodes),
             Field {
                 name: "template",
                 label: "Disk",
@@ -280,18 +280,18 @@ const NEW: &[Action] = &[
                 "secondary",
                 "Secondary node",
                 "Required for a mirrored disk; otherwise leave empty",
-                Known::Nodes,
+                Suggest::Nodes,
             ),
-            text("disk", "Disk size in MiB", "", Known::Nothing),
+            text("disk", "Disk size in MiB", "", Suggest::Nothing),
             number("memory", "Memory in MiB", ""),
             number("vcpus", "vCPUs", ""),
-            needed("os", "OS", "Type \"none\" for an empty disk", Known::Oses),
-            text("network", "Network", "Optional", Known::Networks),
+            needed("os", "OS", "Type \"none\" for an empty disk", Suggest::Oses),
+            text("network", "Network", "Optional", Suggest::Networks),
             text(
                 "ip",
                 "IP address",
                 "Optional; type \"pool\" for the network's first free address",
-                Known::Nothing,
+                Suggest::Nothing,
             ),
             switch("no_start", "Do not start the instance", ""),
         ],
@@ -303,7 +303,7 @@ const NEW: &[Action] = &[
         about: "First compare the key on the overview page with the one that `muster-noded join` printed on the host. \
                 The key distinguishes this host from any other that uses the same name.",
         is_harsh: false,
-        fields: &[needed("name", "Name", "", Known::Nothing)],
+        fields: &[needed("name", "Name", "", Suggest::Nothing)],
         operation: |_, form| {
             Ok(Operation::NodeAdd(NodeAdd { name: form.value("name").to_owned(), ..NodeAdd::default() }))
         },
@@ -341,13 +341,13 @@ pub(crate) struct Object {
 }
 
 /// An action with the object of its page.
-struct Asked<'a> {
+struct ActionRequest<'a> {
     action: &'static Action,
     kind: &'a str,
     object: &'a str,
 }
 
-fn find<'a>(path: &[&'a str]) -> Result<Asked<'a>, Refusal> {
+fn find<'a>(path: &[&'a str]) -> Result<ActionRequest<'a>, Refusal> {
     let (kind, object, name) = match path {
         [name] => ("", "", *name),
         [kind, object, name] => (*kind, *object, *name),
@@ -356,10 +356,10 @@ fn find<'a>(path: &[&'a str]) -> Result<Asked<'a>, Refusal> {
     let actions =
         KINDS.iter().find(|(known, _)| *known == kind).map(|(_, actions)| *actions).unwrap_or_default();
     let action = actions.iter().find(|action| action.name == name).ok_or_else(Refusal::not_found)?;
-    Ok(Asked { action, kind, object })
+    Ok(ActionRequest { action, kind, object })
 }
 
-impl Asked<'_> {
+impl ActionRequest<'_> {
     fn address(&self) -> String {
         match self.kind {
             "" => format!("/console/{}", self.action.name),
@@ -488,7 +488,7 @@ pub(crate) async fn submit(
     }
 }
 
-async fn carry_out(visit: &PageRequest, asked: &Asked<'_>) -> Result<u64, Refusal> {
+async fn carry_out(visit: &PageRequest, asked: &ActionRequest<'_>) -> Result<u64, Refusal> {
     let operation = (asked.action.operation)(asked.object.to_owned(), visit)?;
     let request = SubmitRequest {
         operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),

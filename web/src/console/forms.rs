@@ -26,8 +26,8 @@ pub(crate) struct Field {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A text that must be there.
-    Needed(Known),
-    Text(Known),
+    Needed(Suggest),
+    Text(Suggest),
     /// A whole number that must be there.
     Number,
     /// Values and what they are called; the first one holds where nothing is chosen.
@@ -37,19 +37,19 @@ pub(crate) enum Kind {
 
 /// The kind of object that a text field names; the browser suggests the existing ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum Suggest {
     Nothing,
     Nodes,
     Oses,
     Networks,
 }
 
-impl Known {
+impl Suggest {
     /// Names, and what helps to choose.
     async fn names(self, visit: &PageRequest) -> Result<Vec<(String, String)>, Refusal> {
         Ok(match self {
-            Known::Nothing => Vec::new(),
-            Known::Nodes => {
+            Suggest::Nothing => Vec::new(),
+            Suggest::Nodes => {
                 let nodes = visit.nodes(&[]).await?.into_iter().filter(|node| !node.offline && !node.drained);
                 let free = |node: &muster_proto::v1::NodeInfo| {
                     let free = node.state.as_ref().map(|state| size(state.memory_free_mib));
@@ -57,7 +57,7 @@ impl Known {
                 };
                 nodes.map(|node| (node.name.clone(), free(&node))).collect()
             }
-            Known::Oses => {
+            Suggest::Oses => {
                 let list = |master: Master| async move {
                     master.queries().list_node_oses(ListNodeOsesRequest::default()).await
                 };
@@ -72,7 +72,7 @@ impl Known {
                 names.dedup();
                 names.into_iter().map(|name| (name, String::new())).collect()
             }
-            Known::Networks => {
+            Suggest::Networks => {
                 let list = |master: Master| async move {
                     master.queries().list_networks(ListNetworksRequest::default()).await
                 };
