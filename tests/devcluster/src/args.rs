@@ -9,7 +9,7 @@ use muster_host::error_chain;
 
 use crate::error::DevclusterError;
 use crate::layout::{Daemon, Layout};
-use crate::up::{NODES_MAX, Wanted};
+use crate::up::{NODES_MAX, UpOptions};
 use crate::{down, holder, up, verbs};
 
 /// Run a cluster of real daemons on loopback addresses, for experiments and tests. Does not require root.
@@ -123,7 +123,7 @@ fn run(args: Args) -> Result<String, DevclusterError> {
             check(nodes, masters)?;
             let hypervisor = hypervisor.word();
             let hosts = hosts.as_deref();
-            let wanted = Wanted { nodes, masters, isolate, hypervisor, bare, hosts, owner };
+            let wanted = UpOptions { nodes, masters, isolate, hypervisor, bare, hosts, owner };
             let layout = up::up(&args.dir, wanted)?;
             let what = if bare { "daemons are running" } else { "cluster dev is up" };
             Ok(format!("{what} in {0}; to use it: . {0}/env\n", layout.dir().display()))

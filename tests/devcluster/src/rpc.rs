@@ -21,7 +21,7 @@ pub enum RpcError {
     Status(#[from] Box<tonic::Status>),
     /// No answer within the limit.
     #[error("no response within {0:?}")]
-    Silent(Duration),
+    Timeout(Duration),
 }
 
 /// One call, connection included, must be over within this.
@@ -46,7 +46,7 @@ where
             })?;
             make(channel).await.map_err(|status| RpcError::Status(Box::new(status)))
         };
-        tokio::time::timeout(limit, whole).await.unwrap_or(Err(RpcError::Silent(limit)))
+        tokio::time::timeout(limit, whole).await.unwrap_or(Err(RpcError::Timeout(limit)))
     })
 }
 

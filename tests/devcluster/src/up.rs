@@ -12,7 +12,7 @@ use crate::{address, down, env_file, holder, process, start};
 
 /// The options of `up`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct UpOptions<'a> {
     pub(super) nodes: u32,
     pub(super) masters: u32,
     /// Give each daemon the host name of its node; for root.
@@ -33,7 +33,7 @@ const NODE_DIRS_FRESH: [&str; 4] = ["state", "run", "storage", "export"];
 const NODE_DIRS_KEPT: [&str; 2] = ["hooks", "os"];
 
 /// Makes a cluster in the directory. When that fails half-way everything is ended again, and the logs stay.
-pub(super) fn up(dir: &Path, wanted: Wanted<'_>) -> Result<Layout, DevclusterError> {
+pub(super) fn up(dir: &Path, wanted: UpOptions<'_>) -> Result<Layout, DevclusterError> {
     if wanted.isolate && !rustix::process::geteuid().is_root() {
         return Err(DevclusterError::NotRoot("--isolate"));
     }
@@ -46,7 +46,7 @@ pub(super) fn up(dir: &Path, wanted: Wanted<'_>) -> Result<Layout, DevclusterErr
         return Err(DevclusterError::AlreadyUp(layout.dir().to_owned()));
     }
     let claim = address::claim()?;
-    let Wanted { nodes, masters, isolate, .. } = wanted;
+    let UpOptions { nodes, masters, isolate, .. } = wanted;
     let net = wanted.hosts.unwrap_or(&claim.net).to_owned();
     let record = Record { net, nodes, masters, isolate };
     layout.record_write(&record)?;
@@ -73,7 +73,7 @@ fn check_unused(layout: &Layout, nodes: u32) -> Result<(), DevclusterError> {
         .map_or(Ok(()), |path| Err(DevclusterError::InUse(path)))
 }
 
-fn make(layout: &Layout, record: &Record, wanted: Wanted<'_>) -> Result<(), DevclusterError> {
+fn make(layout: &Layout, record: &Record, wanted: UpOptions<'_>) -> Result<(), DevclusterError> {
     let shared = layout.shared_storage();
     fs::create_dir_all(&shared).map_err(DevclusterError::file("create", shared))?;
     for daemon in record.daemons() {
