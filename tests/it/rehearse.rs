@@ -65,12 +65,19 @@ impl Site {
     }
 }
 
-/// What was found, for programs: kind and scripts.
+/// What was found, for programs: kind and scripts. Asserts that the text of each finding names its scripts.
 fn findings(output: &Output) -> BTreeSet<(String, Vec<String>)> {
     let document: Value =
         serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output}"));
     let nodes = document["nodes"].as_array().unwrap().iter();
     let remarks = nodes.flat_map(|node| node["remarks"].as_array().unwrap());
+    let remarks = remarks.inspect(|remark| {
+        let (text, scripts) = (remark["text"].as_str().unwrap(), remark["scripts"].as_array().unwrap());
+        assert!(
+            !scripts.is_empty() && scripts.iter().all(|it| text.contains(it.as_str().unwrap())),
+            "{remark}"
+        );
+    });
     let remarks = remarks.filter(|remark| remark["grade"] != "note");
     let names = |scripts: &Value| {
         scripts.as_array().unwrap().iter().map(|name| name.as_str().unwrap().to_owned()).collect()
@@ -80,6 +87,57 @@ fn findings(output: &Output) -> BTreeSet<(String, Vec<String>)> {
 
 fn finding(kind: &str, scripts: &[&str]) -> (String, Vec<String>) {
     (kind.to_owned(), scripts.iter().map(|script| (*script).to_owned()).collect())
+}
+
+/// Asserts that stderr has the stages in order, and that stdout has no progress.
+#[track_caller]
+fn assert_progress(output: &Output) {
+    let stages = [
+        "progress: preparing the sandbox",
+        "progress: stage 1 of 3 (outcomes): 0 of ",
+        "; further checks follow the summary",
+        "progress: stage 2 of 3 (idempotency, crashes): ",
+        "progress: stage 3 of 3 (order, races): ",
+    ];
+    let positions = stages.map(|stage| output.stderr.find(stage));
+    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{output}");
+    assert!(!output.stdout.contains("progress:") && !output.stderr.contains('\r'), "{output}");
+}
+
+/// The quick test of the whole feature: two jobs and two scripts, on a node and on this host.
+#[test]
+fn progress_is_shown_and_findings_name_their_scripts() {
+    let Some(site) = Site::new(1) else { return };
+    let cluster = &site.cluster;
+    site.script("instance-add-pre.d/10-quota", "[ \"$GANETI_MEM_SIZE\" -le 128 ]");
+    cluster.ok("hooks sync");
+    cluster.ok("instance add -t diskless -n node1 -m 64M -o none --no-start web1");
+    cluster
+        .gnt("instance add -t diskless -n node1 -m 256M -o none --no-start big")
+        .exits(1)
+        .says(&["10-quota"]);
+    fs::remove_file(site.set.join("instance-add-pre.d/10-quota")).unwrap();
+    let counter = cluster.dir().join("counter");
+    fs::write(&counter, "0\n").unwrap();
+    site.script(
+        "instance-add-pre.d/20-count",
+        &format!("F={}\nread n <$F; echo $((n + 1)) >$F", counter.display()),
+    );
+
+    let sync =
+        start(cluster.gnt_command(&["hooks", "sync", "--rehearse"]), "").finish_within(REHEARSAL_LIMIT);
+    assert_progress(&sync);
+    sync.exits(1).says(&[
+        "(idempotency, crashes): 0 of 1 script, 0 runs",
+        "instance-add-pre.d/10-quota is missing from the new set: it would no longer deny job ",
+        "instance-add-pre.d/20-count, on 2 jobs: no change in outcome",
+        "fault: instance-add-pre.d/20-count is not idempotent: ",
+    ]);
+
+    let local = site.rehearse(&["--cases", &site.cases().display().to_string(), "--json"]).exits(1);
+    assert_progress(&local);
+    assert!(findings(&local).contains(&finding("second-run", &["instance-add-pre.d/20-count"])), "{local}");
+    assert_eq!(fs::read_to_string(counter).unwrap(), "0\n", "the script ran outside the sandbox");
 }
 
 #[test]
@@ -113,7 +171,7 @@ fn tried_where_scripts_run(site: &Site) {
     ];
     let tried = site.rehearse(&[]).exits(1).says(&expected);
     tried.does_not_say("INSTANCE_ADD(web1)").does_not_say("fault:");
-    site.rehearse(&["--node", "node2"]).exits(0).says(&["nothing found"]);
+    assert_progress(&site.rehearse(&["--node", "node2"]).exits(0).says(&["nothing found"]));
     // A guard in use, which only one of them has: it does what it did.
     site.cluster.ok("hooks rehearse instance-add-pre.d/30-old").says(&["nothing found"]);
     site.cluster

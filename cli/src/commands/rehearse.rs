@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
+    pin::pin,
     sync::Arc,
 };
 
@@ -21,14 +22,20 @@ use muster_proto::{
     },
 };
 use muster_rehearse::{DataDir, HookDirs, NodeCase, Overlay, Trial, TrialError, read_files};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::{
+    sync::{Semaphore, mpsc},
+    time::timeout,
+};
 use tonic::{Code, Status};
 
 use super::hook_cases::{Recorded, request};
 use crate::{
     args::{ConnectionFlags, RehearseFlags},
     exit::Failure,
-    output::{note, print, rehearse::Output},
+    output::{
+        note, print,
+        rehearse::{Output, PROGRESS_INTERVAL},
+    },
 };
 
 /// Reports that wait to be told.
@@ -141,10 +148,21 @@ async fn here(trial: Trial, output: &mut Output) -> Result<bool, Failure> {
     };
     output.begin(None, trial.cases.len());
     let mut trial = trial.start().await.map_err(failed)?;
-    while let Some(report) = trial.next().await.map_err(failed)? {
+    while let Some(report) = with_progress(output, trial.next()).await.map_err(failed)? {
         print(&output.add(None, report))?;
     }
     Ok(true)
+}
+
+/// Waits for the next report, and shows the progress meanwhile.
+async fn with_progress<T>(output: &mut Output, next: impl Future<Output = T>) -> T {
+    let mut next = pin!(next);
+    loop {
+        output.show_progress();
+        if let Ok(next) = timeout(PROGRESS_INTERVAL, &mut next).await {
+            return next;
+        }
+    }
 }
 
 /// What the flags ask for on nodes.
@@ -208,7 +226,7 @@ pub(super) async fn on_nodes(master: &Master, wanted: OnNodes, output: &mut Outp
     }
     drop(reports);
     let mut without_script = 0;
-    while let Some((node, told)) = heard.recv().await {
+    while let Some((node, told)) = with_progress(output, heard.recv()).await {
         match told {
             Ok(report) => print(&output.add(Some(&node), report))?,
             Err(status) if status.code() == Code::Unavailable => return Err(status.into()),

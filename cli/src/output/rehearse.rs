@@ -1,17 +1,18 @@
-//! The output of `gnt-hooks rehearse`: findings on stdout, as text or as one JSON document.
+//! The output of `gnt-hooks rehearse`: findings on stdout, as text or as one JSON document, and progress on stderr.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::{IsTerminal, Write, stderr},
-};
+mod progress;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     names::NodeName,
-    rehearse::{Decision, DecisionChange, Grade, Remark, Report, Summary},
+    rehearse::{CheckProgress, Decision, DecisionChange, Grade, Remark, Report, Summary},
     text::counted,
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::progress::PROGRESS_INTERVAL;
+use self::progress::{Meter, NodeProgress};
 use super::{note, text::visible_line};
 
 /// Decisions that are told of each script one by one; the rest is counted.
@@ -24,13 +25,16 @@ pub(crate) struct Output {
     nodes: BTreeMap<Option<NodeName>, OnNode>,
     /// Several nodes find the same.
     told: BTreeSet<String>,
+    meter: Meter,
 }
 
 /// What was found on a node.
 #[derive(Default)]
 struct OnNode {
     cases: usize,
+    has_started: bool,
     done: u64,
+    checks: Option<CheckProgress>,
     scripts: Vec<String>,
     missing: Vec<String>,
     decisions: Vec<Decision>,
@@ -50,11 +54,15 @@ impl OnNode {
                     counted(scripts.len(), "script"),
                     counted(self.cases, "recorded case")
                 );
-                (self.scripts, self.missing) = (scripts, missing);
+                (self.has_started, self.scripts, self.missing) = (true, scripts, missing);
                 text
             }
             Report::Progress { done, .. } => {
                 self.done = done;
+                String::new()
+            }
+            Report::Checks(progress) => {
+                self.checks = Some(progress);
                 String::new()
             }
             Report::Decision(decision) => {
@@ -76,6 +84,18 @@ impl OnNode {
         }
     }
 
+    /// Returns `None` if the node has failed, or has no scripts to try.
+    fn progress(&self) -> Option<NodeProgress> {
+        let is_idle = self.failure.is_some() || (self.has_started && self.scripts.is_empty());
+        let cases = u64::try_from(self.cases).unwrap_or(u64::MAX);
+        (!is_idle).then_some(NodeProgress {
+            has_started: self.has_started,
+            cases_done: self.done,
+            cases,
+            checks: self.checks,
+        })
+    }
+
     fn json(&self, node: Option<&NodeName>) -> Value {
         json!({
             "node": node,
@@ -92,7 +112,7 @@ impl OnNode {
 
 impl Output {
     pub(crate) fn new(json: bool) -> Self {
-        Output { json, nodes: BTreeMap::new(), told: BTreeSet::new() }
+        Output { json, nodes: BTreeMap::new(), told: BTreeSet::new(), meter: Meter::new() }
     }
 
     /// Says that scripts are tried on so many cases of a node.
@@ -103,18 +123,22 @@ impl Output {
     /// The text that a report is worth at once.
     pub(crate) fn add(&mut self, node: Option<&NodeName>, report: Report) -> String {
         let is_finding = matches!(report, Report::Decision(_) | Report::Remark(_));
+        self.meter.clear();
         let text = self.nodes.entry(node.cloned()).or_default().add(report);
-        let done: u64 = self.nodes.values().map(|node| node.done).sum();
-        let of: usize = self.nodes.values().map(|node| node.cases).sum();
         if self.json || text.is_empty() || (is_finding && !self.told.insert(text.clone())) {
-            progress(&format!("{done} of {of} cases"));
             return String::new();
         }
-        progress("");
         match node.filter(|_| self.nodes.len() > 1) {
             Some(node) => format!("{node}: {text}"),
             None => text,
         }
+    }
+
+    /// Shows the progress on stderr, as far as the throttle allows. Call it after each report has been printed, and when none has
+    /// arrived for [`PROGRESS_INTERVAL`], to show an update that was held back.
+    pub(crate) fn show_progress(&mut self) {
+        let nodes: Vec<NodeProgress> = self.nodes.values().filter_map(OnNode::progress).collect();
+        self.meter.show(&nodes);
     }
 
     /// Nothing was to be tried there.
@@ -124,7 +148,7 @@ impl Output {
 
     /// Scripts could not be tried there, or not to the end.
     pub(crate) fn failed(&mut self, node: &NodeName, why: &str) {
-        progress("");
+        self.meter.clear();
         note(&format!("{node}: could not try the scripts: {}", visible_line(why)));
         self.nodes.entry(Some(node.clone())).or_default().failure = Some(why.to_owned());
     }
@@ -150,7 +174,7 @@ impl Output {
 
     /// What is printed when all is over.
     pub(crate) fn end(&self) -> String {
-        progress("");
+        self.meter.clear();
         if self.json {
             let nodes: Vec<Value> = self.nodes.iter().map(|(node, on)| on.json(node.as_ref())).collect();
             return format!("{:#}", json!({ "nodes": nodes }));
@@ -175,14 +199,6 @@ impl Output {
     }
 }
 
-/// Replaces the last such text, where somebody looks on.
-fn progress(text: &str) {
-    let mut err = stderr().lock();
-    if err.is_terminal() {
-        let _nobody_reads = err.write_all(format!("\r\x1b[K{text}").as_bytes()).and_then(|()| err.flush());
-    }
-}
-
 /// Whether a failure denies the operation; scripts that run later are only logged.
 fn denies(script: &str) -> bool {
     script.split_once('/').is_some_and(|(directory, _)| directory.ends_with("-pre.d"))
@@ -190,6 +206,15 @@ fn denies(script: &str) -> bool {
 
 fn decision_line(decision: &Decision) -> String {
     let Decision { script, job, job_summary, change, words } = decision;
+    if words == Decision::REMOVED {
+        let effect = match (change, denies(script)) {
+            (DecisionChange::WouldAllow, true) => "it would no longer deny",
+            (DecisionChange::WouldAllow, false) => "it would no longer fail for",
+            // A missing script cannot deny anything.
+            (DecisionChange::NotJudged | DecisionChange::WouldDeny, _) => "the effect cannot be judged on",
+        };
+        return format!("{script} is missing from the new set: {effect} job {job}, {job_summary}\n");
+    }
     let change = match (change, denies(script)) {
         (DecisionChange::WouldDeny, true) => "would deny",
         (DecisionChange::WouldAllow, true) => "would allow",
@@ -235,9 +260,54 @@ fn remark_lines(remark: &Remark) -> String {
         Grade::Advice => "advice",
         Grade::Note => "note",
     };
-    let mut text = format!("{grade}: {}\n", visible_line(&remark.text));
+    // A node of an older release does not name the scripts in every text.
+    let is_named = remark.scripts.iter().all(|script| remark.text.contains(script.as_str()));
+    let names = if is_named { String::new() } else { format!("{}: ", remark.scripts.join(", ")) };
+    let mut text = format!("{grade}: {}\n", visible_line(&format!("{names}{}", remark.text)));
     for detail in &remark.details {
         text.push_str(&format!("  {}\n", visible_line(detail)));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUOTA: &str = "instance-add-pre.d/10-quota";
+
+    fn line(change: DecisionChange, words: &str) -> String {
+        let (script, job_summary) = (QUOTA.to_owned(), "INSTANCE_ADD(big)".to_owned());
+        decision_line(&Decision { script, job: 39, job_summary, change, words: words.to_owned() })
+    }
+
+    #[test]
+    fn every_decision_starts_with_its_script() {
+        for change in [DecisionChange::WouldDeny, DecisionChange::WouldAllow, DecisionChange::NotJudged] {
+            assert!(line(change, "exit code 1").starts_with(QUOTA));
+            assert!(line(change, Decision::REMOVED).starts_with(QUOTA));
+        }
+        assert_eq!(
+            line(DecisionChange::WouldAllow, "removed"),
+            format!(
+                "{QUOTA} is missing from the new set: it would no longer deny job 39, INSTANCE_ADD(big)\n"
+            )
+        );
+    }
+
+    #[test]
+    fn findings_of_older_nodes_are_given_their_scripts() {
+        let lines = |text: &str| {
+            let (kind, scripts) = ("second-run".to_owned(), vec!["d/20-count".to_owned()]);
+            remark_lines(&Remark {
+                grade: Grade::Fault,
+                kind,
+                scripts,
+                text: text.to_owned(),
+                details: Vec::new(),
+            })
+        };
+        assert_eq!(lines("a second run differs"), "fault: d/20-count: a second run differs\n");
+        assert_eq!(lines("d/20-count is not idempotent"), "fault: d/20-count is not idempotent\n");
+    }
 }

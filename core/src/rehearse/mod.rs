@@ -33,6 +33,6 @@ mod state;
 
 pub use case::{HookCase, RecordedCases, cases_of};
 pub use finding::{Difference, Finding, Grade, IgnoreReason, Problem, Subject};
-pub use report::{Decision, DecisionChange, Remark, Report, Summary};
+pub use report::{CheckProgress, CheckStage, Decision, DecisionChange, Remark, Report, Summary};
 pub use runs::Rehearsal;
 pub use state::{Answer, Change, Content, Entry, Outside, Run, Scratch, ScriptId, State};

@@ -22,6 +22,30 @@ pub enum Report {
     Summary(Summary),
     /// What scripts do to each other's work, or to their own when they run again.
     Remark(Remark),
+    /// The progress of the checks, which follow the summaries.
+    Checks(CheckProgress),
+}
+
+/// The progress of the checks on a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckProgress {
+    pub stage: CheckStage,
+    /// Scripts that have been through [`CheckStage::Scripts`].
+    pub scripts_done: u64,
+    pub scripts: u64,
+    /// Jobs that [`CheckStage::Jobs`] compares.
+    pub jobs: u64,
+    /// Script runs of both stages so far. Their total is not known in advance.
+    pub runs: u64,
+}
+
+/// The stages of the checks, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CheckStage {
+    /// Within one job: idempotency, crash recovery, and scripts that depend on each other.
+    Scripts,
+    /// Between jobs: order and races.
+    Jobs,
 }
 
 /// A case in which a script's outcome changes, or cannot be judged.
@@ -33,8 +57,13 @@ pub struct Decision {
     /// For example `INSTANCE_ADD(web1)`.
     pub job_summary: String,
     pub change: DecisionChange,
-    /// The script's answer and its own words.
+    /// The script's exit status and its last line of output, or [`Decision::REMOVED`].
     pub words: String,
+}
+
+impl Decision {
+    /// The `words` for a deployed script that is missing from the new set. Clients match on it, also across releases.
+    pub const REMOVED: &'static str = "removed";
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,6 +1,8 @@
 //! Conversions of rehearsal reports between protobuf and core types.
 
-use muster_core::rehearse::{Decision, DecisionChange, Grade, Remark, Report, Summary};
+use muster_core::rehearse::{
+    CheckProgress, CheckStage, Decision, DecisionChange, Grade, Remark, Report, Summary,
+};
 
 use crate::v1::{self, rehearse_report::Report as Wire};
 
@@ -24,6 +26,7 @@ impl From<Report> for v1::RehearseReport {
             Report::Decision(decision) => Wire::Decision(decision.into()),
             Report::Summary(summary) => Wire::Summary(summary.into()),
             Report::Remark(remark) => Wire::Remark(remark.into()),
+            Report::Checks(progress) => Wire::Checks(progress.into()),
         };
         v1::RehearseReport { report: Some(report) }
     }
@@ -59,8 +62,28 @@ pub fn report_from_wire(wire: Wire) -> Option<Report> {
             let v1::RehearsalRemark { grade: _, kind, scripts, text, details } = remark;
             Report::Remark(Remark { grade, kind, scripts, text, details })
         }
+        Wire::Checks(checks) => {
+            let stage = match checks.stage() {
+                v1::RehearsalCheckStage::Scripts => CheckStage::Scripts,
+                v1::RehearsalCheckStage::Jobs => CheckStage::Jobs,
+                v1::RehearsalCheckStage::Unspecified => return None,
+            };
+            let v1::RehearsalChecks { stage: _, scripts_done, scripts, jobs, runs } = checks;
+            Report::Checks(CheckProgress { stage, scripts_done, scripts, jobs, runs })
+        }
         Wire::Done(_) => return None,
     })
+}
+
+impl From<CheckProgress> for v1::RehearsalChecks {
+    fn from(progress: CheckProgress) -> Self {
+        let CheckProgress { stage, scripts_done, scripts, jobs, runs } = progress;
+        let stage = match stage {
+            CheckStage::Scripts => v1::RehearsalCheckStage::Scripts,
+            CheckStage::Jobs => v1::RehearsalCheckStage::Jobs,
+        };
+        v1::RehearsalChecks { stage: stage.into(), scripts_done, scripts, jobs, runs }
+    }
 }
 
 impl From<Decision> for v1::RehearsalDecision {

@@ -9,12 +9,16 @@ use std::{
 use muster_core::{
     hooks::HookPhase,
     names::NodeName,
-    rehearse::{self, Answer, Finding, Problem, Remark, Report, ScriptId, Subject},
+    rehearse::{
+        self, Answer, CheckProgress, CheckStage, Finding, Problem, Remark, Report, ScriptId, Subject,
+    },
 };
 
 use super::{
     NodeCase, Scripts, Trial, TrialError,
+    decisions::count,
     messages::{ScriptNames, remark},
+    progress::ReportingMachine,
     scripts::TriedScript,
 };
 use crate::rehearsal::{RehearsalError, ScratchMachine};
@@ -119,17 +123,19 @@ pub(super) fn run(
     rehearsal: ScratchMachine,
     tell: &mut impl FnMut(Report),
 ) -> Result<(), TrialError> {
-    let mut decider = rehearse::Rehearsal::new(rehearsal);
+    let progress = work.start();
+    tell(Report::Checks(progress));
+    let mut decider = rehearse::Rehearsal::new(ReportingMachine { machine: rehearsal, progress, tell });
     let mut told: BTreeSet<Remark> = BTreeSet::new();
-    let mut tell_new = |findings: Vec<Finding>, decider: &mut rehearse::Rehearsal<ScratchMachine>| {
+    let mut tell_new = |findings: Vec<Finding>, decider: &mut rehearse::Rehearsal<ReportingMachine<'_>>| {
         for finding in findings.into_iter().filter_map(|finding| work.counted(trial, finding)) {
-            let remark = remark(&finding, &work.names, decider.scratch())?;
+            let remark = remark(&finding, &work.names, &mut decider.scratch().machine)?;
             // Several jobs show the same.
             if !told
                 .iter()
                 .any(|it| it.kind == remark.kind && it.scripts == remark.scripts && it.grade >= remark.grade)
             {
-                tell(Report::Remark(remark.clone()));
+                (decider.scratch().tell)(Report::Remark(remark.clone()));
                 told.insert(remark);
             }
         }
@@ -147,7 +153,7 @@ pub(super) fn run(
     let jobs: Vec<JobScripts> = work.jobs.iter().map(|job| job.without(&waiting)).collect();
     for job in jobs.iter().filter(|job| job.is_first) {
         for directory in [&job.pre, &job.post] {
-            if !directory.iter().any(|(id, _)| work.tried.contains(id)) {
+            if work.tried_in(directory) == 0 {
                 continue;
             }
             let scripts: Vec<(ScriptId, &str)> =
@@ -157,11 +163,14 @@ pub(super) fn run(
             let tried: Vec<ScriptId> = ids(directory).filter(|id| work.tried.contains(id)).collect();
             let findings = decider.killed(&tried)?;
             tell_new(findings, &mut decider)?;
+            decider.scratch().advance(|progress| progress.scripts_done += count(tried.len()));
         }
         let (pre, post): (Vec<_>, Vec<_>) = (ids(&job.pre).collect(), ids(&job.post).collect());
         let findings = decider.post_without_pre(&pre, &post)?;
         tell_new(findings, &mut decider)?;
     }
+    // Scripts that timed out were skipped, and count as done.
+    decider.scratch().advance(|it| (it.stage, it.scripts_done) = (CheckStage::Jobs, it.scripts));
     let jobs: Vec<Vec<ScriptId>> =
         jobs.iter().map(|job| ids(&job.pre).chain(ids(&job.post)).collect()).collect();
     let findings = decider.jobs(&jobs)?;
@@ -174,6 +183,23 @@ fn ids(directory: &Directory) -> impl Iterator<Item = ScriptId> {
 }
 
 impl CheckPlan {
+    /// Counts the tried scripts of a directory.
+    fn tried_in(&self, directory: &Directory) -> u64 {
+        count(ids(directory).filter(|id| self.tried.contains(id)).count())
+    }
+
+    /// Returns the progress before the first check.
+    fn start(&self) -> CheckProgress {
+        let first = self.jobs.iter().filter(|job| job.is_first);
+        CheckProgress {
+            stage: CheckStage::Scripts,
+            scripts_done: 0,
+            scripts: first.map(|job| self.tried_in(&job.pre) + self.tried_in(&job.post)).sum(),
+            jobs: count(self.jobs.iter().filter(|job| !job.pre.is_empty() || !job.post.is_empty()).count()),
+            runs: 0,
+        }
+    }
+
     /// The finding without what the site leaves out; none where that was all, or where no tried script has a part in it.
     fn counted(&self, trial: &Trial, mut finding: Finding) -> Option<Finding> {
         let is_ignored = |path: &Path| trial.ignored.iter().any(|ignored| path.starts_with(ignored));

@@ -25,6 +25,8 @@ const WORDS_CHARS_MAX: usize = 200;
 pub(super) struct Item<'a> {
     /// Its place among the tried ones.
     script: usize,
+    /// The index of its case in the chunk.
+    case: usize,
     on: &'a NodeCase,
     tried: Option<ScriptId>,
     present: Option<ScriptId>,
@@ -52,12 +54,12 @@ pub(super) fn plan<'a>(
     all: &mut Scripts,
 ) -> Vec<Item<'a>> {
     let mut items = Vec::new();
-    for on in cases {
+    for (case, on) in cases.iter().enumerate() {
         for (script, tried) in scripts.iter().enumerate().filter(|(_, it)| it.directory == on.case.directory)
         {
             let [tried, present] =
                 [&tried.path, &tried.present].map(|path| path.as_ref().map(|path| all.add(trial, path, on)));
-            items.push(Item { script, on, tried, present });
+            items.push(Item { script, case, on, tried, present });
         }
     }
     items
@@ -76,13 +78,19 @@ impl Decisions {
         rehearsal: &mut ScratchMachine,
         tell: &mut impl FnMut(Report),
     ) -> Result<(), RehearsalError> {
+        let mut reported = 0;
         for items in items.chunks(BATCH) {
             let (items, given_up): (Vec<&Item<'_>>, Vec<_>) =
                 items.iter().partition(|item| self.tallies[item.script].time_limits < TIME_LIMITS_MAX);
             for item in given_up {
                 self.tallies[item.script].summary.not_judged += 1;
             }
-            let answers = answers(&items, rehearsal)?;
+            let answers = answers(&items, rehearsal, |cases| {
+                if cases > reported {
+                    reported = cases;
+                    tell(Report::Progress { done: self.done + count(cases), of: self.of });
+                }
+            })?;
             for (item, [tried, present]) in items.iter().zip(answers) {
                 if let Some(decision) = self.tallies[item.script].judge(item, tried, present) {
                     tell(Report::Decision(decision));
@@ -105,14 +113,16 @@ impl Decisions {
     }
 }
 
-fn count(number: usize) -> u64 {
+pub(super) fn count(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }
 
-/// What the tried script and the present one say on each case; `None` where there is none.
+/// What the tried script and the present one say on each case; `None` where there is none. After each run, `progress`
+/// gets the number of cases in the chunk that are complete.
 fn answers(
     items: &[&Item<'_>],
     rehearsal: &mut ScratchMachine,
+    mut progress: impl FnMut(usize),
 ) -> Result<Vec<[Option<Answered>; 2]>, RehearsalError> {
     let mut answers: Vec<[Option<Answered>; 2]> = items.iter().map(|_| [None, None]).collect();
     let both = items.iter().enumerate().flat_map(|(place, item)| {
@@ -121,6 +131,7 @@ fn answers(
             .filter_map(|(id, place)| Some((id?, place)))
     });
     let (wanted, places): (Vec<_>, Vec<_>) = both.map(|(id, place)| ((id, State::default()), place)).unzip();
+    let mut pending: BTreeSet<usize> = (0..places.len()).collect();
     rehearsal.run_each(&wanted, |place, ended| {
         let (item, which) = places[place];
         answers[item][which] = Some(match ended {
@@ -131,6 +142,8 @@ fn answers(
                 outside: BTreeSet::new(),
             },
         });
+        pending.remove(&place);
+        progress(items[pending.first().map_or(items.len() - 1, |first| places[*first].0)].case);
     })?;
     Ok(answers)
 }
@@ -219,7 +232,7 @@ impl Tally {
             job: case.job,
             job_summary: case.summary.clone(),
             change,
-            words: tried.map_or_else(|| "removed".to_owned(), |tried| tried.words),
+            words: tried.map_or_else(|| Decision::REMOVED.to_owned(), |tried| tried.words),
         })
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     rehearse::{
-        Answer, Content, Difference, Entry, Finding, IgnoreReason, Outside, Problem, Remark, ScriptId,
+        Answer, Content, Difference, Entry, Finding, Grade, IgnoreReason, Outside, Problem, Remark, ScriptId,
         Subject,
     },
     text::visible_line,
@@ -34,6 +34,17 @@ impl ScriptNames {
     /// With its job, where two of them have to be told apart.
     fn whole(&self, id: ScriptId) -> String {
         self.0.get(&id).map_or_else(|| "?".to_owned(), |(script, job)| format!("{script} for {job}"))
+    }
+
+    /// Lists each script once, as in `a, b and c`, and counts them.
+    fn list(&self, ids: &[ScriptId]) -> (String, usize) {
+        let names: BTreeSet<&str> = ids.iter().map(|id| self.script(*id)).collect();
+        let names: Vec<&str> = names.into_iter().collect();
+        let text = match names.split_last() {
+            Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+            Some(_) | None => names.concat(),
+        };
+        (text, names.len())
     }
 
     /// Two of them by what they don't have in common; the script, if that is their jobs.
@@ -103,14 +114,18 @@ pub(super) fn remark(
     })
 }
 
-/// The finding for programs, its scripts, itself in words, and what the ends are called.
+/// Returns the finding's kind, its scripts, its message, and labels for its two results. The message starts with a script's name.
 fn told(finding: &Finding, names: &ScriptNames) -> (&'static str, Vec<ScriptId>, String, Ends) {
     match &finding.problem {
         Problem::Order { scripts: [one, other], .. } => {
             let (script, [first, second]) = names.pair(*one, *other);
             let text = match script {
-                Some(script) => format!("{script}: it matters which job is first, {first} or {second}"),
-                None => format!("it matters which script is first, {first} or {second}"),
+                Some(script) => format!(
+                    "{script} depends on the order of jobs: the result differs if {first} or {second} is first"
+                ),
+                None => format!(
+                    "{first} and {second} depend on their order: the result differs if they are swapped"
+                ),
             };
             let ends = Ends::new(format!("with {first} first"), format!("with {second} first"));
             ("order", vec![*one, *other], text, ends)
@@ -119,48 +134,63 @@ fn told(finding: &Finding, names: &ScriptNames) -> (&'static str, Vec<ScriptId>,
             let text = match names.pair(*one, *other) {
                 (Some(script), [first, second]) => format!(
                     "{script} rewrites a file without a lock: when it runs for {first} and {second} at the same time, a \
-                     change can get lost"
+                     change can be lost"
                 ),
                 (None, [first, second]) => format!(
                     "{first} and {second} rewrite the same file without a common lock: when they run at the same time, \
-                     a change can get lost"
+                     a change can be lost"
                 ),
             };
             ("race", vec![*one, *other], text, Ends::new("with one change", "with both"))
         }
         Problem::SecondRun => {
             let scripts: Vec<ScriptId> = finding.differences.iter().map(|it| it.script).collect();
-            let text = "a second run with the same environment is not the same as one (a restarted job may run them again)";
-            ("second-run", scripts, text.to_owned(), Ends::new("after one run", "after two"))
+            let text = second_run_text(finding.grade, names, &scripts);
+            ("second-run", scripts, text, Ends::new("after one run", "after two runs"))
         }
         Problem::Killed { script, .. } => {
             let text = format!(
-                "{}, killed half way and run again, does not end as it does otherwise",
+                "{} does not recover from a crash: killed halfway and run again, it gives a different result",
                 names.script(*script)
             );
-            ("killed", vec![*script], text, Ends::new("otherwise", "after a kill"))
+            ("killed", vec![*script], text, Ends::new("without a crash", "after a crash"))
         }
         Problem::Undone { script, by } => {
             let (script_name, by_name) = (names.script(*script), names.script(*by));
-            let text = format!("{by_name} takes back what {script_name} did");
+            let text = format!("{by_name} undoes the work of {script_name}");
             let ends = Ends::new("at the end", format!("if {script_name} ran once more"));
             ("undone", vec![*script, *by], text, ends)
         }
         Problem::NeedsPre { post, made } => {
             let made: BTreeSet<String> = made
                 .iter()
-                .map(|(script, path)| format!("{} of {}", path.display(), names.script(*script)))
+                .map(|(script, path)| format!("{} from {}", path.display(), names.script(*script)))
                 .collect();
             let made: Vec<String> = made.into_iter().take(DIFFERENCES_MAX).collect();
             let needs =
-                if made.is_empty() { String::new() } else { format!(" (it asks for {})", made.join(", ")) };
-            let text = format!("{} needs what pre scripts do{needs}", names.script(*post));
+                if made.is_empty() { String::new() } else { format!(" (it accesses {})", made.join(", ")) };
+            let text = format!("{} depends on pre scripts{needs}", names.script(*post));
             ("needs-pre", vec![*post], text, Ends::new("after pre scripts", "without them"))
         }
         Problem::NotAllTried { scripts } => {
-            let text = "these scripts get in each other's way in more situations than were tried".to_owned();
+            let text = format!(
+                "{} could not be checked completely: there are too many situations to try",
+                names.list(scripts).0
+            );
             ("not-all-tried", scripts.clone(), text, Ends::new("", ""))
         }
+    }
+}
+
+fn second_run_text(grade: Grade, names: &ScriptNames, scripts: &[ScriptId]) -> String {
+    let (list, count) = names.list(scripts);
+    let verb = if count == 1 { "is" } else { "are" };
+    match grade {
+        Grade::Note => format!("{list} {verb} not strictly idempotent, but these differences are harmless"),
+        Grade::Advice | Grade::Fault => format!(
+            "{list} {verb} not idempotent: a second run with the same environment changes the result (a restarted job may run \
+             its scripts again)"
+        ),
     }
 }
 
@@ -242,4 +272,66 @@ fn text(parts: &[Content], rehearsal: &mut ScratchMachine) -> Result<String, Reh
         bytes.extend(rehearsal.read(*part)?);
     }
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COUNT: ScriptId = ScriptId(0);
+    const MAIL: ScriptId = ScriptId(1);
+    const COUNT_OF_OTHER_JOB: ScriptId = ScriptId(2);
+
+    fn names() -> ScriptNames {
+        let mut names = ScriptNames::default();
+        names.insert(COUNT, "d/20-count".to_owned(), "ADD(web1)");
+        names.insert(MAIL, "d/30-mail".to_owned(), "ADD(web1)");
+        names.insert(COUNT_OF_OTHER_JOB, "d/20-count".to_owned(), "ADD(web2)");
+        names
+    }
+
+    fn finding(grade: Grade, problem: Problem, scripts: [ScriptId; 2]) -> Finding {
+        let subject = Subject::Answer { one: Answer::Exit(0), other: Answer::Exit(1) };
+        let differences = scripts.map(|script| Difference { script, subject: subject.clone(), excuse: None });
+        Finding { grade, problem, differences: differences.to_vec() }
+    }
+
+    /// Returns a problem of the next kind. The match is exhaustive, so a new kind has to be added here.
+    fn next_kind(problem: &Problem, scripts: [ScriptId; 2]) -> Option<Problem> {
+        let [one, other] = scripts;
+        Some(match problem {
+            Problem::SecondRun => Problem::Order { before: Vec::new(), scripts },
+            Problem::Order { .. } => Problem::Race { scripts },
+            Problem::Race { .. } => Problem::Killed { script: one, write: 2 },
+            Problem::Killed { .. } => Problem::Undone { script: one, by: other },
+            Problem::Undone { .. } => Problem::NeedsPre { post: one, made: vec![(other, "/run/x".into())] },
+            Problem::NeedsPre { .. } => Problem::NotAllTried { scripts: scripts.to_vec() },
+            Problem::NotAllTried { .. } => return None,
+        })
+    }
+
+    #[test]
+    fn every_finding_names_its_scripts() {
+        let names = names();
+        let mut kinds = BTreeSet::new();
+        for pair in [[COUNT, MAIL], [COUNT, COUNT_OF_OTHER_JOB], [MAIL, COUNT_OF_OTHER_JOB]] {
+            for problem in std::iter::successors(Some(Problem::SecondRun), |it| next_kind(it, pair)) {
+                for grade in [Grade::Note, Grade::Advice, Grade::Fault] {
+                    let (kind, scripts, text, _) = told(&finding(grade, problem.clone(), pair), &names);
+                    assert!(!scripts.is_empty() && text.starts_with("d/") && !text.contains('\n'), "{text}");
+                    assert!(scripts.iter().all(|script| text.contains(names.script(*script))), "{text}");
+                    kinds.insert(kind);
+                }
+            }
+        }
+        let all = ["order", "race", "second-run", "killed", "undone", "needs-pre", "not-all-tried"];
+        assert_eq!(kinds, BTreeSet::from(all));
+    }
+
+    #[test]
+    fn a_script_is_listed_once() {
+        let text = |pair| told(&finding(Grade::Fault, Problem::SecondRun, pair), &names()).2;
+        assert!(text([COUNT, COUNT_OF_OTHER_JOB]).starts_with("d/20-count is not idempotent: "));
+        assert!(text([MAIL, COUNT]).starts_with("d/20-count and d/30-mail are not idempotent: "));
+    }
 }

@@ -2,12 +2,14 @@
 //! with each other?
 //!
 //! `process` runs the trial in a separate process. There `scripts` selects the scripts, `decisions` runs them on all cases,
-//! `checks` runs them on a few cases, repeatedly and in other orders, and `messages` describes the findings.
+//! `checks` runs them on a few cases, repeatedly and in other orders, `progress` counts those runs, and `messages` describes the
+//! findings.
 
 mod checks;
 mod decisions;
 mod messages;
 mod process;
+mod progress;
 mod scripts;
 
 use std::{
