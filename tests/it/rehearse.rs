@@ -242,8 +242,8 @@ fn tried_before_a_sync(site: &Site) {
         .gnt("hooks sync --rehearse --node node9")
         .exits(1)
         .says(&["node9"])
-        .does_not_say("nothing was tried");
-    cluster.gnt("hooks sync --rehearse").exits(1).says(&["would deny 2", "not copied"]);
+        .does_not_say("nothing was rehearsed");
+    cluster.gnt("hooks sync --rehearse").exits(1).says(&["would deny 2", "cannot sync the hook set"]);
     cluster.ok("hooks list").does_not_say("20-quota");
     cluster.ok("hooks sync --rehearse --force").says(&["would deny 2"]);
     cluster.ok("hooks list").says(&["20-quota"]);

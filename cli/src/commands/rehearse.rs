@@ -74,7 +74,8 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
     };
     if !has_cases {
         return Err(Failure::Usage(
-            "no recorded job ran such hook directories on these nodes; gnt-hooks cases lists the recorded cases, and a larger --last includes older jobs"
+            "no recorded job ran such hook directories on these nodes; gnt-hooks cases lists the recorded cases, and a \
+             larger --last includes older jobs"
                 .to_owned(),
         ));
     }
