@@ -1,11 +1,11 @@
-//! What the model and calls to nodes know of certificates.
+//! Certificate types used by the model and by node calls.
 
 use serde::{Deserialize, Serialize};
 
 /// SHA-256 of a certificate's DER form, hexadecimal.
 pub type Fingerprint = String;
 
-/// What a client certificate allows.
+/// The role that a client certificate grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClientRole {

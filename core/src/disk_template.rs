@@ -1,8 +1,8 @@
-//! How an instance's disks are kept, and what that makes possible.
+//! Disk templates: how an instance's disks are stored, and which moves each template supports.
 
 use serde::{Deserialize, Serialize};
 
-/// How an instance's disks are kept.
+/// The storage type of an instance's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskTemplate {
@@ -16,7 +16,7 @@ pub enum DiskTemplate {
     SharedFile,
 }
 
-/// Where an instance can go on with its disks as they are.
+/// The nodes on which an instance can run without copying its disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     /// On its primary node alone: only that has them.

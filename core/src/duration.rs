@@ -1,9 +1,9 @@
-//! Durations as users write them, in flags, filters and the headers of hook scripts.
+//! Parser for the durations that users write in flags, filters and hook script headers.
 
-/// A text that is not a duration.
+/// An invalid duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    #[error("it must be a duration above zero with its unit, for example 90s, 10m, 1.5h or 1h30m")]
+    #[error("it must be a positive duration with a unit, for example 90s, 10m, 1.5h or 1h30m")]
     Invalid,
     #[error("the unit M is ambiguous: write m or min for minutes, or months")]
     Ambiguous,

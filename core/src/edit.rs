@@ -1,4 +1,5 @@
-//! Edits: the only way the configuration changes, all of a job's in one commit.
+//! Configuration edits. They are the only way to change the configuration, and all edits of a job are applied in one
+//! commit.
 
 use std::collections::BTreeMap;
 
@@ -154,7 +155,7 @@ pub enum Edit {
     },
 }
 
-/// What a commit touches: the records that must be written.
+/// A part of the configuration that a commit changes, and whose records must be written.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigPart {
     /// Cluster-wide fields: name, serial, master, hooks.

@@ -1,5 +1,5 @@
-//! What hooks an operation would run if it were submitted now: the same check, node sets and environment as a job's, with
-//! examples in the place of what is drawn at submission.
+//! Predicts the hooks that an operation would run if it were submitted now. It uses the same check, node sets and
+//! environment as a job, with examples in place of the values that are generated at submission.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{
 /// Stands for `JOB_ID`.
 pub const JOB_ID_PLACEHOLDER: &str = "<the job's number>";
 /// Stands for every other value that is drawn at submission.
-pub const DRAWN_PLACEHOLDER: &str = "<drawn at submission>";
+pub const DRAWN_PLACEHOLDER: &str = "<generated>";
 
 /// An operation and what a submission would add to it.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,7 @@ pub struct ExplainRequest<'a> {
     pub now_ms: u64,
 }
 
-/// What a job would have prepared.
+/// The hook runs that a job would have prepared.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Explanation {
     /// Node sets and environment; the plan is one of example values.

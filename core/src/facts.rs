@@ -1,5 +1,5 @@
-//! Node facts: what a node daemon says of its host. They come from outside, so every text and list is bounded, and no
-//! text holds control characters.
+//! Node facts: a node daemon's description of its host. They are untrusted, so every string and list is bounded, and no
+//! string contains control characters.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -23,7 +23,7 @@ pub struct HostDisk {
     pub size_mib: u64,
 }
 
-/// What a host is. Texts are empty where it does not tell.
+/// The description of a host. Texts are empty where it does not tell.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFacts {
     pub cpus: Option<u32>,
@@ -102,7 +102,7 @@ impl NodeFacts {
         let has_qemu = self.hypervisors.iter().any(|name| name == "qemu");
         let has_kvm = self.hypervisors.iter().any(|name| name == "kvm");
         let wants_kvm = hypervisor.accel == Accel::Kvm && has_qemu && !has_kvm;
-        wants_kvm.then(|| "KVM (gnt-cluster modify --accel auto does without it)".to_owned())
+        wants_kvm.then(|| "KVM (gnt-cluster modify --accel auto makes it optional)".to_owned())
     }
 }
 

@@ -1,8 +1,8 @@
-//! Groups of nodes: each node is in exactly one.
+//! Node groups. Each node is in exactly one.
 //!
-//! Nodes and networks name a group by its uuid, so that a change of its name changes one record. The first group of a cluster
-//! has a uuid that follows from the cluster's own: so a configuration that is older than groups has it too, with all its
-//! nodes, though no record says so.
+//! Nodes and networks refer to a group by UUID, so renaming it changes one record. The UUID of a cluster's first group is
+//! derived from the cluster's UUID. A configuration that predates groups therefore has that group too, with all nodes in
+//! it, although it has no record.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -12,7 +12,7 @@ use crate::{names::GroupName, tags::Tags};
 /// The name of a cluster's first group, until somebody gives it another.
 const FIRST_GROUP_NAME: &str = "default";
 
-/// Whether new instances are put on a group's nodes.
+/// The policy for placing new instances on a group's nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AllocPolicy {

@@ -1,5 +1,5 @@
-//! What hook scripts did for a job, as rows: one for each script that ran, each entry that was passed over and each node
-//! without an answer; and which rows are asked for.
+//! A job's hook history as rows, and filters over them. There is one row for each script that ran, each skipped entry and
+//! each node that did not respond.
 
 use crate::{
     engine::{Job, LogEntry},
@@ -8,7 +8,7 @@ use crate::{
     ops::GLOBAL_PREFIX,
 };
 
-/// What became of a script, or of a node.
+/// The outcome of a script, or of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunOutcome {
     /// It allowed, or was content.
@@ -229,7 +229,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Which rows are asked for.
+/// A filter over history rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HistoryFilter {
     /// Only of this node.
@@ -262,10 +262,10 @@ pub struct ScriptPattern(Vec<u8>);
 /// Longest pattern in bytes.
 const PATTERN_BYTES_MAX: usize = 512;
 
-/// A text is no pattern.
+/// An invalid script pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a pattern must be SCRIPT or DIRECTORY/SCRIPT, with * for any characters and ? for one, at most 512 bytes"
+    "a pattern must be SCRIPT or DIRECTORY/SCRIPT, at most 512 bytes long; * matches any characters and ? matches one"
 )]
 pub struct PatternError;
 

@@ -1,4 +1,4 @@
-//! How guests are run: parameters of the cluster, told to a node with each start.
+//! The cluster's hypervisor parameters, which are sent to a node with each guest start.
 
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +72,7 @@ impl HypervisorKind {
     }
 }
 
-/// Who computes for a guest.
+/// The QEMU accelerator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Accel {
@@ -100,7 +100,7 @@ impl Accel {
     }
 }
 
-/// How the network cards of guests are connected.
+/// The way in which guests' NICs are connected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NicMode {
@@ -140,7 +140,7 @@ pub fn is_interface(name: &str) -> bool {
     (1..=BRIDGE_BYTES_MAX).contains(&name.len()) && name.bytes().all(fine) && !name.starts_with(['-', '.'])
 }
 
-/// How guests are run on all nodes; a change counts from each guest's next start.
+/// The hypervisor settings of all nodes; a change takes effect at each guest's next start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HypervisorParams {
     /// Chosen at init.

@@ -1,6 +1,6 @@
 //! The pure part of Muster: names, the cluster model, edits, locks, the operations table, hook rules and the job engine.
 //!
-//! Nothing here does I/O, reads a clock, draws a random number or waits.
+//! Nothing here does I/O, reads a clock, generates random numbers or waits.
 
 pub mod calls;
 pub mod certificates;

@@ -1,5 +1,5 @@
-//! What will surprise in a hook directory, found without running anything. Pure: whoever reads the files hands in what was
-//! seen of them (`gnt-hooks lint` does, on one host; a set that is to be distributed can be checked in the same way).
+//! Static checks of hook directories. This module does no I/O; the caller reads the files and passes in what it found.
+//! `gnt-hooks lint` uses it on one host, and a hook set can be checked in the same way before it is distributed.
 
 mod first_line;
 mod line_ends;
@@ -129,7 +129,7 @@ impl Rule {
     }
 }
 
-/// Something that will surprise.
+/// A problem that the linter found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub rule: Rule,
@@ -148,8 +148,8 @@ impl Finding {
 
     /// Describes a directory that a node would refuse to run.
     pub fn too_many_scripts(error: &TooManyScripts) -> Self {
-        let surprise = format!("{error}: none of them is run, which denies in a pre directory");
-        Finding::new(Rule::TooManyScripts, surprise, "fewer scripts; one script may call others in lib/")
+        let surprise = format!("{error}: none of them runs, and in a pre directory the operation is denied");
+        Finding::new(Rule::TooManyScripts, surprise, "use fewer scripts; one script can call others in lib/")
     }
 
     fn at(self, line: u32) -> Self {
@@ -157,7 +157,7 @@ impl Finding {
     }
 }
 
-/// Who may change a file or directory.
+/// The ownership and write permissions of a file or directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Access {
     /// Group or others can write it, or the directory in which a link's target lies.
@@ -201,10 +201,10 @@ pub struct Entry {
     pub leads_outside: Option<String>,
 }
 
-/// Whether an interpreter is there and can be executed.
+/// A callback that checks whether an interpreter exists and is executable.
 pub type InterpreterCheck<'a> = &'a dyn Fn(Interpreter<'_>) -> bool;
 
-/// Checks hook directories as one version of the interface has them; version 1 where none is named.
+/// A checker of hook directories for one interface version, by default version 1.
 #[derive(Debug, Clone, Default)]
 pub struct Linter {
     reference: Reference,
@@ -246,24 +246,29 @@ impl Linter {
                 UnusedDirectory::Nearest(name) | UnusedDirectory::OtherVersion { here: Some(name), .. },
             ) => format!("probably {name}"),
             (None, UnusedDirectory::OtherVersion { version: other, here: None }) => {
-                format!("version {other} of the interface has it: gnt-cluster modify --hooks-version {other}")
+                format!("it belongs to interface version {other}: gnt-cluster modify --hooks-version {other}")
             }
             (None, UnusedDirectory::Unlike) if !name.ends_with(".d") => return None,
             (None, UnusedDirectory::Unlike) => {
-                "a name of the hook reference, such as instance-add-pre.d; gnt-hooks init makes them all"
+                "use a name from the hook reference, such as instance-add-pre.d; gnt-hooks init creates them all"
                     .to_owned()
             }
         };
         Some(Finding::new(
             Rule::UnusedDirectory,
-            "no operation uses this directory: nothing in it is ever run",
+            "no operation uses this directory: its scripts never run",
             right,
         ))
     }
 
     /// Who may change a hook directory.
     pub fn directory_access(access: Access) -> Vec<Finding> {
-        access_findings(access, "whoever can write the directory", "chmod go-w", "decides what is run")
+        access_findings(
+            access,
+            "anyone who can write to the directory",
+            "chmod go-w",
+            "controls which scripts run",
+        )
     }
 
     /// Whether scripts of a directory are run on the master's host alone, whatever the operation.
@@ -281,29 +286,29 @@ impl Linter {
             Kind::File(file) => place.file(&entry.name, file, is_there),
             Kind::Directory => vec![Finding::new(
                 Rule::NotAFile,
-                "a directory is skipped, and so is what is in it",
-                "scripts lie in the hook directory itself",
+                "subdirectories are skipped, with all their contents",
+                "put scripts directly in the hook directory",
             )],
             Kind::Special => vec![Finding::new(
                 Rule::NotAFile,
-                "it is not a regular file, and is skipped",
-                "a regular file, or a link to one",
+                "it is skipped because it is not a regular file",
+                "use a regular file, or a link to one",
             )],
             Kind::Dangling(target) => vec![Finding::new(
                 Rule::DanglingLink,
-                format!("it is a link to {target}, which is not there, and is skipped: nothing is run"),
-                "make what it leads to, or remove the link",
+                format!("it is skipped because it is a link to {target}, which does not exist"),
+                "create the target, or remove the link",
             )],
             Kind::Unreadable(why) => vec![Finding::new(
                 Rule::Unreadable,
-                format!("it could not be looked at: {why}"),
-                "let root read it",
+                format!("it could not be inspected: {why}"),
+                "make it readable by root",
             )],
         };
         if let Some(target) = &entry.leads_outside {
             found.push(Finding::new(
                 Rule::LinkOutside,
-                format!("it leads out of the hooks directory, to {target}: what is run is kept elsewhere"),
+                format!("it links to {target}, so the script that runs is outside the hooks directory"),
                 "keep the file in the hooks directory and link to it there",
             ));
         }
@@ -314,13 +319,12 @@ impl Linter {
 fn access_findings(access: Access, who: &str, command: &str, what: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     if access.writable {
-        let surprise = format!("{who} {what}, and others than root and the daemon's user can");
+        let surprise =
+            format!("{who} {what}, and it is writable by users other than root and the daemon's user");
         found.push(Finding::new(Rule::Writable, surprise, command));
     }
     if let Some(owner) = access.foreign_owner {
-        let surprise = format!(
-            "it belongs to user {owner}, who thereby {what}: that is neither root nor the daemon's user"
-        );
+        let surprise = format!("its owner, user {owner}, is neither root nor the daemon's user, but {what}");
         found.push(Finding::new(Rule::Owner, surprise, "chown root"));
     }
     found

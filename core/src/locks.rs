@@ -1,11 +1,12 @@
-//! Locks: taken all at once, first come first served by name within a priority, shared or exclusive.
+//! The job lock table. Locks are shared or exclusive, acquired all at once, and granted per name in arrival order within a
+//! priority.
 //!
-//! Every name has one queue of all who hold it or want it: those who hold it first, then by priority, then in the order
-//! they came. An entry is *clear* when no earlier entry of its queue conflicts with it; a job is *ready* when all its
-//! entries are clear, and holds its locks from the moment it is granted. So a waiter can't be overtaken by a later one of
-//! its priority that wants the same name, and nobody holds one lock while waiting for another: no deadlock. The clear
-//! entries of a queue are its first ones: one exclusive, or a run of shared. A release costs what it changes, not the
-//! length of the queues.
+//! Every name has one queue of holders and waiters: holders first, then by priority, then in arrival order. An entry is
+//! *clear* when no earlier entry of its queue conflicts with it. A job is *ready* when all its entries are clear, and holds
+//! its locks from the moment they are granted. So a waiter cannot be overtaken by a later one with the same priority that
+//! wants the same name, and no job holds one lock while waiting for another, which rules out deadlock. The clear entries of
+//! a queue are at its head: one exclusive entry, or a run of shared ones. The cost of a release depends on the entries it
+//! changes, not on the length of the queues.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::names::{ClientName, GroupName, InstanceName, NetworkName, NodeName};
 
-/// How a name is held.
+/// The mode in which a lock is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
@@ -27,7 +28,7 @@ pub enum LockMode {
     Exclusive,
 }
 
-/// What can be locked, and what that keeps from changing. Who reads it holds it shared, who changes it alone.
+/// A lockable resource. Who reads it holds it shared, who changes it alone.
 #[derive(Debug, Clone, Copy)]
 pub enum LockName<'a> {
     /// An instance: its record, its guest and its disks.
@@ -139,7 +140,7 @@ impl Locks {
     }
 }
 
-/// What a job needs besides its locks to begin: the number of jobs that are at work is bounded.
+/// The concurrency slot that a job needs in addition to its locks, because the number of running jobs is limited.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Slot {
     /// None: its locks alone bound how many there are of its kind.
@@ -149,7 +150,7 @@ pub enum Slot {
     Node(NodeName),
 }
 
-/// What a waiting job waits for.
+/// The lock that a job is waiting for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockWait {
     /// The lock's name.
@@ -189,7 +190,7 @@ struct Place {
     granted: bool,
 }
 
-/// Who holds and who waits.
+/// The holders and waiters of all locks.
 #[derive(Debug, Clone, Default)]
 pub struct LockTable {
     sequence: u64,

@@ -1,4 +1,4 @@
-//! The master address: the host of the master has it beside its own, whichever host that is.
+//! The master address: a floating IP address that the current master's host has in addition to its own.
 
 use std::{
     fmt,
@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// Where the master can always be reached.
+/// The address at which the current master is always reachable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterAddress {
     /// The network device that has it; every master candidate has one of this name.
@@ -30,7 +30,7 @@ pub struct MasterIp {
     prefix: u8,
 }
 
-/// Why a text is not a master address.
+/// An invalid master address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("it must be the address of a host, such as 192.0.2.10 or 192.0.2.10/24")]
 pub struct MasterIpError;

@@ -1,4 +1,4 @@
-//! The cluster's configuration: what is committed, and nothing else.
+//! The cluster configuration, which contains only committed state.
 
 mod instances;
 mod lookup;
@@ -24,7 +24,7 @@ use crate::{
     tags::Tags,
 };
 
-/// A copy is cheap: what there may be many of is shared.
+/// The cluster configuration. Cloning is cheap, because large collections are shared.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
     /// Drawn at init.
@@ -61,7 +61,7 @@ pub struct Cluster {
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.
 pub const RESUME_LIMIT_DEFAULT_MS: u64 = 3_600_000;
 
-/// A cleanup's name: job and position.
+/// The ID of a cleanup: job and position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct CleanupId {
@@ -127,7 +127,7 @@ impl Node {
     }
 }
 
-/// Whether a copy can be relied on.
+/// The sync state of a disk replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CopyState {
@@ -150,7 +150,7 @@ impl CopyState {
     }
 }
 
-/// A copy of a disk on the secondary node.
+/// A replica of a disk on the secondary node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
     /// DISK_ID: a number within the instance, never used twice.

@@ -1,4 +1,4 @@
-//! Names and sizes: parsed once at the edge, never checked again.
+//! Validated names and sizes. They are parsed once, on input, and never checked again.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The longest name in bytes.
 pub const NAME_BYTES_MAX: usize = 253;
 
-/// Why a text is no name.
+/// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} {text:?} is not valid: {why}")]
 pub struct NameError {

@@ -1,4 +1,4 @@
-//! Networks: a range of addresses, connected to groups of nodes, out of which instances have theirs.
+//! Networks: address ranges that are connected to node groups, and from which instances get their addresses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ const PREFIX6: std::ops::RangeInclusive<u8> = 8..=126;
 /// The most addresses that are reserved in one network.
 pub const RESERVED_MAX: usize = 4096;
 
-/// Why a text is no range of addresses or no beginning of MAC addresses.
+/// An invalid address range or MAC prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not valid: {why}")]
 pub struct RangeError {
@@ -80,7 +80,7 @@ macro_rules! range_type {
                 let range = $name { first, prefix };
                 let begin = <$address>::from(<$number>::from(first) & !range.host_mask());
                 if begin != first {
-                    return Err(wrong(text, format!("the range begins with {begin}: write {begin}/{prefix}")));
+                    return Err(wrong(text, format!("the range starts at {begin}: write {begin}/{prefix}")));
                 }
                 Ok(range)
             }
@@ -196,7 +196,7 @@ impl From<MacPrefix> for String {
     }
 }
 
-/// How a network's instances are connected on a group's nodes.
+/// The way in which a network's instances are connected on a group's nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkMode {
@@ -299,7 +299,7 @@ mod tests {
         assert!(range.overlaps(Subnet::parse("198.51.0.0/16").unwrap()));
         assert!(!range.overlaps(Subnet::parse("198.51.100.0/26").unwrap()));
         assert_eq!(Subnet::try_from(String::from(range)), Ok(range));
-        refused("198.51.100.1/24", "begins with 198.51.100.0");
+        refused("198.51.100.1/24", "starts at 198.51.100.0");
         refused("198.51.100.0/31", "from /16 to /30");
         refused("10.0.0.0/8", "from /16 to /30");
         for text in

@@ -1,5 +1,5 @@
-//! What admins may do on nodes beyond operations: the programs that `gnt-cluster command` may run, and the files that
-//! `gnt-cluster copyfile` may write. Nothing, unless the cluster's parameters list it.
+//! The allow lists of programs that `gnt-cluster command` may run and files that `gnt-cluster copyfile` may write on nodes.
+//! Nothing is allowed unless the cluster's parameters list it.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -12,7 +12,7 @@ pub const ALLOWED_ITEMS_MAX: usize = 256;
 /// What stands for any one argument.
 const ANY: &str = "*";
 
-/// The text is no pattern of a command, or no path of a file.
+/// An invalid command pattern or file path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} {why}")]
 pub struct NodeAccessError {
@@ -38,10 +38,10 @@ fn check_path(path: &str) -> Result<(), &'static str> {
         return Err("is longer than 1024 bytes");
     }
     if path.contains(char::is_control) {
-        return Err("holds a control character");
+        return Err("contains a control character");
     }
     if rest.split('/').any(|part| matches!(part, "" | "." | "..")) {
-        return Err("has an empty part, or the part . or ..");
+        return Err("has a component that is empty, . or ..");
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ impl FromStr for CommandPattern {
 
     fn from_str(text: &str) -> Result<Self, NodeAccessError> {
         let words: Vec<String> = text.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect();
-        let Some(program) = words.first() else { return Err(wrong(text, "names no program")) };
+        let Some(program) = words.first() else { return Err(wrong(text, "does not name a program")) };
         check_path(program).map_err(|why| wrong(text, why))?;
         if program.contains('*') {
             return Err(wrong(text, "has a * in place of the program, which must be named"));
@@ -75,7 +75,7 @@ impl FromStr for CommandPattern {
             return Err(wrong(text, "is longer than 1024 bytes"));
         }
         if text.contains(char::is_control) {
-            return Err(wrong(text, "holds a control character"));
+            return Err(wrong(text, "contains a control character"));
         }
         Ok(CommandPattern(words))
     }
@@ -157,7 +157,7 @@ impl NodeAccess {
     }
 }
 
-/// A change of what is allowed; what is in none of the lists stays.
+/// A change to the allow lists; entries that it does not name are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAccessChange {
     /// Command lines that are allowed from now on.
@@ -179,18 +179,20 @@ impl NodeAccessChange {
         let mut after = before.clone();
         for pattern in &self.disallow_commands {
             if !after.commands.remove(pattern) {
-                return Err(format!("the command \"{pattern}\" is not among those that are allowed"));
+                return Err(format!("the command \"{pattern}\" is not in the allow list"));
             }
         }
         for path in &self.disallow_files {
             if !after.files.remove(path) {
-                return Err(format!("the file {path} is not among those that are allowed"));
+                return Err(format!("the file {path} is not in the allow list"));
             }
         }
         after.commands.extend(self.allow_commands.iter().cloned());
         after.files.extend(self.allow_files.iter().cloned());
         if after.commands.len().max(after.files.len()) > ALLOWED_ITEMS_MAX {
-            return Err(format!("at most {ALLOWED_ITEMS_MAX} commands and as many files can be allowed"));
+            return Err(format!(
+                "at most {ALLOWED_ITEMS_MAX} commands and {ALLOWED_ITEMS_MAX} files can be allowed"
+            ));
         }
         Ok(after)
     }

@@ -1,7 +1,7 @@
-//! What is documented of each operation's hooks: directories, commands, nodes, variables and what they mean. Variables
-//! come from the operations' own examples; the words stand here, and tests compare them with the operations table.
+//! Reference data on each operation's hooks: directories, commands, nodes, and variables with their meanings. The variables
+//! come from the operations' examples. The descriptions are here, and tests compare them with the operations table.
 //!
-//! `docs/hooks/reference.md`, `gnt-hooks init` and `gnt-hooks lint` are made from this.
+//! `docs/hooks/reference.md`, `gnt-hooks init` and `gnt-hooks lint` are based on this data.
 
 mod points;
 mod titles;
@@ -22,7 +22,7 @@ use crate::{
 pub use points::{PointHooks, PointKind, PointVariable, after_in_global, points};
 pub use titles::directory_title;
 
-/// When a variable is there.
+/// The condition under which a variable is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Presence {
     /// In every run.
@@ -95,66 +95,70 @@ pub struct Reference {
 /// Variables of every operation, of the daemon's making included: when they are there and what they are.
 const COMMON: [(&str, Presence, &str); 17] = [
     ("CLUSTER", Presence::Always, "the cluster's name"),
-    (
-        "DATA_DIR",
-        Presence::Always,
-        "directory with the cluster's facts as plain files, such as ssconf_node_list",
-    ),
-    ("DRY_RUN", Presence::Sometimes, "True in a dry run, which changes nothing afterwards"),
+    ("DATA_DIR", Presence::Always, "directory with cluster data in plain files, such as ssconf_node_list"),
+    ("DRY_RUN", Presence::Sometimes, "True in a dry run, in which the operation is not carried out"),
     ("HOOKS_PATH", Presence::Always, "the directory's prefix"),
     ("HOOKS_PHASE", Presence::Always, "PRE before the operation, POST after it; pre and post in version 2"),
-    ("HOOKS_VERSION", Presence::Always, "1 or 2; a script that knows another version only should do nothing"),
-    ("HOOK_KILL_TIMEOUT_S", Presence::Always, "seconds until this script is ended"),
+    (
+        "HOOKS_VERSION",
+        Presence::Always,
+        "1 or 2; a script that supports only another version should do nothing",
+    ),
+    ("HOOK_KILL_TIMEOUT_S", Presence::Always, "seconds until this script is killed"),
     ("HOST_NAME", Presence::Always, "the node on which the script runs"),
-    ("HOST_TYPE", Presence::Always, "MASTER or NODE: what that node is"),
-    ("JOB_ID", Presence::Always, "the job's number"),
-    ("JOB_REASON", Presence::Always, "why it was asked for (--reason), may be empty"),
-    ("JOB_USER", Presence::Always, "who asked for it"),
+    ("HOST_TYPE", Presence::Always, "that node's role: MASTER or NODE"),
+    ("JOB_ID", Presence::Always, "the job ID"),
+    ("JOB_REASON", Presence::Always, "the reason given with --reason; may be empty"),
+    ("JOB_USER", Presence::Always, "the user who submitted the job"),
     ("MASTER", Presence::Always, "the master node's name"),
     ("OBJECT_TYPE", Presence::Always, "INSTANCE, NODE, CLUSTER, GROUP or NETWORK"),
-    ("OP_CODE", Presence::Always, "the operation, as Ganeti's own code named it"),
+    ("OP_CODE", Presence::Always, "the operation's name in Ganeti's source code"),
     ("OP_ID", Presence::Always, "the operation"),
-    ("OP_TARGET", Presence::Always, "the instance, node, cluster, group or network that it is about"),
+    (
+        "OP_TARGET",
+        Presence::Always,
+        "the instance, node, cluster, group or network that the operation acts on",
+    ),
 ];
 
 /// What the operations' own variables are.
 const MEANINGS: [(&str, &str); 36] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
     ("DISK_NAME", "sda or sdb"),
-    ("DISK_SIZE", "MiB of the first disk; 0 without one"),
-    ("DISK_TEMPLATE", "diskless, file or mirror"),
-    ("EXPORT_DO_SHUTDOWN", "True if the guest is down while it is copied, else False"),
-    ("EXPORT_NODE", "the node that gets the export"),
+    ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
+    ("DISK_TEMPLATE", "diskless, file, mirror or sharedfile"),
+    ("EXPORT_DO_SHUTDOWN", "True if the guest is shut down during the export, else False"),
+    ("EXPORT_NODE", "the node that receives the export"),
     ("FORCE", "True if --force was given"),
     ("IGNORE_CONSISTENCY", "True if --ignore-consistency was given"),
     ("INSTANCE_ADD_MODE", "create or import"),
-    ("INSTANCE_DISK_SIZE", "MiB of the first disk; 0 without one"),
-    ("INSTANCE_DISK_TYPE", "diskless, file or mirror"),
-    ("INSTANCE_IP", "the instance's address, where it has one"),
+    ("INSTANCE_DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
+    ("INSTANCE_DISK_TYPE", "diskless, file, mirror or sharedfile"),
+    ("INSTANCE_IP", "the instance's IP address, if it has one"),
     ("INSTANCE_NAME", "the instance"),
     ("INSTANCE_OS", "its OS definition, or none"),
     ("INSTANCE_PRIMARY", "its primary node before the operation"),
-    ("INSTANCE_SECONDARIES", "its secondary nodes before the operation, a blank between; may be empty"),
-    ("MEM_SIZE", "MiB of memory, after a change"),
+    ("INSTANCE_SECONDARIES", "its secondary nodes before the operation, separated by spaces; may be empty"),
+    ("MEM_SIZE", "memory in MiB, after any change"),
     ("NEW_MASTER", "the master after the operation"),
     ("NEW_PRIMARY", "the primary node after the operation"),
-    ("NEW_SECONDARY", "the node that gets the new component; it may be the same as before"),
-    ("NODE_IPS", "its host's addresses, a blank between; empty where nobody knows"),
-    ("NODE_NAME", "the node that the operation is about, not the one on which the script runs"),
-    ("NODE_OS_NAME", "its host's operating system, such as debian; empty where nobody knows"),
-    ("NODE_OS_SP", "the system's service pack or patch level; empty where it has none"),
-    ("NODE_OS_STRING", "the system and its version in a line; empty where nobody knows"),
-    ("NODE_OS_VERSION", "the system's version, such as 12; empty where nobody knows"),
+    ("NEW_SECONDARY", "the node that receives the new component; may equal NODE_PIP node as before"),
+    ("NODE_IPS", "its host's addresses, separated by spaces; empty if unknown"),
+    ("NODE_NAME", "the node that the operation acts on, not the one on which the script runs"),
+    ("NODE_OS_NAME", "its host's operating system, such as debian; empty if unknown"),
+    ("NODE_OS_SP", "the system's service pack or patch level; empty if it has none"),
+    ("NODE_OS_STRING", "the system's name and version on one line; empty if unknown"),
+    ("NODE_OS_VERSION", "the system's version, such as 12; empty if unknown"),
     ("NODE_PIP", "that node's address for traffic between nodes"),
-    ("NODE_SIP", "its address for disk replication; it may be the same"),
+    ("NODE_SIP", "its address for disk replication; may equal NODE_PIP"),
     ("OLD_MASTER", "the master before the operation"),
     ("OLD_PRIMARY", "the primary node before the operation"),
     ("OLD_SECONDARY", "the node that had the component"),
-    ("SRC_IMAGE", "of an import: the disk image's file in the export"),
-    ("SRC_NODE", "of an import: the node that has the export"),
-    ("SRC_PATH", "of an import: the export's directory"),
-    ("SWAP_SIZE", "MiB of the second disk; 0 without one"),
-    ("VCPUS", "number of virtual processors, after a change"),
+    ("SRC_IMAGE", "for an import: the disk image file in the export"),
+    ("SRC_NODE", "for an import: the node that has the export"),
+    ("SRC_PATH", "for an import: the export's directory"),
+    ("SWAP_SIZE", "size of the second disk in MiB; 0 if there is none"),
+    ("VCPUS", "number of vCPUs, after any change"),
 ];
 
 /// Variables of every operation.

@@ -1,8 +1,8 @@
-//! An ordered map whose copies share what they have in common: a copy costs nothing, and a change of one as much as the way to
-//! the entry. So whoever reads the configuration keeps a whole one, and a commit costs the same in a small cluster and in a
-//! large one.
+//! A persistent ordered map with structural sharing. Cloning is free, and a change copies only the path to the entry. So
+//! each reader of the configuration can hold a full snapshot, and a commit costs the same in a small cluster as in a large
+//! one.
 //!
-//! The names are those of [`std::collections::BTreeMap`].
+//! Method names follow [`std::collections::BTreeMap`].
 
 use std::{borrow::Borrow, fmt, ops::Index};
 

@@ -1,6 +1,6 @@
-//! An instance's run state as its nodes see it, against the state wanted.
+//! An instance's status: the run state that its nodes observe, compared with the desired state.
 
-/// What the primary node says of an instance's guest.
+/// The state of an instance's guest, as its primary node reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObservedGuest {
     Absent,
@@ -13,7 +13,7 @@ pub enum ObservedGuest {
     Crashed,
 }
 
-/// What is known of an instance's guest at the moment.
+/// The currently known state of an instance's guest.
 #[derive(Debug, Clone, Copy)]
 pub struct ObservedInstance {
     /// Whether the primary is marked offline.

@@ -1,5 +1,5 @@
-//! A job in words for its master's operator: its lines in the log (start, timing summary, end), and the files of the last
-//! job that failed and of the nodes that the last successful one worked on.
+//! Job summaries for the master's operator: a job's log lines (start, timing summary, end), and the files that record the
+//! last failed job and the nodes that the last successful job worked on.
 
 use crate::{
     engine::{Job, LogEntry, Outcome},
@@ -13,9 +13,9 @@ const PART_WIDTH: usize = 32;
 
 /// The line of a job that begins.
 pub fn start_line(job: &Job) -> String {
-    let verb = if job.started_ms.is_some() { "begins" } else { "did not begin" };
+    let verb = if job.started_ms.is_some() { "started" } else { "did not start" };
     let dry = if job.submission.dry_run { ", dry run" } else { "" };
-    format!("job {}: {} {verb}, asked for by {}{dry}", job.id(), job.summary(), job.submission.user)
+    format!("job {}: {} {verb}, requested by {}{dry}", job.id(), job.summary(), job.submission.user)
 }
 
 /// The lines that say where a job's time went; parts that it did not come to are left out.
@@ -110,7 +110,7 @@ fn scripts_text(reports: &[NodeReport]) -> String {
 fn steps_text(job: &Job) -> String {
     let planned = job.prepared().map_or(0, |prepared| prepared.plan.steps.len());
     let nodes = counted(job.nodes_worked_on().len(), "node");
-    format!(", {} of {planned} begun, on {nodes}", job.steps_begun)
+    format!(", {} of {planned} started, on {nodes}", job.steps_begun)
 }
 
 fn end_hooks_ms(job: &Job) -> Option<u64> {
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn a_jobs_lines() {
         let job = job(Outcome::Success);
-        assert_eq!(start_line(&job), "job 12: INSTANCE_START(db1) begins, asked for by root");
+        assert_eq!(start_line(&job), "job 12: INSTANCE_START(db1) started, requested by root");
         assert_eq!(
             timing_lines(&job),
             [
@@ -164,7 +164,7 @@ mod tests {
         let mut never = job;
         never.started_ms = None;
         never.timings = Timings::default();
-        assert!(start_line(&never).contains("did not begin"));
+        assert!(start_line(&never).contains("did not start"));
         assert_eq!(timing_lines(&never), ["job 12: timing summary:"]);
         assert!(end_line(&never).contains("[started never, ended 2026-"));
     }

@@ -1,4 +1,4 @@
-//! Tags: words that a site puts on the cluster, on nodes, instances, groups and networks.
+//! Tags: user-defined labels on the cluster, nodes, instances, groups and networks.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -18,7 +18,7 @@ pub const TAGS_BYTES_MAX: usize = 96 * 1024;
 /// Longest part of a refused text that an error repeats, in characters.
 const ERROR_TEXT_CHARS_MAX: usize = 80;
 
-/// Why a text is no tag.
+/// An invalid tag.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("tag {text:?} is not valid: {why}")]
 pub struct TagError {
@@ -81,13 +81,13 @@ impl From<Tag> for String {
     }
 }
 
-/// Why an object can't have more tags.
+/// The limit that prevents an object from having more tags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TagsFull {
     #[error("it would have {0} tags; at most 4096 are allowed")]
     Count(usize),
     /// Too long together.
-    #[error("its tags would take {0} bytes together; at most 98304 are allowed")]
+    #[error("its tags would total {0} bytes; at most 98304 are allowed")]
     Bytes(usize),
 }
 
@@ -146,7 +146,7 @@ impl FromIterator<Tag> for Tags {
     }
 }
 
-/// Something that has tags, as an operator names it.
+/// A taggable object, as an operator names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TagObject {
@@ -181,7 +181,7 @@ impl TagObject {
     }
 }
 
-/// Something that has tags, as its record is named.
+/// A taggable object, identified as in its record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Tagged {

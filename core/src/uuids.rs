@@ -1,4 +1,4 @@
-//! Names in the place of uuids, in texts for people.
+//! Replaces UUIDs with names in messages.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! From submission to the locks, and from any phase to Done.
+//! Job transitions from submission to acquiring the locks, and from any phase to Done.
 
 use std::collections::BTreeSet;
 
@@ -98,20 +98,20 @@ impl Engine {
             JobPhase::Waiting => return None,
             JobPhase::Working { prepared, stage } => match stage {
                 Stage::Step { index, .. } if prepared.plan.is_past_final(*index) => {
-                    "is past its final step: it can only go forward".to_owned()
+                    "is past its final step and can no longer be canceled".to_owned()
                 }
                 Stage::PreHooks | Stage::Step { .. } => return None,
-                Stage::Cleanup { .. } => "is committed already: it can't be canceled any more".to_owned(),
+                Stage::Cleanup { .. } => "is already committed and can no longer be canceled".to_owned(),
                 Stage::PostHooks => format!(
-                    "has done its work; only post scripts still run (gnt-job cancel --kill {id} ends them)"
+                    "has done its work; only post hooks are still running (gnt-job cancel --kill {id} kills them)"
                 ),
-                Stage::Undo { .. } => "is being undone already".to_owned(),
-                Stage::Blocked { .. } => "is over already".to_owned(),
+                Stage::Undo { .. } => "is already being undone".to_owned(),
+                Stage::Blocked { .. } => "has already finished".to_owned(),
             },
             JobPhase::Ending { .. } => format!(
-                "is over; only scripts that hear of its end still run (gnt-job cancel --kill {id} ends them)"
+                "has finished; only its end hooks are still running (gnt-job cancel --kill {id} kills them)"
             ),
-            JobPhase::Done { .. } => "is over already".to_owned(),
+            JobPhase::Done { .. } => "has already finished".to_owned(),
         };
         Some(format!("job {id} {why}"))
     }

@@ -1,5 +1,5 @@
-//! What stays in memory of a job that is over: as much as lists, dependencies and repeated requests ask for. Everything else is
-//! in the job's record, which is read from the store when somebody asks for the job itself.
+//! In-memory summaries of finished jobs, with just enough for lists, dependencies and repeated requests. The full record is
+//! read from the store when the job itself is requested.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::{Dependency, Ending, Engine, Job, JobError, Outcome, Priority, Timings};
 use crate::ops::{ROWS, Row};
 
-/// A job as lists show it, but for what it is doing. Kept as a record of the store while its job is listed.
+/// A job as lists show it, without its current activity. Kept as a record of the store while its job is listed.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, Deserialize)]
 pub struct JobBrief {
     pub id: u64,
@@ -113,7 +113,7 @@ impl Engine {
 
     /// Why a finished job can't be canceled or killed; `None` for one that is not known.
     pub(super) fn refused_as_finished(&self, id: u64) -> Option<String> {
-        self.finished.contains_key(&id).then(|| format!("job {id} is over already"))
+        self.finished.contains_key(&id).then(|| format!("job {id} has already finished"))
     }
 
     /// Forgets a job that was put away: it is archived.
@@ -126,15 +126,15 @@ impl Engine {
         }
         let Some(job) = self.jobs.get(&id) else { return Err(format!("there is no job {id}")) };
         Err(if !job.over() {
-            format!("job {id} is not over")
+            format!("job {id} has not finished")
         } else if job.is_ending() {
-            format!("job {id} is over, but scripts that hear of its end still run: try again")
+            format!("job {id} has finished, but its end hooks are still running: try again later")
         } else if !job.done() {
             format!("job {id} still holds its locks: run `gnt-job repair {id}`")
         } else if self.undone.contains(&id) {
-            format!("job {id} left something undone: run `gnt-job repair {id}`")
+            format!("job {id} has failed undo steps: run `gnt-job repair {id}`")
         } else {
-            format!("job {id} is still changing: try again")
+            format!("job {id} is still being updated: try again later")
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The names of a job's calls to nodes.
+//! IDs of a job's calls to nodes.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::hooks::HookPhase;
 /// How the calls that tell scripts of a job's end are named.
 pub const END_STEP: &str = "end";
 
-/// Which of a job's calls it is.
+/// The position of a call within its job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallStep {
     /// The scripts of a phase.
@@ -32,7 +32,7 @@ impl fmt::Display for CallStep {
     }
 }
 
-/// The name of a call: a repeat under it gets the first answer.
+/// The idempotency key of a call: a retry with the same ID gets the first response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId {
     pub job: u64,

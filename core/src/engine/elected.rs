@@ -1,4 +1,4 @@
-//! The record of a change of master that nobody asked for.
+//! The job record of an automatic master election.
 
 use super::{Job, JobPhase, Level, LogEntry, Now, Stage, Submission};
 use crate::{
@@ -20,7 +20,7 @@ pub fn elected(cluster: &Cluster, submission: Submission, now: Now) -> Job {
     let given = CheckInput { cluster, context: &submission.context, local: &cluster.master, undone: &[] };
     let prepared = Box::new(failover.prepare_elected(given, &job.facts()));
     let text = format!(
-        "{} was elected master because muster-masterd on {} did not answer",
+        "{} was elected master because muster-masterd on {} did not respond",
         failover.new_master, cluster.master
     );
     job.started_ms = Some(now.wall_ms);
@@ -73,7 +73,7 @@ mod tests {
             text.as_str()
         });
         let texts: Vec<&str> = texts.collect();
-        assert_eq!(texts[0], "node2 was elected master because muster-masterd on node1 did not answer");
+        assert_eq!(texts[0], "node2 was elected master because muster-masterd on node1 did not respond");
         assert!(texts[1].starts_with("node1: it is the primary node of "), "{texts:?}");
         assert!(texts[1].ends_with("gnt-node evacuate -p --fenced node1"), "{texts:?}");
         assert!(job.committed && job.pre.is_empty());

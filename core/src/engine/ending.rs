@@ -1,11 +1,11 @@
-//! The end of a job: its locks are free, and the scripts that hear of every end are told.
+//! The last phase of a job: its locks are released and its end hooks run.
 //!
-//! An operation that was denied or failed runs `PREFIX-failed.d` on the nodes that were asked before; every job runs
-//! `global-post.d` on the master. What these scripts are told is drawn up once and recorded with the phase, so a restarted
-//! master makes the same calls under the same ids, and the nodes answer them with the first answer.
+//! An operation that was denied or failed runs `PREFIX-failed.d` on the nodes of its pre phase; every job runs
+//! `global-post.d` on the master. The environment of these scripts is built once and recorded with the phase, so a
+//! restarted master makes the same calls with the same IDs, and the nodes return their first response.
 //!
-//! Those who wait for the job are told when this is over, as with post scripts. They are told before it where the job was
-//! killed, or never began, or where the master's own node is silent: nobody should wait for that.
+//! Clients that wait for the job are notified after the end hooks, as with post hooks. They are notified before them if the
+//! job was killed or never started, or if the master's own node is unresponsive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -271,7 +271,7 @@ impl Engine {
         if !nodes.is_empty() {
             self.end_hooks(id, HookPhase::Failed, nodes.into_keys().collect());
         }
-        let text = "killed at its end: what the operation did stays".to_owned();
+        let text = "killed during its end hooks: the operation's changes remain".to_owned();
         self.job_mut(id).log(now.wall_ms, Level::Warning, LogEntry::Text(text));
         self.done(id, now);
     }

@@ -1,14 +1,14 @@
-//! Jobs that a job asks for: they come to be with its commit, in one transaction.
+//! Follow-up jobs, which are created in the same transaction as their parent's commit.
 //!
-//! The engine draws nothing, so it says which operations are wanted ([`FollowUps`]); the driver answers at once with their
-//! submissions, before anything of the commit is written.
+//! The engine generates no random values, so it only lists the operations ([`FollowUps`]). The driver immediately returns
+//! their submissions, before any part of the commit is written.
 
 use std::collections::BTreeSet;
 
 use super::{Dependency, Ending, Engine, Level, LogEntry, Now, Submission};
 use crate::ops::FollowUp;
 
-/// What a job's commit asks for.
+/// The follow-up operations that a job's commit requests.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FollowUps {
     /// The job that asks.
@@ -73,7 +73,7 @@ impl Engine {
     /// In a dry run: which jobs would be asked for.
     pub(super) fn tell_follow_ups(&mut self, id: u64, now: Now) {
         for FollowUp { op, after: _ } in self.jobs[&id].work().0.plan.follow_ups.clone() {
-            let text = format!("a job would follow: {}", op.row().summary(&op.target()));
+            let text = format!("would submit a follow-up job: {}", op.row().summary(&op.target()));
             self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
         }
     }

@@ -1,4 +1,4 @@
-//! A phase of hooks: all nodes at once, folded when the last has answered.
+//! Runs a hook phase on all nodes in parallel, and combines the results when the last node has responded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -184,7 +184,7 @@ impl Engine {
             Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() })
         } else if job.submission.dry_run {
             self.tell_follow_ups(id, now);
-            let text = "dry run: the operation would go ahead; nothing was changed".to_owned();
+            let text = "dry run: the operation would proceed; nothing was changed".to_owned();
             self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
             Outcome::Success
         } else {
@@ -233,7 +233,7 @@ pub(super) fn script_entry(class: Class, text: String) -> LogEntry {
 /// verification, of which they are a part (hook rule R7). A node out of reach is a warning there too.
 fn post_outcome(job: &super::Job, rules: &Rules, local: &NodeName, reports: &[NodeReport]) -> Outcome {
     if !job.left_out.is_empty() {
-        let message = format!("{}; everything else is done", job.left_out.join("; "));
+        let message = format!("{}; all other steps succeeded", job.left_out.join("; "));
         return Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() });
     }
     let is_part = matches!(job.submission.op, Op::ClusterVerify(_));
@@ -245,7 +245,7 @@ fn post_outcome(job: &super::Job, rules: &Rules, local: &NodeName, reports: &[No
     if nodes.is_empty() {
         return Outcome::Success;
     }
-    let message = format!("the site's own checks failed on {}", Vec::from_iter(nodes).join(", "));
+    let message = format!("site-specific checks failed on {}", Vec::from_iter(nodes).join(", "));
     Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections })
 }
 

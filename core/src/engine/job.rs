@@ -1,4 +1,4 @@
-//! A job: what was submitted, where it stands, what became of it. Kept as one record of the store.
+//! The job record: submission, current phase and outcome. Each job is one record in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ use crate::{
 /// Longest log of a job in lines; later ones are dropped, and the last line says so.
 pub const LOG_LINES_MAX: usize = 2_000;
 
-/// What the driver hands over with an operation.
+/// An operation and the context that the driver submits with it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Submission {
     pub id: u64,
@@ -99,7 +99,7 @@ impl ErrorKind {
     }
 }
 
-/// Why a job did not do what was asked.
+/// The reason why a job failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobError {
     pub kind: ErrorKind,
@@ -119,7 +119,7 @@ pub enum Outcome {
     Error(JobError),
 }
 
-/// Where a job stands; each phase owns what exists in it.
+/// The phase of a job, with the data that exists only in that phase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "phase")]
 pub enum JobPhase {
@@ -148,7 +148,7 @@ pub enum JobPhase {
     },
 }
 
-/// How far a job has come that holds its locks. An index is that of a step of the plan, or of a cleanup.
+/// The progress of a job that holds its locks. An index is that of a step of the plan, or of a cleanup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
@@ -227,7 +227,7 @@ impl Stage {
     }
 }
 
-/// How grave a line of a job's log is.
+/// The severity of a line in a job's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
@@ -249,7 +249,7 @@ pub struct LogLine {
     pub entry: LogEntry,
 }
 
-/// What a line of a job's log says.
+/// The content of a line in a job's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogEntry {
@@ -529,10 +529,12 @@ impl Job {
     pub(super) fn interrupted(&self) -> Outcome {
         let message = match self.stale_after_ms {
             Some(ms) => format!(
-                "no master ran for {}, and the job had not begun: submit it again if it is still wanted",
+                "there was no master for {}, and the job had not started: submit it again if it is still needed",
                 duration(ms)
             ),
-            None => format!("the master was restarted {INTERRUPTIONS_MAX} times in the same place"),
+            None => {
+                format!("the master was restarted {INTERRUPTIONS_MAX} times at the same point of the job")
+            }
         };
         Outcome::Error(JobError { kind: ErrorKind::Interrupted, message, objections: Vec::new() })
     }

@@ -1,8 +1,8 @@
-//! `gnt-job cancel --kill`: a job's scripts and calls are ended where they run, and nothing of it starts any more.
+//! `gnt-job cancel --kill`: kills a job's running scripts and calls, and starts no new ones.
 //!
-//! In a phase of hooks the job is over at once. In a step it is over when the node confirms the end of the call, or says
-//! that it never began; what was done is undone then. A node that confirms nothing within 20 s leaves the job blocked: over
-//! for those who wait for it, its locks held, until the node answers or an operator gives it up.
+//! In a hook phase the job finishes immediately. In a step it finishes when the node confirms that the call has stopped or
+//! never started; completed steps are then undone. If the node confirms nothing within 20 s, the job is blocked: waiting
+//! clients see it as finished, but it holds its locks until the node responds or an operator abandons it.
 
 use super::{Awaited, CallId, Effect, Engine, FailedUndo, JobPhase, Level, LogEntry, Now, Outcome, Stage};
 use crate::{
@@ -17,18 +17,19 @@ impl Engine {
     pub fn kill_refused(&self, id: u64) -> Option<String> {
         let Some(job) = self.jobs.get(&id) else { return self.refused_as_finished(id) };
         let why = match &job.phase {
-            JobPhase::Done { .. } => "is over already",
+            JobPhase::Done { .. } => "has already finished",
             JobPhase::Working { stage: Stage::Blocked { .. }, .. } => {
                 return Some(format!(
-                    "job {id} is killed, and blocked until its node confirms it: run `gnt-job repair {id}` to give it up"
+                    "job {id} was killed and is blocked until its node confirms the kill: run `gnt-job repair \
+                     {id}` to abandon it"
                 ));
             }
             JobPhase::Working { prepared, stage: Stage::Step { index, .. } }
                 if prepared.plan.is_past_final(*index) =>
             {
-                "is past its final step: it can only go forward"
+                "is past its final step and can no longer be killed"
             }
-            JobPhase::Working { .. } if job.is_being_stopped() => "is being killed already",
+            JobPhase::Working { .. } if job.is_being_stopped() => "is already being killed",
             JobPhase::Waiting | JobPhase::Working { .. } | JobPhase::Ending { .. } => return None,
         };
         Some(format!("job {id} {why}"))
@@ -103,7 +104,7 @@ impl Engine {
             HookPhase::Pre => job.pre = reports,
             HookPhase::Post | HookPhase::Failed => {
                 job.post = reports;
-                let text = "killed in its post phase: what the operation did stays".to_owned();
+                let text = "killed during its post hooks: the operation's changes remain".to_owned();
                 job.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
             }
         }
@@ -121,7 +122,7 @@ impl Engine {
             let calls = self.awaited.get(&id).map(|awaited| awaited.call).into_iter().collect();
             self.output.effects.push(Effect::EndJob { job: id, nodes, calls });
         }
-        let text = "killed while it destroyed what it replaced: what the operation did stays".to_owned();
+        let text = "killed during cleanup: the operation's changes remain".to_owned();
         self.job_mut(id).log(now.wall_ms, Level::Warning, LogEntry::Text(text));
         self.finish(id, Outcome::Canceled, now);
     }
@@ -135,8 +136,8 @@ impl Engine {
             CallAnswer::NotReached(why) => {
                 let call = self.jobs[&id].present_call().expect("a step has a call");
                 let text = format!(
-                    "blocked: no node confirms the end of: {}: {why}; its locks are held until the node answers or \
-                     `gnt-job repair {id}`",
+                    "blocked: no node has confirmed that this step stopped: {}: {why}; the job holds its \
+                     locks until the node responds or you run `gnt-job repair {id}`",
                     self.in_words(id, call)
                 );
                 let job = self.job_mut(id);
@@ -156,7 +157,7 @@ impl Engine {
             CallAnswer::Done(_) | CallAnswer::Failed(_) => {
                 self.blocked.remove(&id);
                 self.awaited.remove(&id);
-                let text = "the node has answered: what was done is undone now".to_owned();
+                let text = "the node has responded: undoing the job's changes".to_owned();
                 self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
                 self.start_undo(id, index, Outcome::Canceled, now);
             }
@@ -169,7 +170,7 @@ impl Engine {
         let JobPhase::Working { prepared, stage: Stage::Blocked { index } } = &job.phase else { return };
         let steps = &prepared.plan.steps[..=*index];
         let unconfirmed = self.in_words(id, &steps[*index].call);
-        let error = format!("not tried: no node confirmed the end of: {unconfirmed}");
+        let error = format!("not attempted: no node confirmed that this step stopped: {unconfirmed}");
         let failed = |call: &Call| FailedUndo {
             call: call.clone(),
             what: self.in_words(id, call),
@@ -179,7 +180,7 @@ impl Engine {
         let failed: Vec<FailedUndo> = steps.iter().rev().filter_map(Step::undo).map(failed).collect();
         self.blocked.remove(&id);
         let job = self.job_mut(id);
-        job.log(now.wall_ms, Level::Warning, LogEntry::Text("given up by an operator".to_owned()));
+        job.log(now.wall_ms, Level::Warning, LogEntry::Text("abandoned by an operator".to_owned()));
         if !failed.is_empty() {
             job.failed_undos.extend(failed);
             self.undone.insert(id);

@@ -15,11 +15,11 @@
 //! - Waiting: holds nothing. Granted its locks (first come first served by name, and at most [`RUNNING_MAX`] jobs on instances at
 //!   once), a job checks and plans in the same input.
 //! - Step: fails, or is canceled, into Undo; after a final step the job only goes forward.
-//! - Blocked: left when the node answers (Undo), or when an operator gives the job up (Ending).
-//! - Ending: the locks are free, and the scripts that hear of every end are told; skipped where nobody is to be told.
+//! - Blocked: left when the node responds (Undo), or when an operator abandons the job (Ending).
+//! - Ending: the locks are free, and the end hooks run; skipped if there are none to run.
 //! - A commit is not a phase: the last step's answer changes the configuration and the job's phase in one transaction.
 //! - Every answer carries the id of the call that it answers; stale ones are counted and dropped before the match.
-//! - One input is handled at a time: [`Engine::handle`] changes the state in memory and says which records must be made
+//! - One input is handled at a time: [`Engine::handle`] changes the state in memory and returns which records must be made
 //!   durable ([`Changes`]) and which effects may be performed once they are ([`Effect`]).
 
 mod advance;
@@ -79,7 +79,7 @@ pub const INTERRUPTIONS_MAX: u32 = 3;
 /// A pre run that a node lost track of is repeated this often.
 const PRE_ATTEMPTS_MAX: u32 = 3;
 
-/// The time, from outside.
+/// The current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Now {
     /// Wall clock in ms since 1970, for people.
@@ -88,7 +88,7 @@ pub struct Now {
     pub mono_ms: u64,
 }
 
-/// Everything that can happen to the engine.
+/// An event that the engine handles.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// An operation is asked for; the driver drew what had to be drawn.
@@ -109,7 +109,7 @@ pub enum Input {
     Retry,
 }
 
-/// What is to be done once the records of the same input are durable.
+/// An action to perform once the records of the same input are durable.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Run a directory on a node.
@@ -182,7 +182,7 @@ impl GlobalRun {
     }
 }
 
-/// Which records an input changed.
+/// The records that an input changed.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Changes {
     pub jobs: BTreeSet<u64>,
@@ -192,7 +192,7 @@ pub struct Changes {
     pub is_news: bool,
 }
 
-/// What an input leads to.
+/// The result of handling an input.
 #[derive(Debug, Clone, Default)]
 pub struct Output {
     /// To be made durable, in one transaction.
@@ -203,11 +203,11 @@ pub struct Output {
     pub follow_ups: Vec<FollowUps>,
 }
 
-/// Why a submission is not taken.
+/// The reason why a submission is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// The queue is at its bound.
-    #[error("{QUEUED_MAX} jobs are waiting already: try again later")]
+    #[error("{QUEUED_MAX} jobs are already waiting: try again later")]
     QueueFull,
 }
 

@@ -1,11 +1,11 @@
-//! Jobs that began under another master go on under this one.
+//! Resumes jobs that started under a previous master.
 //!
-//! What scripts see stays as it was (hook rule E4). What the old master's own node was asked for, this one's is asked now: the
-//! global directories, and the guard that must run on the master (hook rule R5).
+//! The scripts' environment does not change (hook rule E4). The new master's node takes over the work of the old master's
+//! node: the global directories, and the guard that must run on the master (hook rule R5).
 //!
-//! A node repeats its first answer under a call's id, and refuses to be asked something else under it. So the old master's node,
-//! where it is still in the set, is asked what it was asked before; and the new one's has its part in the operation first, and
-//! runs the global directory after that, under an id of its own.
+//! A node returns its first response for a repeated call ID, and rejects a different request with that ID. So the old
+//! master's node, if it is still in the node set, receives the same request as before. The new master's node first runs its
+//! part of the operation, and then the global directory under a separate ID.
 
 use std::collections::BTreeSet;
 
@@ -134,7 +134,7 @@ impl Engine {
             return Some(format!("could not make {to} the master: {local} was elected"));
         }
         matches!(call, Call::Master(MasterCall::CandidateRemove { node, .. }) if node == local)
-            .then(|| format!("node {local} has become the master, and so stays a master candidate"))
+            .then(|| format!("node {local} has become the master, so it remains a master candidate"))
     }
 
     /// A failover waits for no job, and so a job may be going that would drain the new master, or mark it offline.

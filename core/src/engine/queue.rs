@@ -1,4 +1,4 @@
-//! The queue's manners: priorities, jobs that wait for jobs, a pause, and who would wait for ever.
+//! Job queue policy: priorities, dependencies between jobs, pausing, and detection of jobs that would wait forever.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,12 +13,12 @@ use crate::{
 /// Most jobs that one job may depend on.
 pub const DEPENDS_MAX: usize = 100;
 
-/// A job's place among those that wait: a lower one goes first.
+/// The priority of a waiting job: lower values run first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "i64", into = "i64")]
 pub struct Priority(i8);
 
-/// A number is no priority.
+/// A priority that is out of range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("priority {0} is not between {min} (first) and {max} (last)", min = Priority::FIRST.0, max = Priority::LAST.0)]
 pub struct PriorityError(i64);
@@ -57,7 +57,7 @@ impl From<Priority> for i64 {
     }
 }
 
-/// How a job can be over.
+/// The final status of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
@@ -84,7 +84,7 @@ impl From<Ending> for Status {
     }
 }
 
-/// A job that must be over before another may start.
+/// A job that must finish before another may start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependency {
     pub job: u64,
@@ -100,7 +100,7 @@ impl Dependency {
     }
 }
 
-/// What a waiting job waits for.
+/// The reason why a job is waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WaitReason {
     /// Another job to be over.
@@ -158,7 +158,7 @@ impl Engine {
         }
         if let Some((dependency, ending)) = wrong {
             if ending == Ending::Canceled {
-                let text = format!("job {}, on which this one depends, was canceled", dependency.job);
+                let text = format!("job {}, which this job depends on, was canceled", dependency.job);
                 self.job_mut(id).log(now.wall_ms, Level::Warning, LogEntry::Text(text));
             }
             return self.finish(id, unmet(&dependency, ending), now);
@@ -264,7 +264,7 @@ fn unmet(dependency: &Dependency, ending: Ending) -> Outcome {
         Ending::Success | Ending::Error => Outcome::Error(JobError {
             kind: ErrorKind::Refused,
             message: format!(
-                "job {}, on which this one depends, ended as {} (wanted: {})",
+                "job {}, which this job depends on, finished with status {} (required: {})",
                 dependency.job,
                 ending.as_str(),
                 dependency.wanted()

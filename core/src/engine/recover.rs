@@ -1,4 +1,4 @@
-//! A new engine over the records of an old one: every job that was not over goes on where it stood.
+//! Rebuilds the engine from stored records, and resumes every unfinished job where it stopped.
 
 use std::sync::Arc;
 
@@ -104,7 +104,7 @@ impl Engine {
             Stage::PreHooks => self.resume_hooks(id, HookPhase::Pre, now),
             Stage::PostHooks => {
                 if too_often {
-                    let text = "post hooks were interrupted too often: they are ended".to_owned();
+                    let text = "post hooks were interrupted too often: killing them".to_owned();
                     job.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
                 }
                 self.resume_hooks(id, HookPhase::Post, now);
@@ -128,12 +128,12 @@ impl Engine {
         job.interruptions += 1;
         let (count, place) = (job.interruptions, job.phase.as_str());
         let what = if is_taken_over {
-            format!("{local} is the master now")
+            format!("{local} is now the master")
         } else {
             "the master was restarted".to_owned()
         };
         let text =
-            format!("{what}; the job continues at: {place} (restart {count} of at most {INTERRUPTIONS_MAX})");
+            format!("{what}; the job resumes at: {place} (restart {count} of at most {INTERRUPTIONS_MAX})");
         job.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
     }
 

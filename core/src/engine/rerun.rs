@@ -1,4 +1,4 @@
-//! One script of a job run again: with the environment that the job's record holds, as its own call would have had it.
+//! Reruns one hook script of a job, with the recorded environment that the original call would have had.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::{
     ops::{GLOBAL_PREFIX, Prepared},
 };
 
-/// What a directory of a job is run with.
+/// The parameters for rerunning one hook directory of a job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HookRerun {
     pub phase: HookPhase,
@@ -24,14 +24,14 @@ pub struct HookRerun {
     pub nodes: Vec<NodeName>,
 }
 
-/// Why a directory can't be run again for a job.
+/// The reason why a directory cannot be rerun for a job.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RerunError {
     /// The job never got so far.
-    #[error("job {0} has no environment: it ended, or waits, before any script was asked")]
+    #[error("job {0} has no hook environment: it is still waiting, or it finished before any hooks ran")]
     NoEnvironment(u64),
     /// Another operation's directory, or none.
-    #[error("job {job} ({summary}) has nothing to do with {directory}; its directories are {known}{near}")]
+    #[error("job {job} ({summary}) does not use {directory}; its directories are {known}{near}")]
     OtherDirectory {
         job: u64,
         summary: String,
@@ -41,10 +41,10 @@ pub enum RerunError {
         near: String,
     },
     /// What scripts after the operation are told is not there yet.
-    #[error("job {0} is not over yet, and scripts of {1} are told how it ended")]
+    #[error("job {0} has not finished yet, and the scripts in {1} need its result")]
     NotOver(u64, String),
     /// Scripts that hear of failures have nothing to hear.
-    #[error("job {0} did not fail, so no script of {1} was run for it")]
+    #[error("job {0} did not fail, so no script in {1} was run for it")]
     NotFailed(u64, String),
 }
 
@@ -53,11 +53,11 @@ pub fn meaning(phase: HookPhase, policy: &HookPolicy, outcome: &ScriptOutcome) -
     let class = policy.class(outcome);
     let words = match (phase, class) {
         (HookPhase::Pre, Class::Success) => "it would have allowed the operation",
-        (HookPhase::Pre, Class::Warning) => "it would have been a warning and denied nothing",
+        (HookPhase::Pre, Class::Warning) => "it would have caused a warning, but allowed the operation",
         (HookPhase::Pre, Class::Error) => "it would have denied the operation",
         (HookPhase::Post | HookPhase::Failed, Class::Success) => "it would have been logged as a success",
         (HookPhase::Post | HookPhase::Failed, Class::Warning | Class::Error) => {
-            "it would have been a warning in the job's log and changed nothing"
+            "it would have caused a warning in the job's log, with no other effect"
         }
     };
     let remark = policy.remark(outcome).map(|remark| format!("; {remark}")).unwrap_or_default();
@@ -212,8 +212,8 @@ mod tests {
         let other = why("instance-strat-pre.d");
         assert!(other.contains("did you mean instance-start-pre.d?"), "{other}");
         assert!(other.contains("its directories are instance-start-pre.d, instance-start-post.d"), "{other}");
-        assert!(why("config-update-post.d").contains("has nothing to do with"));
-        assert!(why("global-failed.d").contains("has nothing to do with"));
+        assert!(why("config-update-post.d").contains("does not use"));
+        assert!(why("global-failed.d").contains("does not use"));
         let waiting = Job::new(start("db1"));
         let why = waiting.rerun("instance-start-pre.d", &master).unwrap_err();
         assert_eq!(why, RerunError::NoEnvironment(4));
@@ -227,9 +227,9 @@ mod tests {
         for (phase, policy, outcome, class, word) in [
             (HookPhase::Pre, &strict, ScriptOutcome::Passed, Class::Success, "allowed"),
             (HookPhase::Pre, &strict, failed(40), Class::Error, "denied the operation"),
-            (HookPhase::Pre, &graded, failed(40), Class::Warning, "denied nothing"),
+            (HookPhase::Pre, &graded, failed(40), Class::Warning, "warning, but allowed the operation"),
             (HookPhase::Pre, &graded, failed(90), Class::Error, "is reserved"),
-            (HookPhase::Post, &strict, failed(1), Class::Error, "changed nothing"),
+            (HookPhase::Post, &strict, failed(1), Class::Error, "with no other effect"),
             (HookPhase::Failed, &strict, ScriptOutcome::Passed, Class::Success, "logged"),
         ] {
             let (found, words) = meaning(phase, policy, &outcome);

@@ -1,5 +1,5 @@
-//! How many jobs may be at work at once. Those on instances are bounded, in all and for each node. Those on nodes and the cluster
-//! wait for their locks alone: they are what helps when a node holds up all others.
+//! Limits on concurrent jobs. Instance jobs are limited in total and per node. Node and cluster jobs wait only for their
+//! locks, because they are the remedy when one node stalls all other jobs.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::{
     ops::{ObjectKind, Op},
 };
 
-/// How many jobs are at work.
+/// The number of running jobs.
 #[derive(Debug, Default)]
 pub(super) struct TakenSlots {
     all: usize,

@@ -1,4 +1,4 @@
-//! Steps, the commit, cleanups and undo.
+//! Executes a job's steps, commit, cleanups and undo.
 
 use super::{
     Awaited, CallId, CallStep, Effect, Engine, ErrorKind, FailedUndo, JobError, Level, LogEntry, Now,
@@ -127,7 +127,7 @@ impl Engine {
                 return self.step_done(id, output, now);
             }
             CallAnswer::Failed(why) => self.named(id, &why),
-            CallAnswer::NotReached(why) => format!("node not reached: {why}"),
+            CallAnswer::NotReached(why) => format!("node unreachable: {why}"),
         };
         let why = format!("could not {what}: {why}");
         match kind {
@@ -184,7 +184,7 @@ impl Engine {
             .or_else(|| self.cluster.as_ref().and_then(|cluster| cluster.instances.get(name)))?;
         let disk = instance.disks.iter().find(|known| known.name == *disk)?;
         let copy = disk.mirrors.iter().find(|known| known.id == *mirror)?;
-        Some(format!("the copy of {name} on {} is out of date and will be made anew", copy.node))
+        Some(format!("the replica of {name} on {} is stale and will be rebuilt", copy.node))
     }
 
     /// A job's call and where it goes.
@@ -300,18 +300,18 @@ impl Engine {
         let job = self.job_mut(id.job);
         let (level, next) = match call {
             calls::Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. })) => {
-                return job.left_out.push(format!("{left}; the master will try again"));
+                return job.left_out.push(format!("{left}; the master will retry"));
             }
             calls::Call::Master(MasterCall::NodeLeave { .. }) => {
-                let advice = "before its host joins a cluster again, run there: muster-noded leave";
+                let advice = "run `muster-noded leave` on that host before it joins a cluster again";
                 (Level::Warning, advice)
             }
             // Serving copies, which is all that is left of this kind.
             calls::Call::Node(..) | calls::Call::Master(_) if *once => {
-                (Level::Debug, "their next use ends it")
+                (Level::Debug, "it will be stopped when the replicas are next used")
             }
             calls::Call::Node(..) | calls::Call::Master(_) => {
-                (Level::Warning, "the master will try again until it is done")
+                (Level::Warning, "the master will retry until it succeeds")
             }
         };
         job.log(now.wall_ms, level, LogEntry::Text(format!("{left}; {next}")));
@@ -371,7 +371,7 @@ impl Engine {
         let undone = self.undone_calls();
         if let Some(failed) = undone.iter().find(|call| undo.unsafe_after(call) && !self.offline(call)) {
             // The guest would run in two places: leaving it down is the smaller harm.
-            let error = format!("not done, because this failed before: {}", self.in_words(id, failed));
+            let error = format!("skipped because an earlier step failed: {}", self.in_words(id, failed));
             return self.undo_answered(id, last, CallAnswer::Failed(error), now);
         }
         let text = format!("undo: {}", self.in_words(id, &undo));

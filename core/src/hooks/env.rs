@@ -1,4 +1,4 @@
-//! The environment of hook scripts (hook rules E1-E5): built once, kept with the job.
+//! The environment of hook scripts (hook rules E1-E5). It is built once and stored with the job.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,7 +21,7 @@ const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
 /// there is room for what nodes add.
 const ENV_BYTES_MAX: usize = 1024 * 1024;
 
-/// Before or after the operation.
+/// The phase in which hooks run, before or after the operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HookPhase {
@@ -52,7 +52,7 @@ impl HookPhase {
     }
 }
 
-/// Why a value can't be handed to scripts.
+/// The reason why a value cannot be passed to scripts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EnvError {
     /// The kernel would refuse the string at exec.
@@ -65,7 +65,7 @@ pub enum EnvError {
     },
     /// The kernel would refuse them together.
     #[error(
-        "the variables for scripts would be {bytes} bytes long together; the limit is 1 MiB (the longest is GANETI_{name})"
+        "the hook variables would total {bytes} bytes; the limit is 1 MiB (the longest is GANETI_{name})"
     )]
     TooLarge {
         /// The longest variable, without its prefix.
@@ -74,7 +74,7 @@ pub enum EnvError {
         bytes: usize,
     },
     /// NUL can't stand in an environment string (hook rule E3).
-    #[error("the value of GANETI_{name} holds a NUL byte")]
+    #[error("the value of GANETI_{name} contains a NUL byte")]
     Nul {
         /// The variable, without its prefix.
         name: String,
@@ -194,7 +194,7 @@ mod tests {
         };
         assert_eq!(of(15).validate(), Ok(()));
         let why = of(17).validate().unwrap_err().to_string();
-        assert!(why.contains("bytes long together; the limit is 1 MiB (the longest is GANETI_P16)"), "{why}");
+        assert!(why.contains("bytes; the limit is 1 MiB (the longest is GANETI_P16)"), "{why}");
         let long = Env::new().set("LONG", "x".repeat(STRING_BYTES_MAX)).validate().unwrap_err();
         assert!(matches!(long, EnvError::TooLong { .. }), "{long}");
         let nul = Env::new().set("NUL", "a\0b").validate().unwrap_err();

@@ -1,6 +1,6 @@
-//! The hook rules as pure functions: what a result means, who is asked, with which environment.
+//! The hook rules as pure functions: what a result means, which nodes run hooks, and with which environment.
 //!
-//! The numbers (`R1`, `E4`, ...) are those of `docs/hooks/rules.md`.
+//! The rule numbers (`R1`, `E4`, ...) refer to `docs/hooks/rules.md`.
 
 mod env;
 mod output_limit;

@@ -1,4 +1,5 @@
-//! Bounds what a job keeps of its scripts' output: a job is one record and one message, however many nodes it asked.
+//! Limits the script output that a job stores. A job must fit in one record and one message, however many nodes ran its
+//! hooks.
 
 use super::{Captured, Class, HookPolicy, NodeAnswer, NodeReport, ScriptResult};
 
@@ -16,7 +17,7 @@ const WORDS_BYTES_MAX: usize = 1024;
 /// Notes on a script.
 const NOTES_MAX: usize = 16;
 
-/// Bounds what one node says of its scripts, as it arrives.
+/// A limiter for one node's script output, applied as it arrives.
 #[derive(Debug, Default)]
 pub struct NodeOutput {
     bytes: usize,

@@ -1,4 +1,4 @@
-//! The cluster's parameters on hooks, and the class of one script's result under them.
+//! The cluster's hook parameters, and the classification of a script's result under them.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::{
 /// The shortest budget of a phase: the grace of a script that is ended is part of it.
 pub const BUDGET_MS_MIN: u64 = 3_000;
 
-/// How exit codes are read (hook rules R1, R9).
+/// The interpretation of exit codes (hook rules R1, R9).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExitCodes {
@@ -23,7 +23,7 @@ pub enum ExitCodes {
     Graded,
 }
 
-/// What follows the first error in a directory (hook rules R2, R9).
+/// The policy after the first error in a directory (hook rules R2, R9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnError {
@@ -33,7 +33,7 @@ pub enum OnError {
     Stop,
 }
 
-/// What a node that can't be reached means in pre (hook rules R3, R10).
+/// The policy for an unreachable node in the pre phase (hook rules R3, R10).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnUnreachable {
@@ -43,7 +43,7 @@ pub enum OnUnreachable {
     Deny,
 }
 
-/// What a script over its limit means in pre (hook rules R4, R10).
+/// The policy for a script that times out in the pre phase (hook rules R4, R10).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnTimeout {
@@ -79,7 +79,7 @@ pub struct HookPolicy {
     pub directories: BTreeMap<String, DirectoryPolicy>,
 }
 
-/// What differs from the cluster's parameters in one directory.
+/// One directory's overrides of the cluster's hook parameters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryPolicy {
     /// `exit_codes`.

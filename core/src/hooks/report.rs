@@ -1,10 +1,10 @@
-//! What a node reports of a phase: scripts run, scripts skipped, or why there is no report.
+//! A node's report of a hook phase: the scripts that ran, those that were skipped, or the reason why there is no report.
 
 use serde::{Deserialize, Serialize};
 
 use crate::text::{from_bytes, visible};
 
-/// How one script ended; a closed set (hook rules R1, R4, X4, X8, X9).
+/// The outcome of one script, from a closed set (hook rules R1, R4, X4, X8, X9).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum ScriptOutcome {
@@ -101,7 +101,7 @@ pub struct ScriptResult {
     pub notes: Vec<String>,
 }
 
-/// Why an entry of a hook directory is not run (hook rule D3).
+/// The reason why an entry of a hook directory is skipped (hook rule D3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SkipReason {
@@ -146,7 +146,7 @@ pub struct Skipped {
     pub reason: SkipReason,
 }
 
-/// Everything a reached node says of one phase.
+/// A reachable node's complete result for one phase.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookResult {
     /// The scripts run, in order.
@@ -159,7 +159,7 @@ pub struct HookResult {
     pub global_post_absent: bool,
 }
 
-/// Why a node gave no (whole) answer (hook rule R3).
+/// The reason why a node's response is missing or incomplete (hook rule R3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotReached {
     /// In words, certificate trouble named.

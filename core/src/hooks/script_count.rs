@@ -7,7 +7,7 @@ pub const SCRIPTS_COUNTED_MAX: usize = 20_000;
 
 /// A hook directory with more than [`SCRIPTS_MAX`] scripts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("hook directory {directory} has {} scripts, and the limit is {SCRIPTS_MAX}", shown(*.count))]
+#[error("hook directory {directory} has {} scripts; the limit is {SCRIPTS_MAX}", shown(*.count))]
 pub struct TooManyScripts {
     directory: String,
     count: usize,
@@ -37,10 +37,7 @@ mod tests {
         assert_eq!(check_script_count("a-pre.d", SCRIPTS_MAX), Ok(()));
         assert_eq!(check_script_count("lib", SCRIPTS_MAX + 1), Ok(()));
         let error = |count| check_script_count("a-pre.d", count).unwrap_err().to_string();
-        assert_eq!(error(10_000), "hook directory a-pre.d has 10000 scripts, and the limit is 1000");
-        assert_eq!(
-            error(20_001),
-            "hook directory a-pre.d has more than 20000 scripts, and the limit is 1000"
-        );
+        assert_eq!(error(10_000), "hook directory a-pre.d has 10000 scripts; the limit is 1000");
+        assert_eq!(error(20_001), "hook directory a-pre.d has more than 20000 scripts; the limit is 1000");
     }
 }

@@ -1,4 +1,4 @@
-//! Which names of directory entries are names of scripts (hook rule D3).
+//! The rule for valid hook script names (hook rule D3).
 
 use super::SkipReason;
 

@@ -1,5 +1,5 @@
-//! The cluster's own hook set: a list of files and links, checked once, that every node is to have. Pure: who reads the
-//! files hands in what was seen of them.
+//! The cluster's hook set: a validated list of files and links that is distributed to every node. This module does no I/O;
+//! the caller reads the files and passes in what it found.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -29,9 +29,9 @@ const SHORT_DIGITS: usize = 12;
 #[serde(try_from = "String", into = "String")]
 pub struct Digest([u8; DIGEST_BYTES]);
 
-/// A text or a number of bytes is no digest.
+/// An invalid digest, as text or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a SHA-256: 64 lower-case hexadecimal digits")]
+#[error("not a SHA-256 digest: expected 64 lower-case hexadecimal digits")]
 pub struct DigestError;
 
 impl Digest {
@@ -105,7 +105,7 @@ impl From<Digest> for String {
     }
 }
 
-/// What an entry of a set is.
+/// An entry of a hook set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SetEntry {
@@ -121,19 +121,20 @@ pub enum SetEntry {
     },
 }
 
-/// Why entries are no set. Each names the entry.
+/// The reason why entries do not form a valid hook set. Each names the entry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SetError {
     /// The path is neither that of a script nor below `lib/`.
     #[error(
-        "{0}: a hook set has scripts in DIRECTORY.d (lower-case letters, digits and -; names of letters, digits, _ and -), and what they share below lib/"
+        "{0}: a hook set may contain only scripts in DIRECTORY.d and shared files below lib/ (directory \
+         names: lower-case letters, digits and -; script names: letters, digits, _ and -)"
     )]
     Path(String),
     /// A path or a target is too long, or has characters that would be misread.
     #[error("{path}: {what}")]
     Text { path: String, what: &'static str },
     /// An entry is there twice, or is a file and a directory.
-    #[error("{0}: two entries can't have this path")]
+    #[error("{0}: two entries have this path")]
     Twice(String),
     /// A link from the root.
     #[error("{path}: it is a link to {target}; only relative links are distributed")]
@@ -141,14 +142,12 @@ pub enum SetError {
     /// A link that leads out of the set.
     #[error("{path}: it is a link to {target}, which is not in the set")]
     LinkOutside { path: String, target: String },
-    #[error(
-        "{path}: a hook set has at most {SET_ENTRIES_MAX} files and links, and with this one there are more"
-    )]
+    #[error("{path}: this entry exceeds the limit of {SET_ENTRIES_MAX} files and links in a hook set")]
     TooMany {
         /// The first one too many.
         path: String,
     },
-    #[error("{path}: a hook set has at most 64 MiB, and with this file it would have {bytes} bytes")]
+    #[error("{path}: this file would bring the hook set to {bytes} bytes; the limit is 64 MiB")]
     TooLarge {
         /// The file that passes the bound.
         path: String,
@@ -157,7 +156,7 @@ pub enum SetError {
     },
 }
 
-/// What a path in a set leads to, links followed.
+/// The target of a path in a hook set, after following links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetTarget {
     File { digest: Digest, mode: u32 },
@@ -217,10 +216,10 @@ pub fn check_set_path(path: &str) -> Result<(), SetError> {
 fn check_text(path: &str, text: &str) -> Result<(), SetError> {
     let wrong = |what| Err(SetError::Text { path: path.escape_default().to_string(), what });
     if text.len() > SET_PATH_BYTES_MAX {
-        return wrong("a path or a link's target has at most 512 bytes");
+        return wrong("a path or link target must not be longer than 512 bytes");
     }
     if text.chars().any(char::is_control) {
-        return wrong("control characters are not distributed in paths and targets of links");
+        return wrong("a path or link target must not contain control characters");
     }
     Ok(())
 }

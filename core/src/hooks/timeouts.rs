@@ -1,4 +1,4 @@
-//! The time limits that a script sets for itself in its first characters (hook rule X8).
+//! The timeouts that a script sets for itself in its header (hook rule X8).
 
 use crate::duration;
 

@@ -1,4 +1,4 @@
-//! A moment as scripts see it: ISO 8601, UTC.
+//! Timestamps for hook scripts, in ISO 8601 and UTC.
 
 /// Days of 400 years.
 const ERA_DAYS: u64 = 146_097;

@@ -1,4 +1,4 @@
-//! Folds what the nodes reported into a verdict (hook rules R1-R10).
+//! Combines the nodes' reports into a verdict (hook rules R1-R10).
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub struct Verdict {
     pub warnings: Vec<String>,
 }
 
-/// What results mean in a phase: in the operation's own directory, and in the global one that the master runs beside it.
+/// The policies of a phase: for the operation's own directory, and for the global one that the master also runs.
 #[derive(Debug, Clone)]
 pub struct Rules {
     own: HookPolicy,
@@ -88,9 +88,7 @@ fn fold_pre_node(rules: &Rules, master: &NodeName, report: &NodeReport, verdict:
             }
             None
         }
-        NodeAnswer::NotReached { why, .. } => {
-            Some(format!("node {node} could not be reached: {}", why.reason))
-        }
+        NodeAnswer::NotReached { why, .. } => Some(format!("node {node} is unreachable: {}", why.reason)),
         NodeAnswer::Lost => Some(format!("node {node} lost track of its scripts")),
     };
     for script in report.scripts() {
@@ -109,7 +107,7 @@ fn fold_pre_node(rules: &Rules, master: &NodeName, report: &NodeReport, verdict:
         verdict.warnings.push(silence);
     } else if node == master && rules.own.master_required {
         verdict.master_unasked = Some(format!(
-            "could not ask the master's own hooks: {silence}; make sure that muster-noded runs there"
+            "could not run the hooks on the master's node: {silence}; make sure that muster-noded is running there"
         ));
     } else if rules.own.unreachable == OnUnreachable::Deny {
         verdict.objections.push(Objection { node: node.clone(), script: None, reason: Some(silence) });
@@ -140,7 +138,7 @@ pub fn fold_post(rules: &Rules, silent: &BTreeSet<NodeName>, reports: &[NodeRepo
             NodeAnswer::NotReached { why, .. } => {
                 lines.push((
                     Class::Warning,
-                    format!("node {node} could not be reached for post hooks: {}", why.reason),
+                    format!("node {node} is unreachable for post hooks: {}", why.reason),
                 ));
             }
             NodeAnswer::Lost => {
@@ -192,17 +190,17 @@ impl super::ScriptOutcome {
             O::Passed => "exit code 0".to_owned(),
             O::Failed { code } => format!("exit code {code}"),
             O::Killed { signal } => format!("killed by signal {signal}"),
-            O::TimedOut { limit_ms } => format!("over its time limit of {}, ended", duration(*limit_ms)),
+            O::TimedOut { limit_ms } => format!("timed out after {}, killed", duration(*limit_ms)),
             O::OverBudget { budget_ms } => {
-                format!("ended: the phase's budget of {} is used up", duration(*budget_ms))
+                format!("killed: the phase's time budget of {} is exhausted", duration(*budget_ms))
             }
             O::NotBegun { budget_ms } => {
-                format!("not begun: the phase's budget of {} is used up", duration(*budget_ms))
+                format!("not started: the phase's time budget of {} is exhausted", duration(*budget_ms))
             }
             O::NotExecutable { reason } => format!("could not be executed: {reason}"),
-            O::OutputTooLarge { limit_bytes } => format!("wrote more than {limit_bytes} bytes, ended"),
-            O::Ended => "ended because its job was canceled".to_owned(),
-            O::Lost => "unknown: the process that watched it is gone".to_owned(),
+            O::OutputTooLarge { limit_bytes } => format!("wrote more than {limit_bytes} bytes, killed"),
+            O::Ended => "killed because its job was canceled".to_owned(),
+            O::Lost => "unknown: its supervisor process is no longer running".to_owned(),
         }
     }
 }
@@ -259,7 +257,7 @@ mod tests {
         check(&policy, &[answered("m", &[]), silent("a", answered("a", &[]))], (0, false, 1));
         check(&policy, &[answered("m", &[]), silent("a", answered("a", &[failed(1)]))], (1, false, 1));
         let verdict = check(&policy, &[silent("m", answered("m", &[]))], (0, true, 0));
-        assert!(verdict.master_unasked.unwrap().starts_with("could not ask the master's own hooks"));
+        assert!(verdict.master_unasked.unwrap().starts_with("could not run the hooks on the master's node"));
         let bare = HookPolicy { master_required: false, ..policy };
         check(&bare, &[silent("m", answered("m", &[]))], (0, false, 1));
     }

@@ -1,4 +1,4 @@
-//! The versions of the interface between the cluster and its scripts: which a cluster speaks is one of its parameters.
+//! Versions of the hook interface. A cluster parameter selects the one in use.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use super::{HookPhase, PHASE_FAILED, PHASE_POST, PHASE_PRE};
 /// The file beside the other facts on each node (`GANETI_DATA_DIR`) that says the cluster's version.
 pub const HOOKS_VERSION_FILE: &str = "ssconf_hooks_version";
 
-/// A version of the interface; a job keeps the one that it began with.
+/// A version of the hook interface; a job keeps the one that it started with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HooksVersion {
     /// Version 1, the specification of `docs/hooks/rules.md`'s table of operations.

@@ -1,9 +1,9 @@
-//! The `#!` line, read as the kernel and `env` read it.
+//! Checks the `#!` line, parsing it as the kernel and `env` do.
 
 use super::{Finding, InterpreterCheck, Rule};
 use crate::hooks::SCRIPT_PATH;
 
-/// A program that is wanted to run a script.
+/// The interpreter that a script names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Interpreter<'a> {
     /// The kernel starts this path.
@@ -44,14 +44,14 @@ pub(super) fn check(
 ) -> (Vec<Finding>, Option<Program>) {
     if !content.starts_with(b"#!") {
         let why = if content.starts_with(b"\xef\xbb\xbf#!") {
-            "it begins with a byte order mark, so the kernel does not see its #!"
+            "it starts with a byte order mark, so the kernel does not see its #!"
         } else if content.starts_with(b"\xff\xfe") || content.starts_with(b"\xfe\xff") {
             "it is saved as UTF-16, so the kernel does not see its #!"
         } else {
             "its first line does not name an interpreter with #!"
         };
-        let surprise = format!("{why}: it can't be executed, {consequence}");
-        return (vec![missing(surprise, "#!/bin/sh as the first line, with nothing before it")], None);
+        let surprise = format!("{why}: it cannot be executed, {consequence}");
+        return (vec![missing(surprise, "put #!/bin/sh on the first line, with nothing before it")], None);
     }
     // A carriage return is a finding of its own.
     let line = content.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
@@ -62,17 +62,19 @@ pub(super) fn check(
         Some(end) => (&rest[..end], rest[end..].trim_ascii()),
     };
     if !path.starts_with(b"/") {
-        let surprise =
-            format!("{:?} after #! is not a full path: it can't be executed, {consequence}", shown(path));
-        found.push(missing(surprise, "the interpreter's full path, such as #!/bin/sh"));
+        let surprise = format!(
+            "{:?} after #! is not an absolute path: it cannot be executed, {consequence}",
+            shown(path)
+        );
+        found.push(missing(surprise, "use the interpreter's absolute path, such as #!/bin/sh"));
         return (found, None);
     }
     if !is_there(Interpreter::Path(path)) {
         let surprise = format!(
-            "there is no interpreter {} on this host: it can't be executed, {consequence}",
+            "interpreter {} does not exist on this host: it cannot be executed, {consequence}",
             shown(path)
         );
-        found.push(missing(surprise, "install it, or name one that is there"));
+        found.push(missing(surprise, "install it, or use an interpreter that is installed"));
     }
     if base_name(path) != b"env" {
         return (found, Some(Program { name: shown(base_name(path)), arguments: shown(argument) }));
@@ -97,16 +99,19 @@ fn through_env(
     let arguments = parts.map(shown).collect::<Vec<_>>().join(" ");
     if !is_split && !arguments.is_empty() {
         let surprise = format!(
-            "env looks for one program named {:?}: it can't be executed, {consequence}",
+            "env looks for a single program named {:?}: it cannot be executed, {consequence}",
             shown(words)
         );
         found.push(missing(surprise, format!("#!/usr/bin/env -S {}", shown(words))));
     } else if !is_there(Interpreter::Searched(name)) {
         let surprise = format!(
-            "env finds no {} in the PATH of scripts, {SCRIPT_PATH}: it can't be executed, {consequence}",
+            "env cannot find {} in the scripts' PATH, {SCRIPT_PATH}: it cannot be executed, {consequence}",
             shown(name)
         );
-        found.push(missing(surprise, "the interpreter's full path after #!, or one that is installed"));
+        found.push(missing(
+            surprise,
+            "put the interpreter's absolute path after #!, or use one that is installed",
+        ));
     }
     Some(Program { name: shown(base_name(name)), arguments })
 }

@@ -1,6 +1,7 @@
-//! Finds carriage returns in scripts, for `lint`, `sync` and `verify` alike.
+//! Finds carriage returns in scripts, for `lint`, `sync` and `verify`.
 //!
-//! A shell takes a carriage return for part of a word, so a guard with CR LF line ends compares other values than it shows.
+//! A shell treats a carriage return as part of a word, so a guard with CR LF line endings compares different values than it
+//! appears to.
 
 use super::{Finding, Rule, first_line::base_name};
 
@@ -51,9 +52,9 @@ pub fn carriage_return_line(name: &[u8], content: &[u8]) -> Option<u32> {
 impl Finding {
     /// Describes a carriage return that [`carriage_return_line`] found.
     pub fn carriage_return(line: u32) -> Self {
-        let surprise = "the line has a carriage return, which becomes part of a word: the script can't be executed, or uses \
-                        other commands and values than it shows";
-        let right = "lines that end with a newline alone: sed -i 's/\\r$//' FILE";
+        let surprise = "the line has a carriage return, which becomes part of a word: the script either cannot be executed \
+         or uses different commands and values than it appears to";
+        let right = "convert to LF line endings: sed -i 's/\\r$//' FILE";
         Finding::new(Rule::CarriageReturn, surprise, right).at(line)
     }
 }

@@ -1,4 +1,4 @@
-//! The directory that an entry is in, and what is wrong with a file there.
+//! The hook directory that contains an entry, and the checks of a file in it.
 
 use super::{
     CONTENT_BYTES_MAX, File, Finding, InterpreterCheck, Rule, access_findings, carriage_return_line,
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// What follows where the operation is over.
-const AFTERWARDS: &str = "which is a warning in the job's log, and the rest of it is not done";
+const AFTERWARDS: &str = "which causes a warning in the job's log and leaves the script's work unfinished";
 
 /// What a directory's scripts are run for.
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +22,7 @@ enum RunFor<'a> {
     Point(&'a PointHooks),
 }
 
-/// A directory that is used.
+/// A hook directory that an operation or hook point uses.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Location<'a> {
     pub(super) reference: &'a Reference,
@@ -68,9 +68,9 @@ impl<'a> Location<'a> {
             RunFor::Operation(_, HookPhase::Pre) => "which denies the operation",
             RunFor::Point(point) => match (point.kind, point.phase) {
                 (PointKind::Global, HookPhase::Pre) => "which denies every operation",
-                (PointKind::Sync, _) => "which refuses every set after this one",
+                (PointKind::Sync, _) => "which rejects every later hook set",
                 (PointKind::Event, _) => {
-                    "which is a line in the master's log, and the rest of it is not done"
+                    "which is reported in the master's log and leaves the script's work unfinished"
                 }
                 (PointKind::Global, HookPhase::Post | HookPhase::Failed) => AFTERWARDS,
             },
@@ -80,13 +80,13 @@ impl<'a> Location<'a> {
 
     fn decides(&self) -> &'static str {
         match self.run_for {
-            RunFor::Operation(_, HookPhase::Pre) => "decides which operations go ahead",
+            RunFor::Operation(_, HookPhase::Pre) => "controls which operations are allowed",
             RunFor::Point(PointHooks { kind: PointKind::Global, phase: HookPhase::Pre, .. }) => {
-                "decides which operations go ahead"
+                "controls which operations are allowed"
             }
-            RunFor::Point(PointHooks { kind: PointKind::Sync, .. }) => "decides which hooks are used",
+            RunFor::Point(PointHooks { kind: PointKind::Sync, .. }) => "controls which hooks are used",
             RunFor::Operation(_, HookPhase::Post | HookPhase::Failed) | RunFor::Point(_) => {
-                "decides what is run as the daemon's user"
+                "controls what runs as the daemon's user"
             }
         }
     }
@@ -138,24 +138,29 @@ impl<'a> Location<'a> {
             let right = right_name(name);
             found.push(Finding::new(
                 Rule::BadName,
-                "it is skipped for its name, which may have letters, digits, _ and - only",
-                format!("{right}, or {right}.disabled if it is not to run"),
+                "it is skipped because of its name, which may contain only letters, digits, _ and -",
+                format!("rename it to {right}, or to {right}.disabled if it should not run"),
             ));
         }
         if !file.executable {
             if name == b"README" && !is_program {
                 return found;
             }
-            let surprise = "it is skipped, as it has no execute bit";
+            let surprise = "it is skipped because it has no execute bit";
             found.push(Finding::new(Rule::NotExecutable, surprise, "chmod +x"));
         } else if file.no_exec_mount {
             found.push(Finding::new(
                 Rule::NoExecMount,
-                "it is skipped, as its filesystem is mounted noexec",
+                "it is skipped because its filesystem is mounted noexec",
                 "mount it without noexec, or put the script elsewhere",
             ));
         }
-        found.extend(access_findings(file.access, "whoever can write it", "chmod go-w", self.decides()));
+        found.extend(access_findings(
+            file.access,
+            "anyone who can write to it",
+            "chmod go-w",
+            self.decides(),
+        ));
         if let Some(content) = content {
             found.extend(carriage_return_line(name, content).map(Finding::carriage_return));
             found.extend(self.content(content, is_there));
@@ -171,7 +176,10 @@ impl<'a> Location<'a> {
         for note in script_limits(content, LimitBounds::default()).notes {
             found.push(Finding::new(
                 Rule::TimeLimit,
-                format!("{note}; the limit stays {} s or what another line says", KILL_DEFAULT_MS / 1000),
+                format!(
+                    "{note}; the timeout remains {} s, unless another line sets it",
+                    KILL_DEFAULT_MS / 1000
+                ),
                 "for example # HOOK_KILL_TIMEOUT = 2 minutes",
             ));
         }

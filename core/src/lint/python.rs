@@ -1,4 +1,4 @@
-//! `GANETI_*` variables in a Python script: names in quotes, by what stands before and after them.
+//! Finds `GANETI_*` variables in a Python script: quoted names, classified by the surrounding text.
 
 use super::variables::{Read, Reads};
 use crate::hooks::VARIABLE_PREFIX;

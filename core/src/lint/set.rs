@@ -1,4 +1,4 @@
-//! Checks a whole set before it is distributed, and on each node before it is used there.
+//! Checks a whole hook set before it is distributed, and on each node before it is activated.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ const ANY_EXECUTE: u32 = 0o111;
 /// Lines of findings that are kept of each kind: who has more has seen enough.
 const LINES_MAX: usize = 50;
 
-/// Where the files of a set are.
+/// The source of a hook set's files.
 pub struct SetFiles<'a> {
     /// A content by its digest; `None` where it can't be read.
     pub content: &'a dyn Fn(&Digest) -> Option<Vec<u8>>,
@@ -24,7 +24,7 @@ pub struct SetFiles<'a> {
     pub on_master: bool,
 }
 
-/// What was found, in lines for people.
+/// The findings for a hook set, as lines of text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SetFindings {
     /// What keeps the set from being distributed.
@@ -39,7 +39,7 @@ impl SetFindings {
         if lines.len() < LINES_MAX {
             let line = finding.line.map(|line| format!(":{line}")).unwrap_or_default();
             let (code, surprise, right) = (finding.rule.code(), &finding.surprise, &finding.right);
-            lines.push(format!("{path}{line}: [{code}] {surprise}; right: {right}"));
+            lines.push(format!("{path}{line}: [{code}] {surprise}; fix: {right}"));
         }
     }
 }

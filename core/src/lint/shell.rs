@@ -1,5 +1,5 @@
-//! `GANETI_*` variables in a shell script: quoting, comments and here-documents are followed as far as reading needs it.
-//! Names that are made at run time (`${!name}`, `eval`) are nobody's readings here.
+//! Finds `GANETI_*` variables in a shell script. Quoting, comments and here-documents are parsed as far as that requires.
+//! Names that are built at run time (`${!name}`, `eval`) are not counted as reads.
 
 use super::variables::{Read, Reads};
 use crate::hooks::VARIABLE_PREFIX;

@@ -136,7 +136,7 @@ fn directories_beside_the_hook_directories() {
         ("instnace-add-pre.d", "probably instance-add-pre.d"),
         ("node-add-pre", "probably node-add-pre.d"),
         ("instance-failover.d", "probably instance-failover-pre.d or instance-failover-post.d"),
-        ("watcher.d", "a name of the hook reference"),
+        ("watcher.d", "use a name from the hook reference"),
     ] {
         let finding = linter.directory(name).unwrap_or_else(|| panic!("{name}"));
         assert_eq!(finding.rule, Rule::UnusedDirectory);
@@ -181,7 +181,7 @@ fn e2_set_u_with_a_variable_that_may_be_absent() {
     check_content("#!/bin/sh\n: ${GANETI_FORCE:?}\n", &[Rule::MaybeUnset]);
     check_content("#!/usr/bin/env python3\nos.environ[\"GANETI_FORCE\"]\n", &[Rule::MaybeUnset]);
     let findings = check_content("#!/bin/sh\nset -u\necho $GANETI_VCPUS\n", &[Rule::UnknownVariable]);
-    assert!(findings[0].surprise.contains("ends here"), "{findings:?}");
+    assert!(findings[0].surprise.contains("exits here"), "{findings:?}");
     check_content("#!/bin/sh\nset -u\necho ${GANETI_FORCE-} $GANETI_INSTANCE_NAME\n", &[]);
     check_content("#!/bin/sh\necho $GANETI_FORCE\n", &[]);
     check_content("#!/usr/bin/env python3\nos.environ.get(\"GANETI_FORCE\")\n", &[]);
@@ -205,7 +205,7 @@ fn d3_what_is_no_file() {
 fn d7_who_may_change_a_script() {
     let with = |access| entry("10-x", Kind::File(File { access, ..file("#!/bin/sh\n") }));
     let findings = check(&with(Access { writable: true, foreign_owner: None }), &[Rule::Writable]);
-    assert!(findings[0].surprise.contains("which operations go ahead"), "{findings:?}");
+    assert!(findings[0].surprise.contains("which operations are allowed"), "{findings:?}");
     check(&with(Access { writable: false, foreign_owner: Some(1000) }), &[Rule::Owner]);
     check(&with(Access::default()), &[]);
     let findings = Linter::directory_access(Access { writable: true, foreign_owner: Some(7) });
@@ -248,7 +248,7 @@ fn scripts_of_every_directory_that_is_used_are_looked_at_in_both_versions() {
         }
         let other =
             if version == HooksVersion::V1 { "instance-stop-pre.d" } else { "instance-shutdown-pre.d" };
-        assert_eq!(rules(other, "10-x", file("#!/bin/sh\r\n")), [], "nothing in it is ever run");
+        assert_eq!(rules(other, "10-x", file("#!/bin/sh\r\n")), [], "its scripts never run");
     }
 }
 
@@ -279,6 +279,6 @@ fn variables_of_global_scripts_events_and_syncs() {
         findings[0].surprise.contains("hooks-sync-pre.d does not set GANETI_HOOK_SET_PAHT"),
         "{findings:?}"
     );
-    assert!(findings[0].surprise.contains("refuses every set after this one"), "{findings:?}");
+    assert!(findings[0].surprise.contains("rejects every later hook set"), "{findings:?}");
     assert!(findings[0].right.ends_with("GANETI_HOOK_SET_PATH"), "{findings:?}");
 }

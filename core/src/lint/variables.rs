@@ -1,4 +1,4 @@
-//! Variables that a script reads against those that its operation sets.
+//! Compares the variables that a script reads with those that its operation sets.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::{
     reference::{Presence, common_variables},
 };
 
-/// What a script does with `GANETI_*` variables. Names are without prefix.
+/// A script's uses of `GANETI_*` variables. Names are without prefix.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Reads {
     /// Read as if they were there, in the order of their lines.
@@ -75,7 +75,7 @@ pub(super) fn check(place: &Location<'_>, content: &[u8], program: &Program) -> 
 fn maybe_unset(place: &Location<'_>, read: &Read) -> Finding {
     let name = format!("{VARIABLE_PREFIX}{}", read.name);
     let surprise = format!(
-        "{name} is absent unless it was given or applies, and the script ends here then, {}",
+        "{name} is set only when it was given or applies; otherwise the script exits here, {}",
         place.consequence()
     );
     let right = format!("${{{name}-}} in a shell, os.environ.get(\"{name}\", \"\") in Python");
@@ -86,7 +86,7 @@ fn unknown(place: &Location<'_>, read: &Read, is_strict: bool) -> Finding {
     let name = format!("{VARIABLE_PREFIX}{}", read.name);
     let who = place.name();
     let surprise = if is_strict {
-        format!("{who} does not set {name}: the script ends here, {}", place.consequence())
+        format!("{who} does not set {name}: the script exits here, {}", place.consequence())
     } else {
         format!("{who} does not set {name}: it is empty")
     };
@@ -96,10 +96,10 @@ fn unknown(place: &Location<'_>, read: &Read, is_strict: bool) -> Finding {
     let right = match (near, setters.as_slice()) {
         (_, [first, rest @ ..]) => {
             let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-            format!("it is set for {first}{more}; `gnt-hooks explain` shows what an operation has")
+            format!("it is set for {first}{more}; `gnt-hooks explain` shows an operation's variables")
         }
         (_, []) if is_common => "it is set only in scripts that run for an operation".to_owned(),
-        (Some(near), []) => format!("the nearest name that it sets is {VARIABLE_PREFIX}{near}"),
+        (Some(near), []) => format!("the closest variable that it sets is {VARIABLE_PREFIX}{near}"),
         (None, []) => format!("no operation of interface version {} sets it", place.reference.version),
     };
     Finding::new(Rule::UnknownVariable, surprise, right).at(read.line)

@@ -1,5 +1,5 @@
-//! The cluster's instances by name, and by their addresses: a new one needs addresses that nobody has, and must not look at all
-//! others for them.
+//! The cluster's instances, indexed by name and by address, so that unused addresses for a new instance can be found
+//! without scanning all others.
 
 use std::{net::IpAddr, ops::Deref};
 
@@ -10,7 +10,7 @@ use crate::{names::InstanceName, shared_map::SharedMap};
 
 type ByName = SharedMap<InstanceName, Instance>;
 
-/// It is read like the map that it is.
+/// The indexed collection of instances, which is read like a map.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "ByName", into = "ByName")]
 pub struct Instances {

@@ -1,4 +1,4 @@
-//! Questions to the configuration: who is where, and what belongs to what.
+//! Lookups in the configuration: where objects are, and how they relate to each other.
 
 use std::{
     collections::BTreeSet,

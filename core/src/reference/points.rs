@@ -1,5 +1,5 @@
-//! What scripts see in directories beside an operation's own: the global ones, those of events, and the one that may refuse
-//! a set of hooks. The names that all have in common come from the very environments that are made for them.
+//! Reference data on hook directories that belong to no single operation: the global ones, those of events, and the one
+//! that may reject a hook set. Their common variables are taken from the environments that are really built for them.
 
 use super::{COMMON, Presence, Reference};
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
     },
 };
 
-/// What such a directory's scripts are run for.
+/// The kind of a hook point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PointKind {
     Global,
@@ -20,10 +20,10 @@ pub enum PointKind {
     Sync,
 }
 
-/// A variable of a point: name without prefix, when it is there, meaning.
+/// A variable of a hook point: name without prefix, presence, meaning.
 pub type PointVariable = (&'static str, Presence, &'static str);
 
-/// A directory beside the operations' own; the same in all versions of the interface that have it.
+/// A hook directory that belongs to no single operation; the same in all interface versions that have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PointHooks {
     /// For example `global-pre.d`.
@@ -39,7 +39,7 @@ pub struct PointHooks {
 /// When a variable of [`AFTER_VARIABLES`] is there in `global-post.d`, and in words where that is not always.
 pub fn after_in_global(name: &str) -> (Presence, &'static str) {
     match name {
-        "JOB_STARTED" => (Presence::Sometimes, "unless the job was over before it began"),
+        "JOB_STARTED" => (Presence::Sometimes, "unless the job never started"),
         "ERROR_MESSAGE_PATH" => (Presence::Sometimes, "after an error"),
         _ => (Presence::Always, "always"),
     }
@@ -59,10 +59,10 @@ fn global(phase: HookPhase) -> PointHooks {
     let after = after.map(|(name, meaning, _)| (*name, after_in_global(name).0, *meaning));
     let when = match phase {
         HookPhase::Pre => {
-            "before every operation, on the master, before the operation's own; an error denies it"
+            "before every operation, on the master, before the operation's own hooks; an error denies the operation"
         }
         HookPhase::Post | HookPhase::Failed => {
-            "once at the end of every job, however it ended, on the master; nobody's locks are held meanwhile"
+            "once at the end of every job, whatever its result, on the master; no locks are held meanwhile"
         }
     };
     PointHooks {
@@ -80,7 +80,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         directory: HookPhase::Post.directory(point.prefix),
         phase: HookPhase::Post,
         kind: PointKind::Event,
-        when: format!("on the master, {}; nothing is changed by the result", point.when),
+        when: format!("on the master, {}; the result has no effect", point.when),
         variables: point
             .own
             .iter()
@@ -91,7 +91,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
     let address = address_points(version).map(|(point, phase)| {
         let env = address_env(point, phase, &cluster, &examples::master_address());
         let (order, limit) = match phase {
-            HookPhase::Pre => ("before", "; the host waits at most 1 s for them"),
+            HookPhase::Pre => ("before", "; the host waits at most 1 s for the scripts"),
             HookPhase::Post | HookPhase::Failed => ("after", ""),
         };
         PointHooks {
@@ -99,7 +99,8 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
             phase,
             kind: PointKind::Event,
             when: format!(
-                "on the host that {} the master address, {order} it does so, only in version 2; nothing is changed by the result{limit}",
+                "on the host that {} the master address, {order} it does so, only in version 2; the result \
+                 has no effect{limit}",
                 point.does
             ),
             variables: ADDRESS_VARIABLES.iter().map(always).chain(common_of(env)).collect(),
@@ -109,9 +110,9 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         directory: HookPhase::Pre.directory(SYNC_PREFIX),
         phase: HookPhase::Pre,
         kind: PointKind::Sync,
-        when: "on each node before it uses another set of the cluster's own hooks (gnt-hooks sync); an error keeps the \
-               set that the node has, and on the master's node that of all nodes; there is no job: JOB_ID is 0, OP_ID \
-               OP_HOOKS_SYNC"
+        when: "on each node before it activates a new hook set (gnt-hooks sync); after an error the node keeps its \
+         current set, and after an error on the master's node all nodes keep theirs; there is no job: JOB_ID \
+         is 0 and OP_ID is OP_HOOKS_SYNC"
             .to_owned(),
         variables: SYNC_VARIABLES.iter().map(always).chain(common_of(sync_env(&cluster, "root"))).collect(),
     };

@@ -1,4 +1,4 @@
-//! What a hook directory is for, as a heading.
+//! Short titles that describe when each hook directory runs.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

@@ -131,7 +131,7 @@ fn r7_post_scripts_are_a_part_of_a_verification() {
     assert_eq!(told, ["node1"], "nobody was asked before: the master is told of the failure");
     assert_eq!(
         (error.kind, error.message.as_str()),
-        (ErrorKind::Failed, "the site's own checks failed on node2")
+        (ErrorKind::Failed, "site-specific checks failed on node2")
     );
     let [objection] = &error.objections[..] else { panic!("{:?}", error.objections) };
     assert_eq!(objection.script.as_ref().map(|script| script.name.as_str()), Some("10-disks"));

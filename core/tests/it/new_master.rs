@@ -124,7 +124,7 @@ fn no_job_takes_the_new_master_away() {
     master.handle(NodeRemove { name: node("node3") }.submitted(2));
     master.scripts_pass();
     let after = master.succeeded_by("node2");
-    assert_eq!(after.error(1).1, "node node2 has become the master, and so stays a master candidate");
+    assert_eq!(after.error(1).1, "node node2 has become the master, so it remains a master candidate");
     assert_eq!(after.status(2), Status::Running);
     assert!(master.succeeded_by("node3").error(2).1.contains("node3 has become the master"));
 }
@@ -177,7 +177,7 @@ fn m9_r5_a_job_fails_where_the_new_masters_own_node_is_silent() {
     after.handle(Input::HooksAnswered(id, NodeReport { node: node("node2"), answer, duration_ms: 1 }));
     let (kind, message) = after.error(1);
     assert_eq!(kind, ErrorKind::Failed);
-    assert!(message.starts_with("could not ask the master's own hooks: node node2"), "{message}");
+    assert!(message.starts_with("could not run the hooks on the master's node: node node2"), "{message}");
 }
 
 #[test]

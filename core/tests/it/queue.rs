@@ -117,7 +117,10 @@ fn a_job_whose_dependency_ends_otherwise_ends_too() {
         panic!("{:?}", queue.engine.job(4))
     };
     assert_eq!(error.kind, ErrorKind::Refused);
-    assert_eq!(error.message, "job 3, on which this one depends, ended as success (wanted: error)");
+    assert_eq!(
+        error.message,
+        "job 3, which this job depends on, finished with status success (required: error)"
+    );
 }
 
 /// If `global-pre.d` could deny this operation, a replica that misses writes would stay marked as consistent.
@@ -265,11 +268,11 @@ fn a_way_back_to_the_asking_job_is_found() {
 fn what_is_not_over_or_left_something_is_not_archived() {
     let mut queue = Queue::new();
     queue.submit(modify(1));
-    assert!(queue.engine.forget(1).unwrap_err().contains("is not over"));
+    assert!(queue.engine.forget(1).unwrap_err().contains("has not finished"));
     assert!(queue.engine.forget(7).unwrap_err().contains("there is no job 7"));
     assert!(queue.engine.put_away(1).is_none());
     queue.pass(1);
-    assert!(queue.engine.forget(1).unwrap_err().contains("still changing"));
+    assert!(queue.engine.forget(1).unwrap_err().contains("still being updated"));
     let (job, brief) = queue.engine.put_away(1).unwrap();
     assert_eq!((job.id(), &*brief), (1, &job.brief()));
     assert!(queue.engine.job(1).is_none() && queue.engine.knows(1));
@@ -283,7 +286,7 @@ fn a_job_that_was_put_away_is_still_over_for_others() {
     queue.submit(modify(1));
     queue.pass(1);
     queue.engine.put_away(1).unwrap();
-    let over = Some("job 1 is over already".to_owned());
+    let over = Some("job 1 has already finished".to_owned());
     assert_eq!((queue.engine.cancel_refused(1), queue.engine.kill_refused(1)), (over.clone(), over));
     queue.submit(after(1, &[Ending::Success], modify(2)));
     assert!(queue.engine.job(2).unwrap().started_ms.is_some());

@@ -109,7 +109,7 @@ fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
             return false;
         };
         assert_eq!(error.kind, ErrorKind::Interrupted);
-        assert!(error.message.starts_with("no master ran for 1 h, "), "{}", error.message);
+        assert!(error.message.starts_with("there was no master for 1 h, "), "{}", error.message);
         true
     };
     let taken_ms = job.submission.context.now_ms;
