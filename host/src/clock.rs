@@ -1,4 +1,4 @@
-//! Clocks of this host: one for ages, one for people.
+//! The host's clocks: one for measuring ages, and the wall clock for display.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,7 +1,7 @@
-//! The daemons' configuration file: the few things that must be known before there is a cluster, and where a host keeps what.
+//! The daemons' configuration file: the few settings that are needed before a cluster exists, and the host's paths.
 //!
-//! Every daemon has a file of its own with the same keys, and passes over those that it has no use for. A key that none knows is
-//! refused.
+//! Each daemon has its own file with the same keys, and ignores those that it does not use. A key that no daemon knows is
+//! rejected.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ pub const DATA_CERTIFICATES: &str = "data";
 /// The host's name as the kernel knows it.
 const HOST_NAME_FILE: &str = "/proc/sys/kernel/hostname";
 
-/// Why a configuration can't be used.
+/// An error in loading a configuration.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -34,7 +34,7 @@ pub enum ConfigError {
     #[error(transparent)]
     File(#[from] UserFileError),
     /// No name is given, and the host's own does not serve.
-    #[error("the host's name can't be this node's name; set `name` in {path}")]
+    #[error("cannot use the host name as this node's name; set `name` in {path}")]
     HostName {
         /// The file.
         path: PathBuf,
@@ -67,7 +67,7 @@ struct Written {
     log: Option<String>,
 }
 
-/// Whose configuration it is.
+/// The daemon that a configuration belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Daemon {
     /// The master daemon.
@@ -93,7 +93,7 @@ impl Daemon {
     }
 }
 
-/// What a daemon is told before there is a cluster.
+/// A daemon's local settings, which are needed before a cluster exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     /// The file that it was read from.
@@ -191,9 +191,8 @@ impl Config {
         };
         let longest = config.master_socket().as_os_str().len().max(config.node_socket().as_os_str().len());
         if longest > SOCKET_PATH_BYTES_MAX {
-            let why = format!(
-                "a socket's path would have {longest} bytes; at most {SOCKET_PATH_BYTES_MAX} are possible"
-            );
+            let why =
+                format!("a socket path would be {longest} bytes long; the limit is {SOCKET_PATH_BYTES_MAX}");
             return Err(check.wrong("run_dir", &config.run_dir.to_string_lossy(), why));
         }
         Ok(config)
@@ -267,25 +266,25 @@ impl Check<'_> {
 
 fn parse_listen(text: &str) -> Result<SocketAddr, &'static str> {
     let address: SocketAddr =
-        text.parse().map_err(|_| "an IP address and a port are needed, as in 192.0.2.1:1810")?;
+        text.parse().map_err(|_| "expected an IP address and a port, such as 192.0.2.1:1810")?;
     // Port 0 would be another one at each start, and tokens carry it.
-    if address.port() == 0 { Err("the port can't be 0") } else { Ok(address) }
+    if address.port() == 0 { Err("the port cannot be 0") } else { Ok(address) }
 }
 
 fn parse_advertise(text: &str) -> Result<IpAddr, &'static str> {
-    let ip: IpAddr = text.parse().map_err(|_| "an IP address is needed, without a port")?;
+    let ip: IpAddr = text.parse().map_err(|_| "expected an IP address without a port")?;
     match ip.is_unspecified() || ip.is_multicast() {
-        true => Err("this is not the address of one host"),
+        true => Err("this is not the address of a single host"),
         false => Ok(ip.to_canonical()),
     }
 }
 
 fn parse_uids(text: &str) -> Result<RangeInclusive<u32>, &'static str> {
-    let (first, last) = text.split_once('-').ok_or("a range of numbers is needed, as in 200000-299999")?;
-    let number = |text: &str| text.trim().parse::<u32>().map_err(|_| "a user's number is not valid");
+    let (first, last) = text.split_once('-').ok_or("expected a range of user IDs, such as 200000-299999")?;
+    let number = |text: &str| text.trim().parse::<u32>().map_err(|_| "a user ID is not valid");
     let (first, last) = (number(first)?, number(last)?);
     match first {
-        0 => Err("guests can't run as root"),
+        0 => Err("guests cannot run as root"),
         _ if first > last => Err("the first number is larger than the last one"),
         _ => Ok(first..=last),
     }
@@ -294,9 +293,9 @@ fn parse_uids(text: &str) -> Result<RangeInclusive<u32>, &'static str> {
 fn parse_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if text.contains('\0') {
-        return Err("a path can't contain a zero byte");
+        return Err("a path cannot contain a NUL byte");
     }
-    if path.is_absolute() { Ok(path) } else { Err("an absolute path is needed") }
+    if path.is_absolute() { Ok(path) } else { Err("expected an absolute path") }
 }
 
 #[cfg(test)]
@@ -361,18 +360,18 @@ mod tests {
             ("name = 'node 1'", "only letters"),
             ("listen = '1810'", "an IP address and a port"),
             ("listen = 'localhost:1810'", "an IP address and a port"),
-            ("listen = '127.0.0.1:0'", "can't be 0"),
-            ("advertise = '0.0.0.0'", "not the address of one host"),
+            ("listen = '127.0.0.1:0'", "cannot be 0"),
+            ("advertise = '0.0.0.0'", "not the address of a single host"),
             ("advertise = '192.0.2.1:1810'", "without a port"),
             ("state_dir = 'state'", "an absolute path"),
             ("os_dir = ''", "an absolute path"),
             ("hooks_source = 'hooks'", "an absolute path"),
             ("log = 'stderr'", "an absolute path"),
-            ("guest_uids = 'nobody'", "a range of numbers"),
-            ("guest_uids = '0-9'", "can't run as root"),
+            ("guest_uids = 'nobody'", "a range of user IDs"),
+            ("guest_uids = '0-9'", "cannot run as root"),
             ("guest_uids = '9-8'", "larger than the last"),
             ("guest_uids = '1-4294967296'", "not valid"),
-            (&long, "at most 107 are possible"),
+            (&long, "the limit is 107"),
         ] {
             let key = text.split(' ').next().unwrap();
             let error = parse(&format!("# settings\n{text}")).unwrap_err().to_string();
@@ -398,7 +397,7 @@ mod tests {
         let error = parse_on(Daemon::Master, "", "(none)").unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the host's name can't be this node's name; set `name` in masterd.toml"
+            "cannot use the host name as this node's name; set `name` in masterd.toml"
         );
     }
 

@@ -1,4 +1,4 @@
-//! Errors for people.
+//! Formats an error and its causes as one line.
 
 use std::error::Error;
 

@@ -1,5 +1,5 @@
-//! Files and directories, with errors that say what was tried on which path. Small files (keys, records) are replaced so that
-//! a crash leaves the old or the new content, never half of it.
+//! File and directory helpers whose errors name the action and the path. Small files (keys, records) are replaced
+//! atomically: a crash leaves either the old or the new content.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
@@ -13,7 +13,7 @@ pub const MODE_PRIVATE: u32 = 0o600;
 /// Mode of files that everybody on the host may read.
 pub const MODE_PUBLIC: u32 = 0o644;
 
-/// What could not be done with a file or directory.
+/// A failed operation on a file or directory.
 #[derive(Debug, thiserror::Error)]
 #[error("could not {doing} {}", .path.display())]
 pub struct FileError {
@@ -80,14 +80,14 @@ pub fn make_dir(path: &Path, mode: u32) -> Result<(), FileError> {
     for folder in missing.into_iter().rev() {
         let made = DirBuilder::new().recursive(true).mode(mode).create(folder);
         made.and_then(|()| fs::set_permissions(folder, fs::Permissions::from_mode(mode)))
-            .map_err(failed("make directory", folder))?;
+            .map_err(failed("create directory", folder))?;
     }
     Ok(())
 }
 
 /// Makes a directory and those above it, for this daemon alone.
 pub fn make_private_dir(path: &Path) -> Result<(), FileError> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("make directory", path))
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("create directory", path))
 }
 
 /// Makes the names in a directory durable.

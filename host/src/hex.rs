@@ -1,4 +1,4 @@
-//! Bytes as hexadecimal digits, for records and tokens.
+//! Hexadecimal encoding, for records and tokens.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Reads a hook directory and decides what of it runs (hook rules D2 to D7).
+//! Reads a hook directory and decides which entries run (hook rules D2 to D7).
 //!
 //! Reading collects facts; [`decide`] is a pure function of them.
 
@@ -25,7 +25,7 @@ const HEAD_BYTES_MAX: u64 = 4000;
 const OTHERS_WRITE: u32 = 0o022;
 const ANY_EXECUTE: u32 = 0o111;
 
-/// What a directory entry is, links followed.
+/// The type of a directory entry, after following links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
     File {
@@ -61,7 +61,7 @@ pub struct Script {
     pub from_cluster: bool,
 }
 
-/// What of a directory runs, in order, and what does not.
+/// The entries of a directory that run, in order, and those that are skipped.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// The scripts in the order they run.
@@ -147,7 +147,7 @@ pub fn shown(name: &[u8]) -> String {
     text
 }
 
-/// Why a directory that exists is not run (D2: a failure, not an empty directory).
+/// The reason why an existing directory cannot be run (D2: a failure, not an empty directory).
 #[derive(Debug, thiserror::Error)]
 pub enum ScanError {
     #[error("could not read hook directory {}", .path.display())]
@@ -247,7 +247,7 @@ pub fn limits_of(path: &Path, bounds: LimitBounds) -> ScriptLimits {
     let read = File::open(path).and_then(|file| file.take(HEAD_BYTES_MAX).read_to_end(&mut head));
     let mut limits = script_limits(&head, bounds);
     if let Err(error) = read {
-        limits.notes.push(format!("its time limits could not be read: {error}"));
+        limits.notes.push(format!("its timeouts could not be read: {error}"));
     }
     limits
 }

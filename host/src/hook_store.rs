@@ -1,5 +1,5 @@
-//! Hook sets on disk, the same for a master and a node: contents by their digest, lists by theirs. What is read is checked
-//! against its name, so that a file that a crash or a hand has damaged counts as missing.
+//! Hook sets on disk, in the same layout on a master and a node: files and lists are named by their digests. Every read is
+//! verified against the name, so a file damaged by a crash or a manual edit counts as missing.
 //!
 //! ```text
 //! DIR/files/SHA-256    contents
@@ -31,7 +31,7 @@ struct ListFile<T> {
     entries: T,
 }
 
-/// Why a set can't be kept or read.
+/// An error in storing or reading a hook set.
 #[derive(Debug, thiserror::Error)]
 pub enum HookStoreError {
     /// A file or directory.
@@ -41,14 +41,14 @@ pub enum HookStoreError {
     #[error(transparent)]
     Format(FormatError),
     /// A content or a list is not here, or is damaged.
-    #[error("{what} {digest} is not here, or damaged")]
+    #[error("{what} {digest} is missing or damaged")]
     Missing {
         /// `the file` or `the list`.
         what: &'static str,
         digest: Digest,
     },
     /// A content is longer or shorter than its list says.
-    #[error("the file {digest} has {found} bytes, and {listed} in the list")]
+    #[error("the file {digest} has {found} bytes, but the list gives {listed}")]
     Size {
         digest: Digest,
         /// Bytes by the list.
@@ -57,7 +57,7 @@ pub enum HookStoreError {
         found: u64,
     },
     /// Another content came than was said.
-    #[error("the file {wanted} came with another content, {found}")]
+    #[error("the file {wanted} arrived with different content, whose digest is {found}")]
     Other { wanted: Digest, found: Digest },
 }
 
@@ -71,7 +71,7 @@ pub fn set_digest(set: &HookSet) -> Digest {
     digest_of(set.canonical().as_bytes())
 }
 
-/// Contents and lists below a directory. All methods block.
+/// A content-addressed store of hook set files and lists. All methods block.
 #[derive(Debug, Clone)]
 pub struct HookStore {
     dir: PathBuf,
@@ -147,7 +147,7 @@ impl HookStore {
         match bytes {
             Some(bytes) if digest_of(&bytes) == *digest => Ok(bytes),
             Some(_) => {
-                tracing::warn!(path = %path.display(), "a file of a hook set is damaged and is thrown away");
+                tracing::warn!(path = %path.display(), "discarding a damaged hook set file");
                 fs::remove_file(&path).map_err(failed("remove", &path))?;
                 Err(HookStoreError::Missing { what: "the file", digest: *digest })
             }

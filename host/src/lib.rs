@@ -1,5 +1,5 @@
-//! What every daemon needs of Linux, whatever it is for: files and locks, errors in one line, the configuration file, the log,
-//! starting and ending programs. Nothing here decides anything about a cluster.
+//! Linux facilities that all daemons share: files and locks, one-line errors, the configuration file, logging, and starting
+//! and killing programs. This crate contains no cluster logic.
 
 mod clock;
 mod config;

@@ -1,4 +1,4 @@
-//! Locks: of files, between processes; and of values, between threads.
+//! File locks between processes, and mutex helpers for threads.
 
 use std::{
     fs::File,

@@ -1,4 +1,4 @@
-//! What a daemon writes for its operator: to standard error or a file, as text or JSON, as much as `RUST_LOG` says.
+//! Daemon logging: to standard error or a file, as text or JSON, filtered by `RUST_LOG`.
 
 use std::{
     fs::{File, OpenOptions},
@@ -17,7 +17,7 @@ use crate::{FileError, failed};
 /// What is written without `RUST_LOG`.
 const DEFAULT_FILTER: &str = "info,openraft=error";
 
-/// How a line looks.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum LogFormat {
     /// For people.
@@ -27,7 +27,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// Why nothing can be logged.
+/// An error in setting up logging.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoggingError {
@@ -44,7 +44,7 @@ pub enum LoggingError {
         source: tracing_subscriber::filter::ParseError,
     },
     /// Something else in this process logs already.
-    #[error("logging was set up before")]
+    #[error("logging is already initialized")]
     Twice(#[from] tracing::subscriber::SetGlobalDefaultError),
 }
 

@@ -1,4 +1,4 @@
-//! Memory that a daemon needs no more goes back to the system.
+//! Returns a daemon's unused memory to the operating system.
 
 use std::{io, thread, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The copy of a state directory that is kept before a migration, for the way back: `DIR.before-VERSION`, beside `DIR`.
+//! The backup of a state directory that is taken before a migration, to allow a rollback: `DIR.before-VERSION`, next to
+//! `DIR`.
 
 use std::{
     fs,

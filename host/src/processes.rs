@@ -1,7 +1,7 @@
-//! Processes that a program starts beside its main one, in whatever session, and the end of all of them (hook rules X7, X8).
+//! Finds and kills all processes that a program has started, in any session (hook rules X7, X8).
 //!
-//! They are found by their session and by their parents. A process whose parent has ended gets another one: the nearest above
-//! that adopts (see [`adopt_orphans`]). So a process that adopts, and runs one program at a time, knows whose each orphan is.
+//! They are found by session and by parent. An orphan is reparented to the nearest subreaper above it (see
+//! [`adopt_orphans`]), so a subreaper that runs one program at a time knows which program each orphan belongs to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(20);
 /// KILL is sent again this often, for a member that moved to another group at the wrong moment.
 const KILL_AGAIN: Duration = Duration::from_millis(200);
 
-/// A session leader that can be told from a later process with the same number.
+/// The identity of a session leader, which distinguishes it from a later process with the same PID.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessId {
     /// Number of the process, its group and its session.
@@ -47,15 +47,15 @@ fn boot_id() -> Option<String> {
     Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
 }
 
-/// Some processes did not end although they got KILL.
+/// The error when some processes are still running after SIGKILL.
 #[derive(Debug, thiserror::Error)]
-#[error("{count} processes of session {session} are still there 5 s after KILL")]
+#[error("{count} processes of session {session} are still running 5 s after SIGKILL")]
 pub struct SurvivedKill {
     session: i32,
     count: usize,
 }
 
-/// What `/proc/PID/stat` says.
+/// The contents of `/proc/PID/stat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     /// Its number.

@@ -1,5 +1,5 @@
-//! Runs programs: with a cleared environment, no descriptor but their output, and limits at which they are ended with all that
-//! they started. What outlives the daemon (a guest) is started in the same way, and not waited for.
+//! Runs programs with a cleared environment, no file descriptors except their output, and limits at which they are killed
+//! with all their descendants. Programs that outlive the daemon (guests) are started in the same way, but not waited for.
 
 use std::{
     ffi::{CString, OsStr},
@@ -85,7 +85,7 @@ pub fn find_program(program: &Path) -> io::Result<PathBuf> {
     }
     let mut places = PATH.split(':').map(|folder| Path::new(folder).join(program));
     let missing =
-        || io::Error::new(io::ErrorKind::NotFound, format!("it is not installed (looked for in {PATH})"));
+        || io::Error::new(io::ErrorKind::NotFound, format!("it is not installed (searched {PATH})"));
     places.find(|place| place.is_file()).ok_or_else(missing)
 }
 
@@ -125,7 +125,7 @@ fn c_string(text: &OsStr) -> io::Result<CString> {
     CString::new(text.as_bytes()).map_err(io::Error::other)
 }
 
-/// What becomes of processes that a program leaves in its session when it ends by itself.
+/// The policy for processes that a program leaves in its session when it exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leftovers {
     /// They run on.
@@ -134,7 +134,7 @@ pub enum Leftovers {
     End,
 }
 
-/// What a program may use. Beyond that it is ended.
+/// The resource limits of a program. Beyond that it is ended.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits<'a> {
     /// How long it may run.
@@ -157,7 +157,7 @@ impl Limits<'_> {
     }
 }
 
-/// How a program came to its end.
+/// The way in which a program terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     /// By itself.

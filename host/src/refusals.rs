@@ -1,4 +1,4 @@
-//! Limits the log lines that callers can cause at will: anybody who reaches a port could fill the disk with them.
+//! Rate-limits the log lines that callers can trigger at will. Otherwise anyone who can reach a port could fill the disk.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

@@ -1,9 +1,9 @@
-//! Starts a program by `posix_spawn`, which costs the same however large the daemon is.
+//! Starts programs with `posix_spawn`, whose cost does not depend on the size of the daemon.
 //!
-//! The only unsafe code of this crate. A fork would copy the page tables of the whole daemon; the standard library
-//! takes the quick way only where no session is asked for. So the C library is called here, with everything that
-//! hook rules X2, X3, X4 and X6 ask for done by it: session, signals, directory, descriptors. The umask is inherited
-//! from the daemon, see [`prepare_process`].
+//! This is the crate's only unsafe code. A fork would copy the page tables of the whole daemon, and the standard library
+//! uses `posix_spawn` only if no new session is requested. So this module calls the C library directly, and has it set up
+//! everything that hook rules X2, X3, X4 and X6 require: session, signals, directory and descriptors. The umask is
+//! inherited from the daemon; see [`prepare_process`].
 
 use std::ffi::{CStr, CString};
 use std::fs::File;
@@ -36,7 +36,7 @@ pub fn prepare_process() -> PreparedProcess {
     PreparedProcess(())
 }
 
-/// What is to be started.
+/// The description of a program to start.
 #[derive(Debug, Clone, Copy)]
 pub struct Program<'a> {
     /// Absolute path; also `argv[0]` (X1).
@@ -132,7 +132,7 @@ impl Drop for Process {
             let _ended = rustix::process::waitid(WaitId::Pid(pid), WaitIdOptions::EXITED);
         };
         if let Err(error) = thread::Builder::new().name("reaper".to_owned()).spawn(reaper) {
-            tracing::warn!(pid = pid.as_raw_pid(), %error, "a process can't be reaped before this daemon ends");
+            tracing::warn!(pid = pid.as_raw_pid(), %error, "cannot reap a process until this daemon exits");
         }
     }
 }
@@ -198,7 +198,7 @@ fn spawn_once(program: &Program<'_>) -> io::Result<Process> {
     }
 }
 
-/// On which side of a fork this is.
+/// The side of a fork that this process is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fork {
     Child,
@@ -211,7 +211,7 @@ pub enum Fork {
 /// When it has others, or the system has no room for a process.
 pub fn fork() -> io::Result<Fork> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
-        return Err(io::Error::other("a process with several threads can't be copied"));
+        return Err(io::Error::other("cannot fork a multithreaded process"));
     }
     // SAFETY: there is no other thread, whose locks would stay held in the copy.
     match unsafe { libc::fork() } {

@@ -1,4 +1,4 @@
-//! Says in words why a script could not be executed, and names its interpreter (hook rule X9).
+//! Explains why a script could not be executed, and names its interpreter (hook rule X9).
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -23,8 +23,8 @@ pub fn reason(path: &Path, error: &io::Error) -> String {
                     format!("interpreter \"{shown}\" not found (the line ends with a carriage return)")
                 }
                 Some(libc::ENOENT) => format!("interpreter \"{shown}\" not found"),
-                Some(libc::EACCES) => format!("interpreter \"{shown}\" may not be executed"),
-                Some(libc::ENOEXEC) => format!("interpreter \"{shown}\" has a wrong format"),
+                Some(libc::EACCES) => format!("interpreter \"{shown}\" is not executable"),
+                Some(libc::ENOEXEC) => format!("interpreter \"{shown}\" has an invalid executable format"),
                 _ => format!("it could not be executed by interpreter \"{shown}\""),
             }
         }
@@ -32,11 +32,13 @@ pub fn reason(path: &Path, error: &io::Error) -> String {
             (Some(libc::ENOENT), Some(loader)) => {
                 format!("interpreter \"{}\" not found", loader.escape_ascii())
             }
-            (Some(libc::ENOEXEC), _) => "the program's format is wrong for this machine".to_owned(),
+            (Some(libc::ENOEXEC), _) => {
+                "the program's executable format is not valid for this machine".to_owned()
+            }
             _ => "the program could not be executed".to_owned(),
         },
         Ok(_) if error.raw_os_error() == Some(libc::ENOEXEC) => {
-            "no program, and its first line does not name an interpreter with #!".to_owned()
+            "it is not a binary, and its first line does not name an interpreter with #!".to_owned()
         }
         Ok(_) | Err(_) => "it could not be executed".to_owned(),
     };

@@ -22,7 +22,7 @@ pub const PEM_BYTES_MAX: u64 = 1024 * 1024;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The replacement for invalid bytes.
 const INVALID: char = char::REPLACEMENT_CHARACTER;
-const NOT_UTF8: &str = "it has a byte that is not UTF-8 outside a comment; save the file as UTF-8";
+const NOT_UTF8: &str = "it contains invalid UTF-8 outside a comment; save the file as UTF-8";
 
 /// A file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -116,9 +116,10 @@ impl UserFile {
         let file = UserFile { name: name.display().to_string(), text };
         // Such a file has a NUL in every ASCII character, so in its first two bytes.
         if file.text.chars().take(2).any(|c| c == '\0') {
-            return Err(
-                file.error_at(0, "it has NUL bytes, as UTF-16 and binary files do; save the file as UTF-8")
-            );
+            return Err(file.error_at(
+                0,
+                "it contains NUL bytes, as UTF-16 and binary files do; save the file as UTF-8",
+            ));
         }
         Ok(file)
     }
@@ -252,7 +253,7 @@ mod tests {
         assert_eq!(toml(latin).unwrap_err(), format!("f, line 2: {NOT_UTF8}"));
         assert_eq!(toml(b"\n\nM\xfcller = 'a'").unwrap_err(), format!("f, line 3: {NOT_UTF8}"));
         assert!(toml(b"a = 'x'\nb = 1").unwrap_err().starts_with("f, line 2: invalid type"));
-        assert!(lines(b"a\0b\0").unwrap_err().starts_with("f, line 1: it has NUL bytes"));
+        assert!(lines(b"a\0b\0").unwrap_err().starts_with("f, line 1: it contains NUL bytes"));
     }
 
     #[test]

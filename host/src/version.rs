@@ -1,4 +1,4 @@
-//! The release of this program, and the order of releases.
+//! This program's release version, and the ordering of releases.
 
 /// The release, as daemons report it to each other.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

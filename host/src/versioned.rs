@@ -34,7 +34,7 @@ impl NewerFormat {
     }
 }
 
-/// Why versioned JSON can't be read.
+/// An error in reading versioned JSON.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     #[error(transparent)]
