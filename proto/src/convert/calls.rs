@@ -1,4 +1,4 @@
-//! Calls to nodes between wire and core.
+//! Converts node calls between protobuf and core types.
 
 use muster_core::{
     calls::{CallAnswer, Guest, Image, MirrorStatus, NodeCall, Output},
@@ -50,7 +50,7 @@ impl TryFrom<v1::Guest> for Guest {
             vcpus: wire.vcpus,
             disks: wire.disks.iter().map(disk).collect::<Result<_, _>>()?,
             ip: wire.ip.map(|ip| fields::ip("guest.ip", &ip)).transpose()?,
-            mac: fields::text("guest.mac", wire.mac, 17, "aa:bb:cc:dd:ee:ff is expected")?,
+            mac: fields::text("guest.mac", wire.mac, 17, "expected aa:bb:cc:dd:ee:ff")?,
             os: fields::os("guest.os", &wire.os)?,
             hypervisor: HypervisorParams {
                 kind: fields::hypervisor("guest.hypervisor", &wire.hypervisor)?,
@@ -230,7 +230,7 @@ impl TryFrom<v1::ImageRef> for Image {
                 // A file name of ours and nothing else: it becomes part of a path on the node.
                 let known = [DiskName::Sda, DiskName::Sdb].iter().any(|disk| disk.image() == w.name);
                 if !known {
-                    return Err(WireError::wrong("name", &w.name, "sda.raw or sdb.raw is expected"));
+                    return Err(WireError::wrong("name", &w.name, "expected sda.raw or sdb.raw"));
                 }
                 Image::Export { export, name: w.name }
             }
@@ -288,7 +288,7 @@ impl TryFrom<v1::Answer> for CallAnswer {
             Wire::Failed(why) => CallAnswer::Failed(why),
             // What it may have done is undone: undoing what was not done is fine.
             Wire::Lost(_) => CallAnswer::Failed(
-                "the node's daemon was restarted meanwhile: the outcome is unknown".to_owned(),
+                "the node's daemon was restarted during the call: the outcome is unknown".to_owned(),
             ),
         })
     }

@@ -1,4 +1,5 @@
-//! Single fields from the wire: each is parsed once, and an error names the field, its value and what would be right.
+//! Parsers for single protobuf fields. Each field is parsed once, and an error names the field, its value and what was
+//! expected.
 
 use std::{net::IpAddr, str::FromStr};
 
@@ -18,7 +19,7 @@ use uuid::Uuid;
 /// Longest part of a wrong value that an error repeats, in characters.
 const VALUE_CHARS_MAX: usize = 80;
 
-/// What is wrong with a message from the wire.
+/// An invalid protobuf message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireError {
@@ -26,7 +27,7 @@ pub enum WireError {
     #[error("{field} is missing")]
     Missing { field: &'static str },
     /// A value that is not allowed.
-    #[error("{field} is wrong: {value:?}: {right}")]
+    #[error("{field} is not valid: {value:?}: {right}")]
     Wrong {
         field: &'static str,
         /// The value, cut when it is long.
@@ -34,28 +35,28 @@ pub enum WireError {
         right: &'static str,
     },
     /// A text that is no range of addresses and no beginning of them.
-    #[error("{field} is wrong")]
+    #[error("{field} is not valid")]
     Range {
         field: &'static str,
         #[source]
         source: RangeError,
     },
     /// A text that is no tag.
-    #[error("{field} is wrong")]
+    #[error("{field} is not valid")]
     Tag {
         field: &'static str,
         #[source]
         source: TagError,
     },
     /// A text that is no name.
-    #[error("{field} is wrong")]
+    #[error("{field} is not valid")]
     Name {
         field: &'static str,
         #[source]
         source: NameError,
     },
     /// A text that is no pattern of a command, or no path of a file.
-    #[error("{field} is wrong")]
+    #[error("{field} is not valid")]
     Allowed {
         field: &'static str,
         #[source]
@@ -72,23 +73,23 @@ impl WireError {
 
 /// Reads a hypervisor's name.
 pub(crate) fn hypervisor(field: &'static str, text: &str) -> Result<HypervisorKind, WireError> {
-    HypervisorKind::parse(text).ok_or_else(|| WireError::wrong(field, text, "fake or qemu is expected"))
+    HypervisorKind::parse(text).ok_or_else(|| WireError::wrong(field, text, "expected fake or qemu"))
 }
 
 /// Reads how disks are kept.
 pub(crate) fn disk_template(field: &'static str, text: &str) -> Result<DiskTemplate, WireError> {
-    let right = "diskless, file, mirror (also remote_raid1, drbd) or sharedfile is expected";
+    let right = "expected diskless, file, mirror (also remote_raid1, drbd) or sharedfile";
     DiskTemplate::parse(text).ok_or_else(|| WireError::wrong(field, text, right))
 }
 
 pub(crate) fn accel(field: &'static str, text: &str) -> Result<Accel, WireError> {
-    Accel::parse(text).ok_or_else(|| WireError::wrong(field, text, "auto, kvm or tcg is expected"))
+    Accel::parse(text).ok_or_else(|| WireError::wrong(field, text, "expected auto, kvm or tcg"))
 }
 
 /// Reads how a network card is connected.
 pub(crate) fn nic(field: &'static str, text: &str) -> Result<NicMode, WireError> {
     let right =
-        "none, user or bridge:NAME is expected, the name of at most 15 letters, digits, dots and hyphens";
+        "expected none, user or bridge:NAME, where NAME has at most 15 letters, digits, dots and hyphens";
     NicMode::parse(text).ok_or_else(|| WireError::wrong(field, text, right))
 }
 
@@ -163,7 +164,7 @@ pub fn group(field: &'static str, text: &str) -> Result<GroupName, WireError> {
 /// When it is missing or breaks the rules for names.
 pub fn network(field: &'static str, text: &str) -> Result<NetworkName, WireError> {
     if muster_core::names::is_none(text) {
-        return Err(WireError::wrong(field, text, "it is the word for no network"));
+        return Err(WireError::wrong(field, text, "this word is reserved and means no network"));
     }
     NetworkName::parse(present(field, text)?).map_err(|source| WireError::Name { field, source })
 }
@@ -181,7 +182,7 @@ pub fn os(field: &'static str, text: &str) -> Result<OsName, WireError> {
 /// # Errors
 /// When it is missing or no uuid.
 pub fn uuid(field: &'static str, text: &str) -> Result<Uuid, WireError> {
-    Uuid::try_parse(present(field, text)?).map_err(|_| WireError::wrong(field, text, "a uuid is expected"))
+    Uuid::try_parse(present(field, text)?).map_err(|_| WireError::wrong(field, text, "expected a UUID"))
 }
 
 /// An address.
@@ -189,7 +190,7 @@ pub fn uuid(field: &'static str, text: &str) -> Result<Uuid, WireError> {
 /// # Errors
 /// When it is missing or no address.
 pub fn ip(field: &'static str, text: &str) -> Result<IpAddr, WireError> {
-    let right = "an IPv4 or IPv6 address is expected, for example 192.0.2.10";
+    let right = "expected an IPv4 or IPv6 address, for example 192.0.2.10";
     let ip: IpAddr = present(field, text)?.parse().map_err(|_| WireError::wrong(field, text, right))?;
     // ::ffff:192.0.2.1 is 192.0.2.1, and must not pass for another address.
     Ok(ip.to_canonical())
@@ -200,8 +201,7 @@ pub fn ip(field: &'static str, text: &str) -> Result<IpAddr, WireError> {
 /// # Errors
 /// When it is missing or no disk's name.
 pub fn disk(field: &'static str, text: &str) -> Result<DiskName, WireError> {
-    DiskName::parse(present(field, text)?)
-        .ok_or_else(|| WireError::wrong(field, text, "sda or sdb is expected"))
+    DiskName::parse(present(field, text)?).ok_or_else(|| WireError::wrong(field, text, "expected sda or sdb"))
 }
 
 /// A text for people and scripts: bounded, without NUL.
@@ -230,12 +230,12 @@ mod tests {
         };
         check(
             ip("ip", "1.2.3").unwrap_err(),
-            "ip is wrong: \"1.2.3\": an IPv4 or IPv6 address is expected, for example 192.0.2.10",
+            "ip is not valid: \"1.2.3\": expected an IPv4 or IPv6 address, for example 192.0.2.10",
         );
         check(disk("disk", "").unwrap_err(), "disk is missing");
         check(
             node("primary", "a\0b").unwrap_err(),
-            "primary is wrong: node name \"a\\0b\" is not valid: only letters, digits, hyphens, underscores and dots are allowed",
+            "primary is not valid: node name \"a\\0b\" is not valid: only letters, digits, hyphens, underscores and dots are allowed",
         );
         let long = tonic::Status::from(uuid("disk_uuid", &"x".repeat(100_000)).unwrap_err());
         assert!(long.message().len() < 150, "{}", long.message());

@@ -1,4 +1,4 @@
-//! Groups of nodes, networks and tags as queries show them.
+//! Converts node groups, networks and tags for query responses.
 
 use muster_core::{
     groups::Group,

@@ -1,4 +1,4 @@
-//! Recorded cases of hook directories between wire and core.
+//! Converts recorded hook cases between protobuf and core types.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::v1;
 
-/// What is wrong with a case from the wire.
+/// An invalid hook case in a protobuf message.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CaseError {

@@ -1,4 +1,4 @@
-//! What differs in single directories of hooks, between wire and core.
+//! Converts per-directory hook policies between protobuf and core types.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! What hook scripts did, on its way to clients; and which of it is asked for.
+//! Converts hook history rows for clients, and parses their filters.
 
 use muster_core::{
     history::{HistoryFilter, HookRun, PatternError, ScriptPattern},
@@ -36,7 +36,7 @@ impl From<Class> for v1::ScriptClass {
     }
 }
 
-/// Why a filter can't be read.
+/// An invalid history filter.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FilterError {

@@ -1,12 +1,12 @@
-//! Hook results and hook parameters between wire and core.
+//! Converts hook results and hook parameters between protobuf and core types.
 //!
-//! What core knows always has a form on the wire (`From`); what comes from the wire is checked here, once (`TryFrom`).
+//! Every core value has a protobuf form (`From`). Incoming messages are validated here, once (`TryFrom`).
 
 use muster_core::hooks as core;
 
 use crate::v1;
 
-/// What is wrong with a hook message from the wire.
+/// An invalid hook message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HookWireError {
@@ -17,7 +17,7 @@ pub enum HookWireError {
     #[error("{field} has the unknown value {value}")]
     Unknown { field: &'static str, value: i64 },
     /// A setting that one directory cannot have.
-    #[error("master_required, timeout_max_ms, version and directories cannot be set for one directory")]
+    #[error("master_required, timeout_max_ms, version and directories cannot be set per directory")]
     ClusterWide,
     /// A number outside its range.
     #[error("{field} is {value}, which is not between {low} and {high}")]

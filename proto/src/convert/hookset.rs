@@ -1,12 +1,12 @@
-//! Hook sets between wire and core.
+//! Converts hook sets between protobuf and core types.
 
 use muster_core::hooks::{Digest, SetEntry};
 
 use crate::v1;
 
-/// What is wrong with an entry from the wire.
+/// An invalid hook set entry in a protobuf message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the entry {path:?} of a hook set can't be read")]
+#[error("cannot read hook set entry {path:?}")]
 pub struct SetEntryWireError {
     path: String,
     #[source]

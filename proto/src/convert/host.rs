@@ -1,4 +1,4 @@
-//! Node facts between wire and core: whatever a node sends is within the bounds afterwards.
+//! Converts node facts between protobuf and core types. The result is within bounds, whatever the node sent.
 
 use muster_core::facts::{HostDisk, NodeFacts};
 

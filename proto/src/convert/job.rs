@@ -1,4 +1,4 @@
-//! Jobs as clients see them: status, log, the matrix of nodes and scripts, the reasons of a denial.
+//! Converts jobs for clients: status, log, the matrix of nodes and scripts, and the reasons for a denial.
 
 use muster_core::{
     engine::{
@@ -161,19 +161,22 @@ fn waiting_for(job: &Job, reason: Option<&WaitReason>) -> String {
     }
     match reason {
         Some(WaitReason::Lock(LockWait { lock, by, held: true })) => {
-            format!("job {by}, which holds the lock on {} (gnt-job cancel --kill {by} ends it)", locked(lock))
+            format!(
+                "job {by}, which holds the lock on {} (gnt-job cancel --kill {by} kills it)",
+                locked(lock)
+            )
         }
         Some(WaitReason::Lock(LockWait { lock, by, held: false })) => {
-            format!("job {by}, which came first and waits for the lock on {}", locked(lock))
+            format!("job {by}, which is ahead in the queue for the lock on {}", locked(lock))
         }
         Some(WaitReason::Job(dependency)) => {
-            format!("job {} to end as {}", dependency.job, dependency.wanted())
+            format!("job {} to finish with status {}", dependency.job, dependency.wanted())
         }
         Some(WaitReason::Paused) => "the queue to be resumed (gnt-cluster queue resume)".to_owned(),
         Some(WaitReason::Node(node)) => {
-            format!("one of {RUNNING_ON_NODE_MAX} running jobs on instances of {node} to end")
+            format!("one of {RUNNING_ON_NODE_MAX} running jobs on instances of {node} to finish")
         }
-        Some(WaitReason::Hooks(_)) | None => format!("one of {RUNNING_MAX} running jobs to end"),
+        Some(WaitReason::Hooks(_)) | None => format!("one of {RUNNING_MAX} running jobs to finish"),
     }
 }
 
@@ -212,7 +215,7 @@ fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> S
         }
         Some(Stage::PostHooks) => format!("post hooks{on}"),
         Some(Stage::Undo { .. }) => call("undo: "),
-        None if job.is_ending() && !job.over() => format!("hooks at its end{on}"),
+        None if job.is_ending() && !job.over() => format!("end hooks{on}"),
         Some(Stage::Blocked { .. }) | None => String::new(),
     }
 }
@@ -409,7 +412,7 @@ mod tests {
             show(2).waiting_for,
             "job 1, which holds the lock on instance db1 (gnt-job cancel --kill 1 ends it)"
         );
-        assert_eq!(show(3).waiting_for, "job 2, which came first and waits for the lock on instance db1");
+        assert_eq!(show(3).waiting_for, "job 2, which is ahead in the queue for the lock on instance db1");
         assert_eq!(
             (show(1).summary, show(1).title),
             ("INSTANCE_START(db1)".to_owned(), "start of db1".to_owned())

@@ -1,6 +1,7 @@
-//! Messages whose fields are those of a type of `core`, by the same names: both directions come from one line in a table.
+//! Table-driven conversion of messages whose fields have the same names as those of a `core` type. One line in a table
+//! generates both directions.
 //!
-//! A field is read once. What is wrong with it names the field, its value and what would be right.
+//! Each field is parsed once. An error names the field, its value and what was expected.
 
 use std::{
     collections::BTreeSet,
@@ -84,11 +85,11 @@ texts! {
     Subnet6: |field, text| range(field, Subnet6::parse(fields::present(field, text)?)), Into::into;
     MacPrefix: |field, text| range(field, MacPrefix::parse(fields::present(field, text)?)), Into::into;
     Tag: |field, text| Tag::parse(text).map_err(|source| WireError::Tag { field, source }), Into::into;
-    AllocPolicy: |field, text| word(field, text, AllocPolicy::parse, "preferred, last_resort or unallocable is expected"),
+    AllocPolicy: |field, text| word(field, text, AllocPolicy::parse, "expected preferred, last_resort or unallocable"),
         |policy| policy.as_str().to_owned();
-    RebootKind: |field, text| word(field, text, RebootKind::parse, "soft, hard or full is expected"),
+    RebootKind: |field, text| word(field, text, RebootKind::parse, "expected soft, hard or full"),
         |kind| kind.as_str().to_owned();
-    EvacuationScope: |field, text| word(field, text, EvacuationScope::parse, "all, primaries or secondaries is expected"),
+    EvacuationScope: |field, text| word(field, text, EvacuationScope::parse, "expected all, primaries or secondaries"),
         |which| which.as_str().to_owned();
     IpChange: ip_change, |change| match change {
         IpChange::Set(ip) => ip.to_string(),
@@ -120,14 +121,14 @@ fn range<T>(
 fn ipv4(field: &'static str, text: &str) -> Result<Ipv4Addr, WireError> {
     match fields::ip(field, text)? {
         IpAddr::V4(ip) => Ok(ip),
-        IpAddr::V6(_) => Err(WireError::wrong(field, text, "an IPv4 address is expected")),
+        IpAddr::V6(_) => Err(WireError::wrong(field, text, "expected an IPv4 address")),
     }
 }
 
 fn ipv6(field: &'static str, text: &str) -> Result<Ipv6Addr, WireError> {
     match fields::ip(field, text)? {
         IpAddr::V6(ip) => Ok(ip),
-        IpAddr::V4(_) => Err(WireError::wrong(field, text, "an IPv6 address is expected")),
+        IpAddr::V4(_) => Err(WireError::wrong(field, text, "expected an IPv6 address")),
     }
 }
 
@@ -170,7 +171,7 @@ impl<T: Field> Field for Option<T> {
 /// Each item, if there are not too many.
 fn items<T: Field, C: FromIterator<T>>(field: &'static str, wire: Vec<T::Wire>) -> Result<C, WireError> {
     if wire.len() > ITEMS_MAX {
-        return Err(WireError::wrong(field, &format!("{} items", wire.len()), "at most 4096 are expected"));
+        return Err(WireError::wrong(field, &format!("{} items", wire.len()), "expected at most 4096"));
     }
     wire.into_iter().map(|item| T::read(field, item)).collect()
 }
@@ -223,13 +224,15 @@ pub fn tag_object(wire: &v1::TagObject) -> Result<TagObject, WireError> {
     let field = "object.name";
     Ok(match wire.kind.as_str() {
         "cluster" if wire.name.is_empty() => TagObject::Cluster,
-        "cluster" => return Err(WireError::wrong(field, &wire.name, "the cluster has no name here")),
+        "cluster" => {
+            return Err(WireError::wrong(field, &wire.name, "the name must be empty for the cluster"));
+        }
         "node" => TagObject::Node(fields::node(field, &wire.name)?),
         "instance" => TagObject::Instance(fields::instance(field, &wire.name)?),
         "group" => TagObject::Group(fields::group(field, &wire.name)?),
         "network" => TagObject::Network(fields::network(field, &wire.name)?),
         other => {
-            let right = "cluster, node, instance, group or network is expected";
+            let right = "expected cluster, node, instance, group or network";
             return Err(WireError::wrong("object.kind", other, right));
         }
     })

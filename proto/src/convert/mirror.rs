@@ -1,4 +1,4 @@
-//! Calls about mirrors and migrations between wire and core.
+//! Converts mirror and migration calls between protobuf and core types.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ fn disks(wire: &[String]) -> Result<Vec<Uuid>, WireError> {
 fn port(wire: u32) -> Result<Option<u16>, WireError> {
     let port = u16::try_from(wire);
     let port = port.map_err(|_| {
-        WireError::wrong("port", &wire.to_string(), "a TCP port from 1 to 65535, or 0 for none is expected")
+        WireError::wrong("port", &wire.to_string(), "expected a TCP port from 1 to 65535, or 0 for none")
     })?;
     Ok(Some(port).filter(|port| *port != 0))
 }
@@ -48,11 +48,9 @@ pub fn mirror_status(field: &'static str, wire: i32) -> Result<MirrorStatus, Wir
         Ok(v1::MirrorStatus::Syncing) => Ok(MirrorStatus::Syncing),
         Ok(v1::MirrorStatus::Ready) => Ok(MirrorStatus::Ready),
         Ok(v1::MirrorStatus::Broken) => Ok(MirrorStatus::Broken),
-        Ok(v1::MirrorStatus::Unspecified) | Err(_) => Err(WireError::wrong(
-            field,
-            &wire.to_string(),
-            "1 (syncing), 2 (ready) or 3 (broken) is expected",
-        )),
+        Ok(v1::MirrorStatus::Unspecified) | Err(_) => {
+            Err(WireError::wrong(field, &wire.to_string(), "expected 1 (syncing), 2 (ready) or 3 (broken)"))
+        }
     }
 }
 
@@ -100,7 +98,7 @@ fn sync_from_wire(wire: i32) -> Result<Sync, WireError> {
         Ok(v1::MirrorSync::Unproven) => Ok(Sync::Unproven),
         Ok(v1::MirrorSync::Full) => Ok(Sync::Full),
         Ok(v1::MirrorSync::Unspecified) | Err(_) => {
-            Err(WireError::wrong("sync", &wire.to_string(), "1 (same), 2 (unproven) or 3 (full) is expected"))
+            Err(WireError::wrong("sync", &wire.to_string(), "expected 1 (same), 2 (unproven) or 3 (full)"))
         }
     }
 }

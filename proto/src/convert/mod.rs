@@ -1,4 +1,4 @@
-//! Conversions between wire and core.
+//! Conversions between protobuf messages and core types.
 
 pub mod calls;
 pub mod fields;

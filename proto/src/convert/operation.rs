@@ -1,4 +1,4 @@
-//! Operations between wire and core: what a client asks for is parsed here, once.
+//! Converts operations between protobuf and core types. A client's request is parsed here, once.
 
 mod by_hand;
 
@@ -45,14 +45,14 @@ pub struct Submit {
 /// Names the field, its value and what would be right.
 pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireError> {
     let operation = wire.operation.ok_or(WireError::Missing { field: "operation" })?;
-    let reason_right = "at most 1024 bytes without NUL are expected";
-    let request_right = "at most 128 bytes without NUL are expected";
+    let reason_right = "expected at most 1024 bytes without NUL";
+    let request_right = "expected at most 128 bytes without NUL";
     let op = operation_from_wire(operation, local)?;
     // A real job would overwrite the disks of a running guest.
     if !wire.dry_run
         && matches!(op, Op::InstanceReinstall(ops::InstanceReinstall { after_shutdown: true, .. }))
     {
-        return Err(WireError::wrong("after_shutdown", "true", "it is for dry runs only"));
+        return Err(WireError::wrong("after_shutdown", "true", "it is allowed only in a dry run"));
     }
     Ok(Submit {
         op,
@@ -61,7 +61,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
         request_id: fields::text("request_id", wire.request_id, REQUEST_ID_BYTES_MAX, request_right)?,
         depends: depends(wire.depends)?,
         priority: Priority::try_from(i64::from(wire.priority)).map_err(|_| {
-            WireError::wrong("priority", &wire.priority.to_string(), "-20 (first) to 19 (last) is expected")
+            WireError::wrong("priority", &wire.priority.to_string(), "expected -20 (first) to 19 (last)")
         })?,
         parent: Some(wire.parent_job).filter(|parent| *parent != 0),
         will_wait: wire.will_wait,
@@ -70,7 +70,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
 
 fn depends(wire: Vec<v1::Dependency>) -> Result<Vec<Dependency>, WireError> {
     if wire.len() > DEPENDS_MAX {
-        let right = "at most 100 jobs are expected";
+        let right = "expected at most 100 jobs";
         return Err(WireError::wrong("depends", &format!("{} jobs", wire.len()), right));
     }
     wire.into_iter().map(dependency).collect()
@@ -84,7 +84,7 @@ fn dependency(wire: v1::Dependency) -> Result<Dependency, WireError> {
             Ok(v1::JobEnding::Error) => Ending::Error,
             Ok(v1::JobEnding::Canceled) => Ending::Canceled,
             Ok(v1::JobEnding::Unspecified) | Err(_) => {
-                let right = "success, error or canceled is expected";
+                let right = "expected success, error or canceled";
                 return Err(WireError::wrong("depends.endings", &number.to_string(), right));
             }
         });

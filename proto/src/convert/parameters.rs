@@ -1,4 +1,4 @@
-//! What an operation was asked to do beyond its title, in words: `memory 512M, vcpus 2`.
+//! Formats the parameters of an operation that its title does not show: `memory 512M, vcpus 2`.
 
 use muster_core::{
     ops::Op,

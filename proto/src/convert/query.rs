@@ -1,5 +1,5 @@
-//! The configuration as queries and node daemons see it. What only the master's memory holds (states, ages, epochs) is
-//! left empty here and filled in there.
+//! Converts the configuration for queries and node daemons. Fields that exist only in the master's memory (states, ages,
+//! epochs) are left empty for the master to fill in.
 
 use muster_core::model::{Client, Cluster, Disk, Export, Instance, Node};
 

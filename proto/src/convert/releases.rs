@@ -1,4 +1,4 @@
-//! The releases that a host's daemons run, as its node reports them.
+//! Converts the release versions of a host's daemons, as its node reports them.
 
 use crate::v1::NodeState;
 

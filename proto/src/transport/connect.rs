@@ -1,8 +1,9 @@
-//! Connections to a daemon, by TLS or by its unix socket.
+//! Client connections to a daemon, over TLS or its unix socket.
 //!
-//! A connection counts as made when the server's HTTP/2 settings are there. So one limit covers TCP, TLS and
-//! HTTP/2, a stopped daemon (for which the kernel goes on accepting) is found, and a refused certificate is a failed
-//! connection with a reason: under TLS 1.3 the refusal comes after the client's side of the handshake is done.
+//! A connection counts as established when the server's HTTP/2 settings arrive. As a result, one timeout covers TCP, TLS
+//! and HTTP/2, and a stopped daemon is detected even though the kernel still accepts connections for it. A rejected
+//! certificate also fails the connection with a reason, although TLS 1.3 sends the rejection after the client has finished
+//! its side of the handshake.
 use std::{
     future::Future,
     io,
@@ -54,7 +55,7 @@ const FRAME_HEAD_BYTES: usize = 9;
 /// The type of an HTTP/2 settings frame.
 const FRAME_SETTINGS: u8 = 4;
 
-/// What a connection being made waits for.
+/// A stage of establishing a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// The system's connection.
@@ -68,14 +69,14 @@ pub enum Stage {
 impl std::fmt::Display for Stage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Connect => "connecting",
+            Self::Connect => "connection setup",
             Self::Tls => "the TLS handshake",
-            Self::Http2 => "the server's HTTP/2 settings",
+            Self::Http2 => "the HTTP/2 handshake",
         })
     }
 }
 
-/// Why a connection could not be made.
+/// A failed connection attempt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{target}: {cause}")]
 pub struct DialError {
@@ -85,7 +86,7 @@ pub struct DialError {
     pub cause: DialCause,
 }
 
-/// What went wrong while a connection was being made.
+/// The cause of a failed connection attempt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DialCause {
@@ -93,19 +94,19 @@ pub enum DialCause {
     #[error("connection refused")]
     Refused,
     /// The network has no way there.
-    #[error("no route to this address")]
+    #[error("no route to host")]
     NoRoute,
     /// There is no such socket file.
-    #[error("there is no such socket")]
+    #[error("the socket does not exist")]
     NoSocket,
     /// The socket's mode keeps this user out.
-    #[error("this user may not open the socket")]
+    #[error("this user has no permission to open the socket")]
     NotPermitted,
     /// The socket's path is too long.
     #[error(transparent)]
     Path(#[from] SocketPathTooLong),
     /// [`CONNECT_LIMIT`] has passed.
-    #[error("no answer within {} s, at {stage}", CONNECT_LIMIT.as_secs())]
+    #[error("no response within {} s during {stage}", CONNECT_LIMIT.as_secs())]
     Limit {
         /// What was being waited for.
         stage: Stage,
@@ -119,16 +120,16 @@ pub enum DialCause {
         is_client_refused: bool,
     },
     /// The other side ended the connection.
-    #[error("the other side closed the connection at {stage}")]
+    #[error("the peer closed the connection during {stage}")]
     Closed {
         /// What was being waited for.
         stage: Stage,
     },
     /// The other side doesn't speak HTTP/2.
-    #[error("the other side does not speak HTTP/2")]
+    #[error("the peer does not support HTTP/2")]
     NotHttp2,
     /// The connection was made only once, and is gone.
-    #[error("the connection is lost")]
+    #[error("the connection was lost")]
     Lost,
     /// Anything else.
     #[error("{stage} failed: {reason}")]
@@ -192,12 +193,12 @@ pub(super) fn endpoint() -> Endpoint {
         .keep_alive_while_idle(false)
 }
 
-/// Why a probe failed.
+/// A failed probe.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PingError {
     /// No answer in time.
-    #[error("no answer to a probe within {} s", PROBE_LIMIT.as_secs())]
+    #[error("no response to a probe within {} s", PROBE_LIMIT.as_secs())]
     Limit,
     /// The call failed.
     #[error("{}", describe(.0))]
@@ -235,7 +236,7 @@ impl std::fmt::Display for Target {
     }
 }
 
-/// Makes a channel's connections: the first, and another one whenever the last is lost.
+/// The connector of a channel, which connects initially and again whenever the connection is lost.
 #[derive(Clone)]
 pub(super) struct Dialer {
     target: Target,

@@ -1,9 +1,9 @@
-//! Certificates of the role *data*: by them the QEMU processes of two nodes know each other when they copy disks and memory.
+//! Certificates with the role *data*, with which the QEMU processes of two nodes authenticate each other when they copy
+//! disks and memory.
 //!
-//! Such a certificate names its node as QEMU and the library below it want it: in the common name, by which the serving
-//! side says who may come, and in DNS name and addresses, by which the calling side knows whom it has reached. It has none
-//! of the identities of [`Identity`](super::Identity), so that no service of ours ever takes it: a server refuses the
-//! handshake, and so does a client.
+//! Such a certificate names its node as QEMU and its TLS library require: in the common name, which the server uses to
+//! authorize clients, and in the DNS name and addresses, which the client uses to verify the server. It has no
+//! [`Identity`](super::Identity), so no Muster service accepts it: both servers and clients reject the handshake.
 use std::net::IpAddr;
 
 use muster_core::names::NodeName;

@@ -1,4 +1,4 @@
-//! Puts failed calls into words, and tells those that were answered from those that were not.
+//! Describes failed calls, and distinguishes those that got a response from those that did not.
 use std::error::Error;
 
 use tonic::Status;
@@ -53,13 +53,13 @@ pub fn describe(error: &(dyn Error + 'static)) -> String {
 /// The HTTP/2 library gives the causes of a lost connection as text only.
 fn lost_reason(text: &str) -> Option<String> {
     if text.contains("close_notify") || text.contains("connection closed") {
-        return Some("closed by the other side".to_owned());
+        return Some("closed by the peer".to_owned());
     }
     if text.contains("onnection reset") {
-        return Some("reset by the other side".to_owned());
+        return Some("reset by the peer".to_owned());
     }
     if text.contains("keep-alive timed out") || text.contains("roken pipe") {
-        return Some(format!("no answer to a ping within {} s, or closed", PING_LIMIT.as_secs()));
+        return Some(format!("closed, or no response to a ping within {} s", PING_LIMIT.as_secs()));
     }
     None
 }
@@ -88,6 +88,6 @@ mod tests {
         assert_eq!(describe(&Outer(Status::aborted("it is busy"))), "could not ask the node: it is busy");
         let status = Status::from_error(Box::new(std::io::Error::other("Connection reset by peer")));
         assert!(unanswered(&status));
-        assert_eq!(describe(&Outer(status)), "the connection was lost: reset by the other side");
+        assert_eq!(describe(&Outer(status)), "the connection was lost: reset by the peer");
     }
 }

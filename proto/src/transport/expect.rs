@@ -1,4 +1,4 @@
-//! What a client expects of the server it dials: who it must be, by certificate; the address plays no part.
+//! A client's verification of the server's identity. Only the certificate counts, not the address.
 use std::{
     collections::BTreeSet,
     sync::{Arc, RwLock},
@@ -46,7 +46,7 @@ impl Pins {
     }
 }
 
-/// Who the server must be.
+/// The identity that the server must have.
 #[derive(Debug, Clone)]
 pub enum ExpectedPeer {
     /// This node, with one of these certificates, whoever signed it and whenever.
@@ -82,9 +82,9 @@ enum Unexpected {
     NotMaster { cluster: Uuid, found: Identity },
     #[error("the server is {found}, not a master")]
     NotAnyMaster { found: Identity },
-    #[error("another master daemon answers than the one with the key {key}")]
+    #[error("the server is not the master daemon with the key {key}")]
     Key { key: Fingerprint },
-    #[error("the certificate {fingerprint} of node {node} is not, or no longer, accepted")]
+    #[error("the certificate {fingerprint} of node {node} is not accepted, or is no longer accepted")]
     Fingerprint { node: Uuid, fingerprint: Fingerprint },
     #[error("the server's CA is not the one that the token names (digest {digest})")]
     CaDigest { digest: Fingerprint },
@@ -92,7 +92,7 @@ enum Unexpected {
     Identity(IdentityError),
 }
 
-/// How a client presents itself and whom it expects. Read anew for each connection.
+/// A client's TLS credentials and the server that it expects. Read anew for each connection.
 #[derive(Debug, Clone)]
 pub struct ClientTls {
     own: Option<TlsState>,

@@ -1,4 +1,4 @@
-//! A stream that tells whether anything was ever read from it: a kernel accepts connections for a process that is frozen.
+//! A stream that records whether any data has been read from it. The kernel accepts connections even for a frozen process.
 use std::{
     io,
     pin::Pin,
@@ -11,7 +11,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Whether the other side has said anything yet. Clones tell the same.
+/// A flag that is set once the peer has sent any data. Clones tell the same.
 #[derive(Debug, Clone, Default)]
 pub struct FirstByte(Arc<AtomicBool>);
 
@@ -27,7 +27,7 @@ impl FirstByte {
     }
 }
 
-/// The stream.
+/// A stream that sets a [`FirstByte`] flag.
 pub(super) struct FirstByteStream<T> {
     inner: T,
     heard: FirstByte,

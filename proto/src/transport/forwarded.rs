@@ -1,4 +1,5 @@
-//! For whom a request is made: a master candidate passes it on for somebody on its host, a gateway for who has logged in.
+//! Requests made on behalf of another user: by a master candidate for a user on its host, or by a gateway for a logged-in
+//! user.
 use std::fmt;
 
 use http::HeaderValue;
@@ -9,7 +10,7 @@ use super::roles::{ClientRole, Role};
 /// The metadata that says for whom; only that of another candidate or a gateway counts.
 pub const FORWARDED: &str = "muster-forwarded";
 
-/// For whom a request is passed on.
+/// The user on whose behalf a request is forwarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Forwarded {
     /// What that user may do on that host.
@@ -20,7 +21,7 @@ pub struct Forwarded {
     pub node: String,
 }
 
-/// A program that asks for people who have logged in to it.
+/// A program that makes requests on behalf of its logged-in users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gateway {
     /// A user of this host.

@@ -1,5 +1,6 @@
-//! The gate before all services: finds out who calls, whether that caller is still accepted and may call this
-//! method. It asks at every request, so that a withdrawn certificate is out at once, open connections included.
+//! Authentication and authorization for all services: identifies the caller, and checks that it is still accepted and may
+//! call the method. The check runs on every request, so revoking a certificate takes effect immediately, even on open
+//! connections.
 use std::{
     future::{Ready, ready},
     net::{IpAddr, SocketAddr},
@@ -23,7 +24,8 @@ use super::{
     usage::{self, answer},
 };
 
-/// What a caller has shown. It holds the key; nothing else is known of it, and anybody can sign what it says.
+/// The certificate that a caller presented. It holds the key; nothing else is known of it, and anybody can sign what it
+/// says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     /// Whom it claims to stand for.
@@ -53,7 +55,7 @@ impl Certificate {
     }
 }
 
-/// Why a certificate is refused, as its holder is told.
+/// The reason for rejecting a certificate, as reported to its holder.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{}", .0.message())]
 pub struct NotAdmitted(Box<Status>);
@@ -75,7 +77,7 @@ impl From<Status> for NotAdmitted {
 
 impl From<&str> for NotAdmitted {
     fn from(reason: &str) -> Self {
-        Status::unauthenticated(format!("this certificate is refused: {reason}")).into()
+        Status::unauthenticated(format!("this certificate was rejected: {reason}")).into()
     }
 }
 
@@ -85,7 +87,8 @@ impl From<String> for NotAdmitted {
     }
 }
 
-/// Says which certificates are accepted now: by their fingerprint or that of their key, whoever has signed them.
+/// The policy that decides which certificates are currently accepted, by certificate or key fingerprint and regardless of
+/// the signer.
 ///
 /// Asked for each request, so it must answer from memory.
 pub trait Admission: Send + Sync + 'static {
@@ -101,12 +104,12 @@ pub trait Admission: Send + Sync + 'static {
 pub(crate) fn admit(admission: &dyn Admission, certificate: &Certificate) -> Result<Role, NotAdmitted> {
     let is_client = matches!(certificate.identity.kind, IdentityKind::Client { .. });
     if is_client && OffsetDateTime::now_utc() > certificate.not_after {
-        return Err("it is expired".into());
+        return Err("it has expired".into());
     }
     admission.admit(certificate)
 }
 
-/// Who calls: handlers find it in the request's extensions.
+/// The authenticated caller, which handlers find in the request's extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Peer {
     /// A caller with an accepted certificate.
@@ -223,7 +226,7 @@ impl std::fmt::Display for Peer {
     }
 }
 
-/// What is known of a caller when its connection is made.
+/// The information about a caller that is available when it connects.
 #[derive(Debug, Clone)]
 pub(crate) enum Caller {
     Certificate { certificate: Certificate, address: SocketAddr },
@@ -231,7 +234,7 @@ pub(crate) enum Caller {
     Unix { uid: u32, gid: u32, pid: Option<i32>, role: Role, is_gateway: bool },
 }
 
-/// Puts a [`Gate`] before a service.
+/// A layer that wraps a service in a [`Gate`].
 #[derive(Clone)]
 pub(crate) struct GateLayer {
     admission: Arc<dyn Admission>,
@@ -251,7 +254,7 @@ impl<S> Layer<S> for GateLayer {
     }
 }
 
-/// Lets through what the roles table allows.
+/// Middleware that passes only the requests that the roles table allows.
 #[derive(Clone)]
 pub(crate) struct Gate<S> {
     inner: S,
@@ -332,7 +335,7 @@ fn check(
     if needed.contains(role) {
         return Ok(peer);
     }
-    let needs = format!("{} needs the role {needed}", purpose(path).unwrap_or("this"));
+    let needs = format!("{} requires the role {needed}", purpose(path).unwrap_or("this"));
     Err(match peer {
         Peer::TlsAnonymous { .. } => {
             Status::unauthenticated(format!("{needs}, and the caller has no certificate"))
@@ -351,7 +354,9 @@ fn check(
 /// For whom a caller asks that says so: a master candidate, or a gateway.
 fn asking_for(peer: Peer, caller: &Caller, forwarded: &HeaderValue) -> Result<Peer, Status> {
     let Some(Forwarded { role, user, node }) = Forwarded::read(forwarded) else {
-        return Err(Status::invalid_argument(format!("{FORWARDED} does not say for whom this is asked")));
+        return Err(Status::invalid_argument(format!(
+            "{FORWARDED} does not identify the user on whose behalf the request is made"
+        )));
     };
     let (gateway, own, connection) = match (peer, caller) {
         (Peer::Tls { role: Role::Master, connection, .. }, _) => {
@@ -371,12 +376,13 @@ fn asking_for(peer: Peer, caller: &Caller, forwarded: &HeaderValue) -> Result<Pe
         ) => (Gateway::Client(client), role, connection),
         // By itself it might do more than the one it asks for may.
         (Peer::Tls { .. }, _) => {
-            let refused = "this certificate may not ask for others: it was signed without --gateway";
+            let refused = "this certificate may not act on behalf of others: it was signed without --gateway";
             return Err(Status::permission_denied(refused));
         }
         (peer, _) => {
             return Err(Status::permission_denied(format!(
-                "{peer} may not ask for others: that takes a member of the group muster-gateway, on the master's socket"
+                "{peer} may not act on behalf of others: that requires membership in the group muster-gateway \
+                 and a connection to the master's socket"
             )));
         }
     };
@@ -386,23 +392,23 @@ fn asking_for(peer: Peer, caller: &Caller, forwarded: &HeaderValue) -> Result<Pe
 /// What people ask for by the methods that not every client may call.
 fn purpose(path: &str) -> Option<&'static str> {
     Some(match path.strip_prefix("/muster.v1.")? {
-        "TokenService/CreateToken" => "making a token",
-        "TokenService/ListPending" => "listing the hosts that ask to join",
-        "TokenService/RejectPending" => "rejecting a host that asks to join",
+        "TokenService/CreateToken" => "creating a token",
+        "TokenService/ListPending" => "listing join requests",
+        "TokenService/RejectPending" => "rejecting a join request",
         "OperationService/Submit" => "submitting an operation",
         "JobService/CancelJob" => "canceling a job",
         "JobService/ArchiveJobs" => "archiving jobs",
         "JobService/SetQueue" => "changing the job queue",
         "QueryService/InstanceConsole" => "opening an instance's console",
-        "BackupService/Backup" => "saving the cluster's configuration",
-        "BackupService/ExportKeys" => "saving the cluster's keys",
+        "BackupService/Backup" => "backing up the cluster's configuration",
+        "BackupService/ExportKeys" => "exporting the cluster's keys",
         "CommandService/RunCommand" => "running a command on nodes",
         "CommandService/CopyFile" => "copying a file to nodes",
         "MasterService/TakeOver" => "making another host the master",
         "HookSetService/SyncHookSet" => "syncing the hook set",
-        "HookRunsService/RunAgain" => "running hooks again",
-        "HookRunsService/ListHookCases" => "listing what hooks were given",
-        "HookRunsService/Rehearse" => "trying hooks on nodes",
+        "HookRunsService/RunAgain" => "rerunning hooks",
+        "HookRunsService/ListHookCases" => "listing recorded hook environments",
+        "HookRunsService/Rehearse" => "rehearsing hooks on nodes",
         _ => return None,
     })
 }
@@ -420,7 +426,7 @@ fn admitted(caller: &Caller, connection: &Connection, admission: &dyn Admission)
         },
         Caller::Anonymous { address } => Ok(Peer::TlsAnonymous { address }),
         Caller::Unix { uid, role: Role::None, .. } => Err(Status::permission_denied(format!(
-            "user {uid} has no role on this socket (root, the daemon's own user, and on the master's socket \
+            "user {uid} has no role on this socket (only root, the daemon's user and, on the master's socket, \
              members of muster-operator and muster-reader have one)"
         ))),
         Caller::Unix { uid, gid, pid, role, is_gateway: _ } => {
@@ -487,7 +493,7 @@ mod tests {
         // Also while its connection is open.
         let status = check(&caller(client, earlier), health, None, &Everybody).unwrap_err();
         assert_eq!(status.code(), Code::Unauthenticated);
-        assert!(status.message().ends_with("is refused: it is expired"), "{}", status.message());
+        assert!(status.message().ends_with("was rejected: it has expired"), "{}", status.message());
     }
 
     #[test]
@@ -500,11 +506,11 @@ mod tests {
             }
             let purpose = purpose(path).unwrap_or_else(|| panic!("{path} has no words"));
             let status = check(&caller, path, None, &Everybody).unwrap_err();
-            let text = format!("{purpose} needs the role {roles}; this certificate has reader");
+            let text = format!("{purpose} requires the role {roles}; this certificate has reader");
             assert_eq!((status.code(), status.message()), (Code::PermissionDenied, text.as_str()));
         }
         let refused = check(&caller, "/muster.v1.JobService/GetJob", None, &Nobody).unwrap_err();
-        assert_eq!(refused.message(), "this certificate is refused: nobody is admitted");
+        assert_eq!(refused.message(), "this certificate was rejected: nobody is admitted");
     }
 
     #[test]
@@ -521,7 +527,7 @@ mod tests {
 
         let status =
             check(&user(Role::Reader), "/muster.v1.OperationService/Submit", None, &Nobody).unwrap_err();
-        let text = "submitting an operation needs the role operator; user 1000 of this host has reader";
+        let text = "submitting an operation requires the role operator; user 1000 of this host has reader";
         assert_eq!((status.code(), status.message()), (Code::PermissionDenied, text));
         let peer = check(&user(Role::Reader), "/muster.v1.JobService/GetJob", None, &Nobody).unwrap();
         assert_eq!(peer, Peer::Unix { uid: 1000, gid: 100, pid: Some(2), role: Role::Reader, connection });

@@ -1,4 +1,4 @@
-//! Slows down an address that connects in a loop: each TLS handshake takes half a millisecond of a processor.
+//! Rate-limits an address that reconnects in a loop. Each TLS handshake takes half a millisecond of CPU time.
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use muster_host::{Pace, lock};

@@ -1,7 +1,8 @@
-//! Who a certificate stands for: one URI in its subject alternative names, never an address or a host's name.
+//! The identity in a certificate: one URI in its subject alternative names, never an address or a host name.
 //!
-//! `muster:<cluster>/node/<node>`, `muster:<cluster>/master/<node>`, `muster:<cluster>/client/<client>/<role>`, and the last one
-//! with `/gateway` behind it. A master of release 5759b74 has `/<epoch>` behind its node.
+//! The forms are `muster:<cluster>/node/<node>`, `muster:<cluster>/master/<node>` and
+//! `muster:<cluster>/client/<client>/<role>`, the last optionally followed by `/gateway`. A master of release 5759b74 has
+//! `/<epoch>` after its node.
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ use super::roles::{ClientRole, Role};
 /// it is: that is for the URI.
 pub const MASTER_DNS_NAME: &str = "muster-master";
 
-/// What a certificate says about its holder.
+/// The identity of a certificate's holder.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     /// The cluster whose CA signed it.
@@ -48,18 +49,18 @@ pub enum IdentityKind {
     },
 }
 
-/// Why a certificate names nobody in a cluster.
+/// The reason why a certificate has no valid cluster identity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentityError {
     /// The text is not in one of the three forms.
-    #[error("{0:?} is not the identity of a cluster's member")]
+    #[error("{0:?} is not the identity of a cluster member")]
     Malformed(String),
     /// The certificate can't be parsed.
-    #[error("the certificate is not well-formed")]
+    #[error("the certificate is malformed")]
     Certificate,
     /// The certificate has none or several subject alternative names.
-    #[error("the certificate has {0} subject alternative names, not the one that a cluster's CA puts in")]
+    #[error("the certificate has {0} subject alternative names, but a cluster's CA issues exactly one")]
     NotOneName(usize),
     /// The only subject alternative name is no URI.
     #[error("the certificate's subject alternative name is not a URI")]
@@ -184,9 +185,9 @@ fn parse(text: &str) -> Option<Identity> {
 #[serde(into = "String", try_from = "String")]
 pub struct Fingerprint([u8; 32]);
 
-/// The text is not a fingerprint.
+/// An invalid fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a fingerprint is 64 lower-case hexadecimal digits")]
+#[error("a fingerprint must be 64 lower-case hexadecimal digits")]
 pub struct FingerprintError;
 
 impl Fingerprint {

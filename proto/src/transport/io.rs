@@ -1,5 +1,5 @@
-//! A server's connections: each can be closed from outside, by the certificate it was made with or by its age, and nobody has
-//! more than their share of them.
+//! Tracks a server's connections. Each can be closed from outside, by certificate or by age, and the number per caller is
+//! limited.
 use std::{
     collections::BTreeMap,
     io,
@@ -159,7 +159,7 @@ impl Drop for Registered {
     }
 }
 
-/// The connection that a request came by.
+/// The connection on which a request arrived.
 #[derive(Debug, Clone)]
 pub struct Connection {
     number: u64,
@@ -220,7 +220,9 @@ impl<T> ServerIo<T> {
         };
         let registered = connections.register(Holder::of(&caller, place.as_ref()), fingerprint, &closing);
         let Some(registered) = registered else {
-            log_refusal(|| tracing::warn!(?caller, "a connection is closed, since its caller has too many"));
+            log_refusal(|| {
+                tracing::warn!(?caller, "closing a connection because its caller has too many open")
+            });
             return None;
         };
         let closed = Box::pin(closing.clone().cancelled_owned());

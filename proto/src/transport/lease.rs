@@ -1,4 +1,4 @@
-//! How long a node daemon acts for a master that has fallen silent. Both sides go by it.
+//! The lease duration: how long a node daemon keeps acting for an unresponsive master. Both sides rely on it.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! Counts the items of a message's lists as its bytes arrive, before anything decodes it.
+//! Counts the items in a message's repeated fields as its bytes arrive, before it is decoded.
 //!
-//! A limit on bytes is no limit on memory: an empty item takes two bytes on the wire, and up to a few hundred once it is decoded.
+//! A byte limit does not limit memory: an empty item takes two bytes on the wire, but up to a few hundred once it is
+//! decoded.
 use tonic::Status;
 
 use super::schema::{Field, MessageType};
@@ -14,7 +15,7 @@ const HEAD_BYTES: u32 = 5;
 /// Messages within messages; the decoder takes no more either.
 const DEPTH_MAX: usize = 100;
 
-/// Follows the messages of one direction of a call.
+/// A counter of list items for the messages in one direction of a call.
 pub struct ListItems {
     method: String,
     type_of: fn(&str) -> Option<MessageType>,
@@ -110,8 +111,7 @@ impl ListItems {
                 self.items += usize::from(field.is_list);
                 self.most = self.most.max(self.items);
                 if self.items > LIST_ITEMS_MAX {
-                    let text =
-                        format!("a message has more than {LIST_ITEMS_MAX} list items, which is the limit");
+                    let text = format!("a message exceeds the limit of {LIST_ITEMS_MAX} list items");
                     return Err(Status::out_of_range(text));
                 }
                 self.content(number, field.message)

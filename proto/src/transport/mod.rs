@@ -1,15 +1,15 @@
-//! The transport below the services: certificates, TLS, who may call what, serving and connecting.
+//! The transport below the services: certificates, TLS, authorization, serving and connecting.
 //!
-//! - [`Ca`], [`new_key_and_csr`]: the cluster's CA; keys stay on the host that made them.
+//! - [`Ca`], [`new_key_and_csr`]: the cluster's CA; keys stay on the host that generated them.
 //! - [`Ca::sign_data`], [`check_data_certificate`]: certificates for QEMU processes, which no service here accepts.
-//! - [`Identity`], [`Fingerprint`]: whom a certificate stands for, and which one it is.
-//! - [`TlsState`], [`ClientTls`], [`ExpectedPeer`]: one side's certificate, and whom it expects at the other.
-//! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate finds the [`Peer`], asks the [`Admission`]
-//!   and looks into the table of [`METHODS`]. [`Connections`] closes those of a withdrawn certificate, or old ones. What one
-//!   caller can use has a limit: `places`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
-//! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is what they are told elsewhere.
+//! - [`Identity`], [`Fingerprint`]: a certificate's holder, and its digest.
+//! - [`TlsState`], [`ClientTls`], [`ExpectedPeer`]: one side's certificate, and the peer that it expects.
+//! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate identifies the [`Peer`], queries the [`Admission`]
+//!   and checks the table of [`METHODS`]. [`Connections`] closes old connections and those of a revoked certificate. Each
+//!   caller's resources are limited: `slots`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
+//! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is the response of a non-master.
 //!
-//! Nothing here decides whose certificate is accepted: that is what [`Admission`] and [`Pins`] are told.
+//! Nothing here decides which certificates are accepted: the caller supplies that through [`Admission`] and [`Pins`].
 
 mod connect;
 mod data;

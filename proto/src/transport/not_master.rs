@@ -1,4 +1,4 @@
-//! The answers of a master daemon that is not the master: in words for people, and as metadata for programs.
+//! Responses of a master daemon that is not the current master, with a message for users and metadata for programs.
 
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ pub const ELECTION_LIMIT: Duration = Duration::from_secs(15);
 pub fn no_master(since: Duration) -> Status {
     let refused = if since < ELECTION_LIMIT {
         Status::unavailable(
-            "there is no master at present: the master candidates elect one within seconds; if they don't, \
-             gnt-cluster master-failover says why",
+            "there is no master at present: the master candidates should elect one within seconds; if they do \
+             not, gnt-cluster master-failover shows why",
         )
     } else {
         Status::failed_precondition(format!(
-            "there has been no master for {} s: too few master candidates answer; gnt-cluster master-failover says why",
+            "there has been no master for {} s: too few master candidates respond; gnt-cluster master-failover shows why",
             since.as_secs()
         ))
     };
@@ -36,8 +36,9 @@ pub fn no_master(since: Duration) -> Status {
 
 /// Refuses a call on a host without the cluster's configuration.
 pub fn not_a_candidate() -> Status {
-    let text = "this host is not a master candidate (to make it one, on the master: gnt-node modify --master-candidate yes NODE; \
-                if no host has the configuration any more, restore a backup: muster-masterd --restore FILE)";
+    let text = "this host is not a master candidate (to make it one, run on the master: gnt-node modify \
+     --master-candidate yes NODE; if no host still has the configuration, restore a backup: muster-masterd \
+     --restore FILE)";
     with_master(Status::failed_precondition(text), "")
 }
 

@@ -1,6 +1,6 @@
-//! The cluster's certificate authority, and keys with signing requests for it.
+//! The cluster's certificate authority, and the generation of keys and signing requests.
 //!
-//! From a signing request only the public key is taken: what a certificate says is decided by the signer alone.
+//! Only the public key is taken from a signing request. The signer alone decides the certificate's contents.
 use std::{net::IpAddr, path::Path};
 
 use muster_host::{FileError, MODE_PRIVATE, write_atomic};
@@ -34,33 +34,33 @@ pub(super) fn make(source: rcgen::Error) -> PkiError {
     PkiError::Make { what: "certificate", source }
 }
 
-/// Why a key or certificate could not be made or read.
+/// An error in creating or reading a key or certificate.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PkiError {
     /// The text is not a certificate.
-    #[error("the CA certificate can't be read")]
+    #[error("cannot read the CA certificate")]
     CaCertificate,
     /// The text is not a private key.
-    #[error("the private key can't be read")]
+    #[error("cannot read the private key")]
     Key(#[source] rcgen::Error),
     /// Certificate and key do not belong together.
-    #[error("the CA's private key does not belong to its certificate")]
+    #[error("the CA's private key does not match its certificate")]
     KeyMismatch,
     /// The request is damaged, or its signature was made with another key.
     #[error("the signing request is not valid")]
     Request(#[source] rcgen::Error),
     /// The request is longer than [`CSR_BYTES_MAX`].
-    #[error("the signing request has {0} bytes; at most {CSR_BYTES_MAX} are read")]
+    #[error("the signing request has {0} bytes; the limit is {CSR_BYTES_MAX}")]
     RequestTooLong(usize),
     /// The request's key is not ECDSA P-256.
     #[error("the signing request's key is not an ECDSA P-256 key")]
     RequestKeyType,
     /// A certificate can't be parsed.
-    #[error("the certificate can't be read")]
+    #[error("cannot read the certificate")]
     Certificate,
     /// The library refused to make it.
-    #[error("could not make the {what}")]
+    #[error("could not create the {what}")]
     Make {
         /// What was being made.
         what: &'static str,
@@ -69,10 +69,10 @@ pub enum PkiError {
         source: rcgen::Error,
     },
     /// A client that checks names would take the certificate's holder for a master.
-    #[error("a data certificate can't have the name {MASTER_DNS_NAME}, which is that of every master")]
+    #[error("a data certificate cannot have the name {MASTER_DNS_NAME}, which is reserved for masters")]
     ReservedName,
     /// The system's random numbers failed.
-    #[error("no random numbers for a serial number")]
+    #[error("cannot generate a random serial number")]
     Random,
 }
 
@@ -302,7 +302,7 @@ impl std::fmt::Debug for Ca {
     }
 }
 
-/// From when to when a certificate is valid.
+/// The validity period of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
     /// The first moment.

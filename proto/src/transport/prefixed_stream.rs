@@ -1,4 +1,4 @@
-//! A stream of which some bytes were read in advance and are given out again.
+//! A stream that replays bytes that were read ahead.
 use std::{
     io,
     pin::Pin,
@@ -7,12 +7,12 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Something that can be read and written.
+/// A readable and writable stream.
 pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-/// Gives out the bytes read in advance, then those of the stream.
+/// A stream that yields the bytes read ahead, then the rest of the inner stream.
 pub(crate) struct PrefixedStream<T> {
     inner: T,
     // The bytes that are still to be given out.

@@ -1,7 +1,7 @@
-//! Who may call what: the roles, and one table over all methods of all services.
+//! Authorization: the roles, and one table of the roles that may call each method of each service.
 //!
-//! A new method needs a row in [`METHODS`]; a test compares the table with the compiled descriptors and names
-//! each method that is missing and each row that has no method. A method without a row can't be called.
+//! A new method needs a row in [`METHODS`], or it cannot be called. A test compares the table with the compiled
+//! descriptors, and reports each method without a row and each row without a method.
 use std::{collections::HashMap, fmt, str::FromStr, sync::LazyLock};
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Metadata by which a node that refuses a master, for its epoch or its key, says which epoch it has seen.
 pub const EPOCH_SEEN: &str = "muster-epoch-seen";
 
-/// What a caller is to this cluster.
+/// A caller's role in this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// A caller without a certificate: may enrol.
@@ -87,9 +87,9 @@ impl fmt::Display for ClientRole {
     }
 }
 
-/// The text is no role of a client.
+/// An invalid client role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a client's role is reader, operator or admin")]
+#[error("a client's role must be reader, operator or admin")]
 pub struct ClientRoleError;
 
 impl FromStr for ClientRole {

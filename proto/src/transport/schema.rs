@@ -1,4 +1,4 @@
-//! Which fields of the protocol's messages are lists, and which are messages: read from the descriptors when it is first needed.
+//! An index of the protocol's repeated fields and message fields, read from the descriptors on first use.
 use std::{collections::HashMap, sync::LazyLock};
 
 use prost::Message;

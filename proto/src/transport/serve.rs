@@ -1,7 +1,7 @@
-//! Serves gRPC on a TCP port by TLS, and on a unix socket.
+//! Serves gRPC over TLS on a TCP port, and on a unix socket.
 //!
-//! Each handshake is a task of its own with a limit, so that a slow client holds up nobody else. Who has not shown an accepted
-//! certificate has one of a number of places, of which [`super::slots`] says who loses one.
+//! Each handshake runs in its own task with a timeout, so a slow client delays no other. A connection without an accepted
+//! certificate occupies one of a limited number of slots, and [`super::slots`] decides which one is evicted.
 use std::{
     future::Future,
     io,
@@ -61,10 +61,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Connections that are ready and not yet taken over; taking over needs no wait.
 const READY_MAX: usize = 16;
 
-/// Why a server ended other than by its shutdown.
+/// The reason why a server stopped without being shut down.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    #[error("could not start the threads that serve others")]
+    #[error("could not start the threads for rate-limited callers")]
     Threads(#[from] io::Error),
     #[error("the gRPC server failed")]
     Server(#[from] tonic::transport::Error),
@@ -122,8 +122,9 @@ pub async fn serve_unix_among(
         let (server, connections) = (server.clone(), connections.clone());
         async move {
             let caller = caller_of(&stream, policy).await;
-            let caller =
-                caller.inspect_err(|error| tracing::warn!(%error, "no credentials of a caller")).ok()?;
+            let caller = caller
+                .inspect_err(|error| tracing::warn!(%error, "cannot read a caller's credentials"))
+                .ok()?;
             ServerIo::new(stream, caller, None, &server, &connections)
         }
     };
@@ -192,7 +193,7 @@ where
     match timeout(DRAIN_LIMIT, serving).await {
         Ok(ended) => ended,
         Err(_) => {
-            tracing::warn!("a connection did not end at shutdown; it is left behind");
+            tracing::warn!("abandoning a connection that did not close at shutdown");
             Ok(())
         }
     }
@@ -298,7 +299,7 @@ impl Handshakes {
         let place = self.unfinished.take(source, closing.clone());
         let stream = tokio::select! {
             () = closing.cancelled() => {
-                log_refusal(|| tracing::info!(%address, "TLS handshake given up: others need its place"));
+                log_refusal(|| tracing::info!(%address, "TLS handshake aborted: its slot is needed for other connections"));
                 return None;
             }
             stream = self.shake_hands(stream, address, source, &place) => Box::new(stream?),
@@ -327,7 +328,7 @@ impl Handshakes {
         place: &Slot,
     ) -> Option<TlsStream<TcpStream>> {
         if let Err(error) = prepare_tcp(&stream) {
-            tracing::debug!(%address, %error, "could not set the connection's options");
+            tracing::debug!(%address, %error, "could not set socket options");
         }
         let acceptor = TlsAcceptor::from(self.tls.server_config());
         let finished = async {
@@ -346,9 +347,7 @@ impl Handshakes {
                 None
             }
             Err(_) => {
-                log_refusal(
-                    || tracing::info!(%address, limit = ?HANDSHAKE_LIMIT, "TLS handshake took too long"),
-                );
+                log_refusal(|| tracing::info!(%address, limit = ?HANDSHAKE_LIMIT, "TLS handshake timed out"));
                 None
             }
         }

@@ -1,4 +1,4 @@
-//! The services that every daemon has: health, and reflection in both versions that clients ask for.
+//! The services that every daemon provides: health, and both versions of reflection that clients use.
 use std::{
     sync::{Arc, OnceLock},
     task::{Context, Poll},

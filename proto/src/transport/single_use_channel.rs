@@ -1,6 +1,6 @@
-//! Connections that are made once: when such a one is lost, all its calls fail rather than dial again.
+//! Channels that connect only once: when the connection is lost, all calls fail instead of reconnecting.
 //!
-//! For a caller that must greet the daemon on each new connection before it asks anything else.
+//! They are for callers that must perform a handshake with the daemon on each new connection before any other request.
 use std::{
     mem,
     net::SocketAddr,
@@ -27,7 +27,7 @@ pub const NODE_PING_LIMIT: Duration = Duration::from_secs(3);
 /// A lost connection to a node is tried to be replaced for so long.
 pub const NODE_RECONNECT_LIMIT: Duration = Duration::from_secs(4);
 
-/// How a connection with open calls is watched.
+/// The keepalive policy of a connection with open calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Keepalive {
     /// The server is asked this often whether it is still there.

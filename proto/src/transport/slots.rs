@@ -1,5 +1,5 @@
-//! Places for connections that have not shown an accepted certificate. A newcomer always gets one: when all are taken, whoever
-//! has the most loses one.
+//! Slots for connections that have not presented an accepted certificate. A new connection always gets one: when all are
+//! taken, the source with the most slots loses one.
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 /// A member of the cluster keeps so many places, however many others want one.
 const MEMBER_PLACES: usize = 16;
 
-/// A number of places. Clones share them.
+/// A fixed pool of slots. Clones share them.
 #[derive(Debug, Clone)]
 pub(super) struct Slots {
     max: usize,
@@ -34,7 +34,7 @@ struct Taken {
     closing: CancellationToken,
 }
 
-/// Whose connections are counted together.
+/// The origin by which connections are counted together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     network: IpAddr,
@@ -90,7 +90,7 @@ impl Table {
     }
 }
 
-/// Is free again when it is dropped.
+/// An occupied slot, released when it is dropped.
 #[derive(Debug)]
 pub(super) struct Slot {
     places: Slots,

@@ -1,5 +1,5 @@
-//! Threads of a server for those who have a limit. However much they ask for at once, and however many shake hands: what the
-//! daemon does itself runs on other threads, and does not wait behind them.
+//! Separate server threads for rate-limited callers. The daemon's own work runs on other threads, so it never waits behind
+//! their requests or handshakes, however many there are.
 use std::{io, thread::available_parallelism};
 
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -9,7 +9,7 @@ const NICE: i32 = 10;
 /// Handlers that wait for a disk, at a time; more wait for their turn.
 const BLOCKING_MAX: usize = 16;
 
-/// Half as many as there are processors. What runs on them ends with this.
+/// A thread pool with half as many threads as there are CPUs. What runs on them ends with this.
 pub(super) struct Threads {
     pub(super) handle: Handle,
     /// Until the end.

@@ -1,6 +1,6 @@
-//! A daemon's own certificate and key, its cluster's CA, and what rustls needs of them. TLS 1.3 only.
+//! A daemon's certificate and key, its cluster's CA, and the rustls configuration built from them. TLS 1.3 only.
 //!
-//! Sessions are never resumed: a resumed session would skip the check of the other side's certificate.
+//! Sessions are never resumed, because a resumed session would skip the check of the peer's certificate.
 use std::{
     path::Path,
     sync::{Arc, LazyLock, RwLock},
@@ -37,7 +37,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     PROVIDER.clone()
 }
 
-/// Why a certificate, key and CA can't be used together.
+/// The reason why a certificate, key and CA cannot be used together.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
@@ -45,7 +45,7 @@ pub enum TlsError {
     #[error(transparent)]
     File(#[from] UserFileError),
     /// The text is not a PEM file of this kind.
-    #[error("the {what} can't be read")]
+    #[error("cannot read the {what}")]
     Pem {
         /// What was being read.
         what: &'static str,
@@ -54,10 +54,10 @@ pub enum TlsError {
         source: rustls::pki_types::pem::Error,
     },
     /// The certificate names nobody in a cluster.
-    #[error("the certificate can't be used")]
+    #[error("cannot use the certificate")]
     Identity(#[from] IdentityError),
     /// The certificate's dates can't be read.
-    #[error("the certificate can't be used")]
+    #[error("cannot use the certificate")]
     Validity(#[source] PkiError),
     /// The data certificate is another node's.
     #[error("the data certificate is for {found:?}, not for {expected}")]
@@ -68,10 +68,10 @@ pub enum TlsError {
         expected: NodeName,
     },
     /// Key and certificate do not belong together, or one is not usable.
-    #[error("the private key does not belong to the certificate")]
+    #[error("the private key does not match the certificate")]
     Key(#[source] rustls::Error),
     /// The CA certificate is not usable as a trust anchor.
-    #[error("the CA certificate can't be used")]
+    #[error("cannot use the CA certificate")]
     Ca(#[source] rustls::Error),
     /// There is no CA certificate in the text.
     #[error("there is no CA certificate")]
@@ -245,7 +245,7 @@ pub(crate) fn holds_key(
 }
 
 pub(crate) fn only_tls13() -> rustls::Error {
-    rustls::Error::General("only TLS 1.3 is spoken here".to_owned())
+    rustls::Error::General("only TLS 1.3 is supported".to_owned())
 }
 
 /// A certificate refused for a reason of our own.

@@ -1,4 +1,4 @@
-//! Puts TLS errors into words that an operator can act on.
+//! Translates TLS errors into messages that an operator can act on.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "enums of rustls, which may grow; what is not named is shown as it is"
@@ -12,8 +12,8 @@ pub(crate) fn tls_reason(error: &rustls::Error) -> String {
     match error {
         rustls::Error::InvalidCertificate(reason) => certificate_reason(reason),
         rustls::Error::AlertReceived(alert) => alert_reason(*alert),
-        rustls::Error::InvalidMessage(_) => "the other side does not speak TLS".to_owned(),
-        rustls::Error::NoApplicationProtocol => "the other side does not speak HTTP/2".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the peer does not support TLS".to_owned(),
+        rustls::Error::NoApplicationProtocol => "the peer does not support HTTP/2".to_owned(),
         other => other.to_string(),
     }
 }
@@ -34,14 +34,14 @@ fn certificate_reason(reason: &CertificateError) -> String {
     match reason {
         Reason::Expired | Reason::ExpiredContext { .. } => "certificate expired".to_owned(),
         Reason::NotValidYet | Reason::NotValidYetContext { .. } => {
-            "certificate not yet valid (is a clock wrong?)".to_owned()
+            "certificate not yet valid (check the clocks)".to_owned()
         }
         Reason::UnknownIssuer => {
-            "certificate by an unknown CA: another cluster's, or a new one of this cluster, which \
-                                  `gnt-cluster client-cert ca` prints"
+            "certificate signed by an unknown CA: either another cluster's, or this cluster's new CA, which \
+             `gnt-cluster client-cert ca` prints"
                 .to_owned()
         }
-        Reason::BadSignature => "certificate or handshake with a wrong signature".to_owned(),
+        Reason::BadSignature => "invalid signature on the certificate or handshake".to_owned(),
         Reason::Other(inner) => inner.0.to_string(),
         other => other.to_string(),
     }
@@ -51,18 +51,18 @@ fn certificate_reason(reason: &CertificateError) -> String {
 fn alert_reason(alert: AlertDescription) -> String {
     let refused = match alert {
         AlertDescription::CertificateExpired => "it is expired or not yet valid",
-        AlertDescription::CertificateRevoked => "it is revoked",
-        AlertDescription::UnknownCA => "it is by an unknown CA",
+        AlertDescription::CertificateRevoked => "it has been revoked",
+        AlertDescription::UnknownCA => "it is signed by an unknown CA",
         AlertDescription::CertificateUnknown | AlertDescription::AccessDenied => {
-            "it stands for somebody else than was expected"
+            "its identity is not the expected one"
         }
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::DecryptError => "it is damaged or not meant for this use",
-        AlertDescription::CertificateRequired => return "the other side wants a certificate".to_owned(),
-        AlertDescription::ProtocolVersion => return "the other side does not speak TLS 1.3".to_owned(),
-        AlertDescription::NoApplicationProtocol => return "the other side does not speak HTTP/2".to_owned(),
-        other => return format!("the other side ended the handshake: {other:?}"),
+        AlertDescription::CertificateRequired => return "the peer requires a certificate".to_owned(),
+        AlertDescription::ProtocolVersion => return "the peer does not support TLS 1.3".to_owned(),
+        AlertDescription::NoApplicationProtocol => return "the peer does not support HTTP/2".to_owned(),
+        other => return format!("the peer aborted the handshake: {other:?}"),
     };
-    format!("the other side refused this side's certificate: {refused}")
+    format!("the peer rejected our certificate: {refused}")
 }

@@ -1,4 +1,4 @@
-//! Unix sockets: making one safely, and who the process at the other end is.
+//! Creates unix sockets safely, and identifies the peer process.
 use std::{
     ffi::{CStr, CString, c_char},
     fs, io,
@@ -32,7 +32,7 @@ const GROUPS_MAX: usize = 65_536;
 /// A group's entry with all its members.
 const GROUP_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
-/// Whose socket it is.
+/// The access policy of a socket, which depends on the daemon that serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SocketPolicy {
     /// The master's: root and the daemon's user are admin, two groups give roles.
@@ -41,7 +41,7 @@ pub enum SocketPolicy {
     Node,
 }
 
-/// Why a socket could not be made.
+/// An error in creating a socket.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SocketError {
@@ -49,13 +49,13 @@ pub enum SocketError {
     #[error(transparent)]
     Path(#[from] SocketPathTooLong),
     /// Another daemon answers there.
-    #[error("{0} is served by a running daemon")]
+    #[error("{0} is in use by a running daemon")]
     InUse(PathBuf),
     /// Something that isn't a socket is there.
     #[error("{0} exists and is not a socket")]
     NotSocket(PathBuf),
     /// The system refused it.
-    #[error("could not make the socket {path}")]
+    #[error("could not create the socket {path}")]
     Make {
         /// The socket.
         path: PathBuf,
@@ -65,9 +65,9 @@ pub enum SocketError {
     },
 }
 
-/// The path does not fit into the kernel's address structure.
+/// The error for a path that does not fit into the kernel's address structure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the socket path {path} has {bytes} bytes; at most {SOCKET_PATH_BYTES_MAX} are possible")]
+#[error("the socket path {path} is {bytes} bytes long; the limit is {SOCKET_PATH_BYTES_MAX}")]
 pub struct SocketPathTooLong {
     /// The path.
     pub path: PathBuf,

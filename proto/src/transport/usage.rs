@@ -1,5 +1,5 @@
-//! What the calls of one caller hold in a server's memory, how many are worked on at a time, and how fast they are read.
-//! Who reaches a limit harms nobody else.
+//! Per-caller limits on the server memory that calls hold, the number handled concurrently, and the rate at which they are
+//! read. A caller that reaches a limit affects no other.
 use std::{
     future::poll_fn,
     pin::{Pin, pin},
@@ -40,7 +40,7 @@ const BURST: Duration = Duration::from_secs(8);
 /// Less than a client waits for the answer to a ping.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// What one caller uses.
+/// The resource usage of one caller.
 #[derive(Debug)]
 pub(super) struct Usage {
     bytes: AtomicUsize,
@@ -78,7 +78,7 @@ impl Usage {
     }
 }
 
-/// A call, for as long as its request or its answer are there.
+/// A call, for as long as its request or response exists.
 #[derive(Debug)]
 pub(super) struct Call {
     usage: Arc<Usage>,
@@ -104,7 +104,8 @@ impl Call {
         if used.fetch_add(bytes, Ordering::Relaxed) >= *bytes_max {
             used.fetch_sub(bytes, Ordering::Relaxed);
             return Err(Status::resource_exhausted(format!(
-                "the calls of this caller hold {} KiB here, which is all that one may use: wait until some have ended",
+                "this caller's requests hold {} KiB of server memory, which is the limit per caller: wait \
+                 until some have finished",
                 bytes_max / 1024
             )));
         }
@@ -281,7 +282,7 @@ mod tests {
         let calls: Vec<Call> = (0..3).map(|_| usage.begin().unwrap()).collect();
         let refused = usage.begin().unwrap_err();
         assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
-        assert!(refused.message().contains("hold 48 KiB here"), "{}", refused.message());
+        assert!(refused.message().contains("hold 48 KiB of server"), "{}", refused.message());
         drop(calls);
         let call = usage.begin().unwrap();
         call.hold(MESSAGE_BYTES_MAX).unwrap();

@@ -1,4 +1,4 @@
-//! Operations whose message differs from their own type.
+//! Explicit conversions for operations whose message differs from their core type.
 
 use muster_core::{
     certificates::ClientRole,
@@ -29,13 +29,13 @@ const NODES_MAX: usize = 2;
 
 /// A version of the hook interface, where one is given.
 fn hooks_version(field: &'static str, number: Option<u32>) -> Result<Option<HooksVersion>, WireError> {
-    let wrong = |number: u32| WireError::wrong(field, &number.to_string(), "1 or 2 is expected");
+    let wrong = |number: u32| WireError::wrong(field, &number.to_string(), "expected 1 or 2");
     number.map(|number| version_from_wire(number).ok_or_else(|| wrong(number))).transpose()
 }
 
 /// Why an interface's name is refused.
 const INTERFACE: &str =
-    "an interface's name is expected, of at most 15 letters, digits, dots, hyphens and underscores";
+    "expected an interface name of at most 15 letters, digits, dots, hyphens and underscores";
 
 fn master_netdev(name: Option<String>) -> Result<Option<String>, WireError> {
     match name {
@@ -45,7 +45,7 @@ fn master_netdev(name: Option<String>) -> Result<Option<String>, WireError> {
 }
 
 fn master_ip(text: &str) -> Result<MasterIp, WireError> {
-    let right = "the address of a host is expected, such as 192.0.2.10 or 192.0.2.10/24";
+    let right = "expected the address of a host, such as 192.0.2.10 or 192.0.2.10/24";
     text.parse().map_err(|_| WireError::wrong("master_ip", text, right))
 }
 
@@ -84,14 +84,12 @@ impl Message for ClusterModify {
     fn read(wire: v1::ClusterModify) -> Result<Self, WireError> {
         let hooks = wire.hooks.unwrap_or_default();
         let known = |field| {
-            move |error: HookWireError| {
-                WireError::wrong(field, &error.to_string(), "a known value is expected")
-            }
+            move |error: HookWireError| WireError::wrong(field, &error.to_string(), "expected a known value")
         };
         let policy = DirectoryPolicy::try_from(&hooks).map_err(known("hooks"))?;
         let on_error = match (policy.on_error, wire.on_error_default) {
             (Some(_), true) => {
-                let right = "hooks.on_error is set too: give one of both";
+                let right = "hooks.on_error is also set: give only one of them";
                 return Err(WireError::wrong("on_error_default", "true", right));
             }
             (on_error, false) => on_error.map(OnErrorChange::Set),
@@ -171,13 +169,13 @@ impl Message for ClientCertificateSign {
     fn read(wire: v1::ClientCertificateSign) -> Result<Self, WireError> {
         let role = fields::present("role", &wire.role)?;
         let role = ClientRole::parse(role)
-            .ok_or_else(|| WireError::wrong("role", role, "reader, operator or admin is expected"))?;
+            .ok_or_else(|| WireError::wrong("role", role, "expected reader, operator or admin"))?;
         if wire.csr_der.is_empty() {
             return Err(WireError::Missing { field: "csr_der" });
         }
         if wire.csr_der.len() > CSR_BYTES_MAX {
             let size = format!("{} bytes", wire.csr_der.len());
-            return Err(WireError::wrong("csr_der", &size, "at most 16384 bytes are expected"));
+            return Err(WireError::wrong("csr_der", &size, "expected at most 16384 bytes"));
         }
         Ok(ClientCertificateSign {
             name: fields::client("name", &wire.name)?,
@@ -266,7 +264,7 @@ impl Message for DisksRecreate {
     fn read(wire: v1::DisksRecreate) -> Result<Self, WireError> {
         if wire.nodes.len() > NODES_MAX {
             let found = format!("{} nodes", wire.nodes.len());
-            return Err(WireError::wrong("nodes", &found, "a primary and a secondary node are expected"));
+            return Err(WireError::wrong("nodes", &found, "expected a primary and a secondary node"));
         }
         Ok(DisksRecreate {
             instance: Field::read("instance", wire.instance)?,
@@ -291,7 +289,7 @@ impl Message for NetworkConnect {
             network: fields::network("network", &wire.network)?,
             group: fields::group("group", &wire.group)?,
             mode: LinkMode::parse(mode)
-                .ok_or_else(|| WireError::wrong("mode", mode, "bridged or routed is expected"))?,
+                .ok_or_else(|| WireError::wrong("mode", mode, "expected bridged or routed"))?,
             link: wire.link,
         })
     }

@@ -53,27 +53,27 @@ fn bad_input_is_named() {
     check(Wire::InstanceAdd(v1::InstanceAdd { name: long, ..add() }), "longer than 253");
     check(
         Wire::InstanceAdd(v1::InstanceAdd { name: "a\0".into(), ..add() }),
-        "name is wrong: instance name \"a\\0\"",
+        "name is not valid: instance name \"a\\0\"",
     );
-    check(Wire::InstanceAdd(v1::InstanceAdd { primary: "node 1".into(), ..add() }), "primary is wrong");
+    check(Wire::InstanceAdd(v1::InstanceAdd { primary: "node 1".into(), ..add() }), "primary is not valid");
     check(
         Wire::InstanceAdd(v1::InstanceAdd { secondary: Some(String::new()), ..add() }),
         "secondary is missing",
     );
     check(
         Wire::InstanceAdd(v1::InstanceAdd { disk_template: "lvm".into(), ..add() }),
-        "\"lvm\": diskless, file, mirror",
+        "\"lvm\": expected diskless, file, mirror",
     );
     check(
         Wire::InstanceAdd(v1::InstanceAdd { ip: Some("10.0.0".into()), ..add() }),
-        "ip is wrong: \"10.0.0\"",
+        "ip is not valid: \"10.0.0\"",
     );
-    check(Wire::InstanceAdd(v1::InstanceAdd { os: "../x".into(), ..add() }), "os is wrong");
-    check(Wire::InstanceAdd(v1::InstanceAdd { tags: vec!["a b".into()], ..add() }), "tags is wrong");
+    check(Wire::InstanceAdd(v1::InstanceAdd { os: "../x".into(), ..add() }), "os is not valid");
+    check(Wire::InstanceAdd(v1::InstanceAdd { tags: vec!["a b".into()], ..add() }), "tags is not valid");
     let source = Some(v1::ImportSource { node: "node1".into(), export: "../x".into(), ..Default::default() });
-    check(Wire::InstanceAdd(v1::InstanceAdd { source, ..add() }), "source.export is wrong");
+    check(Wire::InstanceAdd(v1::InstanceAdd { source, ..add() }), "source.export is not valid");
     let mirror = v1::MirrorAdd { instance: "a".into(), disk: "sdc".into(), node: "b".into() };
-    check(Wire::MirrorAdd(mirror), "disk is wrong: \"sdc\": sda or sdb");
+    check(Wire::MirrorAdd(mirror), "disk is not valid: \"sdc\": expected sda or sdb");
     let sign = |role: &str, csr_der: Vec<u8>| {
         Wire::ClientCertificateSign(v1::ClientCertificateSign {
             name: "ci".into(),
@@ -82,13 +82,13 @@ fn bad_input_is_named() {
             gateway: false,
         })
     };
-    check(sign("root", vec![0]), "role is wrong: \"root\": reader, operator or admin");
+    check(sign("root", vec![0]), "role is not valid: \"root\": expected reader, operator or admin");
     check(sign("admin", Vec::new()), "csr_der is missing");
-    check(sign("admin", vec![0; 20_000]), "csr_der is wrong: \"20000 bytes\"");
+    check(sign("admin", vec![0; 20_000]), "csr_der is not valid: \"20000 bytes\"");
     let hooks = Some(v1::HookPolicy { on_error: v1::OnError::Stop.into(), ..v1::HookPolicy::default() });
     check(
         Wire::ClusterModify(v1::ClusterModify { hooks, on_error_default: true, ..Default::default() }),
-        "give one of both",
+        "give only one of them",
     );
     let hooks = Some(v1::HookPolicy { exit_codes: 7, ..v1::HookPolicy::default() });
     check(Wire::ClusterModify(v1::ClusterModify { hooks, ..Default::default() }), "exit_codes");
@@ -151,35 +151,59 @@ fn network(change: impl FnOnce(&mut v1::NetworkAdd)) -> Wire {
 #[test]
 fn bad_input_on_groups_and_networks_is_named() {
     let some = |text: &str| Some(text.to_owned());
-    check(Wire::GroupAdd(v1::GroupAdd { name: "rack 1".into(), ..Default::default() }), "name is wrong");
+    check(Wire::GroupAdd(v1::GroupAdd { name: "rack 1".into(), ..Default::default() }), "name is not valid");
     let policy = v1::GroupAdd { name: "rack".into(), alloc_policy: "always".into() };
-    check(Wire::GroupAdd(policy), "alloc_policy is wrong: \"always\": preferred, last_resort or");
-    check(network(|add| add.name = "none".into()), "name is wrong: \"none\": it is the word for no network");
+    check(
+        Wire::GroupAdd(policy),
+        "alloc_policy is not valid: \"always\": expected preferred, last_resort or",
+    );
+    check(
+        network(|add| add.name = "none".into()),
+        "name is not valid: \"none\": this word is reserved and means no network",
+    );
     check(network(|add| add.subnet = String::new()), "subnet is missing");
     check(
         network(|add| add.subnet = "198.51.100.9/24".into()),
-        "subnet is wrong: \"198.51.100.9/24\" is not",
+        "subnet is not valid: \"198.51.100.9/24\" is not",
     );
-    check(network(|add| add.gateway = some("2001:db8::1")), "gateway is wrong: \"2001:db8::1\": an IPv4");
-    check(network(|add| add.gateway6 = some("198.51.100.1")), "gateway6 is wrong: \"198.51.100.1\": an IPv6");
-    check(network(|add| add.subnet6 = some("2001:db8::/129")), "subnet6 is wrong");
-    check(network(|add| add.mac_prefix = some("01:00:00")), "mac_prefix is wrong: \"01:00:00\" is not valid");
-    check(network(|add| add.reserved = vec!["x".into()]), "reserved is wrong: \"x\"");
-    check(network(|add| add.tags = vec!["a b".into()]), "tags is wrong: tag \"a b\" is not valid");
-    check(network(|add| add.tags = vec!["a".into(); 5000]), "tags is wrong: \"5000 items\": at most 4096");
+    check(
+        network(|add| add.gateway = some("2001:db8::1")),
+        "gateway is not valid: \"2001:db8::1\": expected an IPv4",
+    );
+    check(
+        network(|add| add.gateway6 = some("198.51.100.1")),
+        "gateway6 is not valid: \"198.51.100.1\": expected an IPv6",
+    );
+    check(network(|add| add.subnet6 = some("2001:db8::/129")), "subnet6 is not valid");
+    check(
+        network(|add| add.mac_prefix = some("01:00:00")),
+        "mac_prefix is not valid: \"01:00:00\" is not valid",
+    );
+    check(network(|add| add.reserved = vec!["x".into()]), "reserved is not valid: \"x\"");
+    check(network(|add| add.tags = vec!["a b".into()]), "tags is not valid: tag \"a b\" is not valid");
+    check(
+        network(|add| add.tags = vec!["a".into(); 5000]),
+        "tags is not valid: \"5000 items\": expected at most 4096",
+    );
     let connect = |mode: &str, link: &str| {
         let (mode, link) = (mode.to_owned(), link.to_owned());
         let (network, group) = ("lan".to_owned(), "rack".to_owned());
         Wire::NetworkConnect(v1::NetworkConnect { network, group, mode, link })
     };
-    check(connect("ovs", "br0"), "mode is wrong: \"ovs\": bridged or routed");
-    check(connect("bridged", "an interface"), "link is wrong: \"an interface\"");
+    check(connect("ovs", "br0"), "mode is not valid: \"ovs\": expected bridged or routed");
+    check(connect("bridged", "an interface"), "link is not valid: \"an interface\"");
     let tags = |kind: &str, name: &str| {
         let object = Some(v1::TagObject { kind: kind.to_owned(), name: name.to_owned() });
         Wire::TagsSet(v1::TagsSet { object, tags: vec!["a".to_owned()] })
     };
-    check(tags("disk", "sda"), "object.kind is wrong: \"disk\": cluster, node, instance, group or network");
-    check(tags("cluster", "dev"), "object.name is wrong: \"dev\": the cluster has no name here");
+    check(
+        tags("disk", "sda"),
+        "object.kind is not valid: \"disk\": expected cluster, node, instance, group or network",
+    );
+    check(
+        tags("cluster", "dev"),
+        "object.name is not valid: \"dev\": the name must be empty for the cluster",
+    );
     check(tags("node", ""), "object.name is missing");
     check(Wire::TagsDel(v1::TagsDel::default()), "object is missing");
 }

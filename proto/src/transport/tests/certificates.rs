@@ -48,7 +48,7 @@ async fn who_signed_a_certificate_says_nothing_of_its_holder() {
     let unknown = fixture.connect(&state(&fixture.ca, &operator(), now())).await.unwrap();
     let status = check(&unknown).await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
-    assert!(status.message().ends_with("is refused: it was withdrawn"), "{}", status.message());
+    assert!(status.message().ends_with("was rejected: it was withdrawn"), "{}", status.message());
     // By another one, and accepted.
     let known = state(&strange, &operator(), now());
     fixture.accepted.roles.lock().unwrap().insert(known.fingerprint(), Role::Operator);
@@ -79,14 +79,14 @@ async fn a_master_is_known_by_its_key_or_by_a_ca() {
         assert!(reason.contains(part), "{reason}");
         connect(ExpectedPeer::Key { key: fixture.server.key_fingerprint() }).await.unwrap();
         let reason = tls_reason(connect(ExpectedPeer::Key { key: own.key_fingerprint() }).await);
-        assert!(reason.contains("another master daemon answers"), "{reason}");
+        assert!(reason.contains("not the master daemon with the key"), "{reason}");
         fixture.stop().await;
     }
     let fixture = Fixture::start_as(&Identity::master(CLUSTER, NODE), now()).await;
     let strange = state(&Ca::create(Uuid::from_u128(0xc2), now()).unwrap(), &operator(), now());
     let tls = ClientTls::new(&strange, ExpectedPeer::Master { cluster: CLUSTER });
     let reason = tls_reason(connect_tls(fixture.address, &tls).await);
-    assert!(reason.starts_with("certificate by an unknown CA"), "{reason}");
+    assert!(reason.starts_with("certificate signed by an unknown CA"), "{reason}");
     // Of several CAs that are believed one is enough.
     let both =
         format!("{}{}", Ca::create(CLUSTER, now()).unwrap().certificate_pem(), fixture.ca.certificate_pem());
@@ -105,7 +105,7 @@ async fn servers_with_a_wrong_certificate_are_refused_by_name() {
     let pins = Pins::new([fixture.server.fingerprint()]);
     let other = Pins::new([own.fingerprint()]);
     for (expect, part) in [
-        (ExpectedPeer::Node { node: NODE, accepted: other }, "no longer, accepted"),
+        (ExpectedPeer::Node { node: NODE, accepted: other }, "no longer accepted"),
         (
             ExpectedPeer::Node { node: OTHER_NODE, accepted: pins },
             "not node 00000000-0000-0000-0000-0000000000a2",
@@ -153,7 +153,7 @@ async fn each_role_may_call_what_the_table_says() {
                 continue;
             }
             assert_eq!(status.code(), Code::PermissionDenied, "{path} as {identity}: {status:?}");
-            let needed = format!("needs the role {roles}; ");
+            let needed = format!("requires the role {roles}; ");
             let had = format!("has {}", identity.role());
             assert!(status.message().contains(&needed), "{}", status.message());
             assert!(status.message().ends_with(&had), "{}", status.message());

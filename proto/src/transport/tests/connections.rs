@@ -16,7 +16,7 @@ async fn a_withdrawn_certificate_is_refused_on_its_open_connection() {
     fixture.accepted.roles.lock().unwrap().clear();
     let status = check(&channel).await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
-    assert!(status.message().ends_with("is refused: it was withdrawn"), "{}", status.message());
+    assert!(status.message().ends_with("was rejected: it was withdrawn"), "{}", status.message());
     drop(channel);
     fixture.stop().await;
 }
@@ -35,7 +35,7 @@ async fn open_streams_end_when_their_certificate_is_withdrawn() {
     let end = timeout(PATIENCE, stream.message()).await.expect("the stream ends at once");
     let lost = end.unwrap_err();
     assert!(unanswered(&lost));
-    assert_eq!(describe(&lost), "the connection was lost: closed by the other side");
+    assert_eq!(describe(&lost), "the connection was lost: closed by the peer");
     // The channel connects again, and is refused.
     assert_eq!(check(&channel).await.unwrap_err().code(), Code::Unauthenticated);
     // Nobody else notices.
@@ -61,7 +61,7 @@ async fn a_renewed_certificate_is_used_from_the_next_connection_on() {
     check(&channel).await.expect("the open connection goes on");
     fixture.connections.close(&own.fingerprint());
     let lost = wait_for_error(&channel).await;
-    assert!(describe(&lost).contains("no longer, accepted"), "{}", describe(&lost));
+    assert!(describe(&lost).contains("no longer accepted"), "{}", describe(&lost));
     pins.replace([fixture.server.fingerprint()]);
     check(&channel).await.expect("the same channel connects by the new certificate");
 
@@ -176,7 +176,7 @@ async fn failures_to_connect_are_told_apart() {
         // Until the client has gone.
         stream.read_to_end(&mut Vec::new()).await
     });
-    assert_eq!(tls_reason(connect_tls(address, &tls).await), "the other side does not speak TLS");
+    assert_eq!(tls_reason(connect_tls(address, &tls).await), "the peer does not support TLS");
 
     let folder = tempfile::tempdir().unwrap();
     let missing = folder.path().join("none");
@@ -354,7 +354,7 @@ async fn a_call_on_a_silent_connection_is_given_up() {
     let limit = (PING_INTERVAL + PING_LIMIT) * 2;
     let end = timeout(limit, stream.message()).await.expect("pings find the connection dead");
     let lost = describe(&end.unwrap_err());
-    assert!(lost.contains("no answer to a ping within 15 s"), "{lost}");
+    assert!(lost.contains("no response to a ping within 15 s"), "{lost}");
     assert!(start.elapsed() >= PING_LIMIT, "{:?}", start.elapsed());
     fixture.stop().await;
 }
