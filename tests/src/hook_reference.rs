@@ -1,6 +1,6 @@
-//! Writes `docs/hooks/reference.md` from the operations table: directories, nodes and variables of each operation in both versions
-//! of the interface, as the operations' own examples give them; and reads its tables, for tests that compare them with
-//! what scripts really see.
+//! Generates `docs/hooks/reference.md` from the operations table and its examples: the directories, nodes and variables of
+//! each operation in both interface versions. Also parses the page's tables, for tests that compare them with what scripts
+//! really see.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,32 +15,39 @@ use muster_core::{
 };
 
 const HEAD: &str = "# Hook reference\n\n\
-    Generated from the operations table; a test compares it (`MUSTER_UPDATE_DOCS=1` in its environment writes it anew).\n\
-    How scripts run and what their results mean stands in [the guide](guide.md).\n\n\
-    A cluster has one version of the interface: 1, unless `gnt-cluster init` or `modify` was told `--hooks-version 2`.\n\
-    Version 1 is that of this project's specification; version 2 has the codes, directories, variables and nodes that scripts\n\
-    written for Ganeti 2 and 3 expect. `gnt-cluster master-failover` runs no hooks of its own in version 2, as in Ganeti 3.\n\n\
-    Every variable has the prefix `GANETI_`. \"always\" means in all examples of the operation, which cover its shapes;\n\
-    \"when given\" means in some of them; \"for each\" means one variable for each disk, network card or node: `n` counts\n\
-    from 0, without gaps, and `name` is the node's name; \"for each in a network\" means one for each network card that is in\n\
-    a network, and none for the others; \"for each on a bridge\" means one for each whose mode is bridged. In version 2 post scripts have those marked \"yes\" once more, with the prefix\n\
-    `GANETI_POST_`: what the operation is about as it was left (what was removed: as it was last).\n\n\
+    This page is generated from the operations table, and a test checks that it is current. Run that test with\n\
+    `MUSTER_UPDATE_DOCS=1` to regenerate it. See [Writing hooks](writing.md) for an introduction, and\n\
+    [Hook rules](rules.md) for how scripts run and what their results mean.\n\n\
+    A cluster uses one version of the hook interface: version 1, unless `gnt-cluster init` or `modify` was run with\n\
+    `--hooks-version 2`. Version 1 is the one that the hook rules specify. Version 2 has the codes, directories, variables\n\
+    and nodes that scripts written for Ganeti 2 and 3 expect. In version 2, as in Ganeti 3, `gnt-cluster master-failover`\n\
+    runs no hooks of its own.\n\n\
+    Every variable has the prefix `GANETI_`. The column \"set\" shows when a variable is present:\n\n\
+    - \"always\": in all examples of the operation, which cover its variants.\n\
+    - \"when given\": in some of them.\n\
+    - \"for each\": once for each disk, NIC or node. `n` counts from 0 without gaps, and `name` is the node's name.\n\
+    - \"for each in a network\": once for each NIC that is in a network, and not for other NICs.\n\
+    - \"for each on a bridge\": once for each NIC whose mode is bridged.\n\n\
+    In version 2, post scripts receive the variables marked \"yes\" a second time, with the prefix `GANETI_POST_`. These\n\
+    describe the target of the operation as it was left or, if it was removed, in its last state.\n\n\
     ## Every operation, in both versions\n\n";
 
 const AFTER_HEAD: &str = "\n## After every operation\n\n\
-    In scripts of `global-post.d` (on the master, at the end of every job) and of `PREFIX-failed.d` (on the nodes that were\n\
-    asked, after an operation that was denied or failed), and in version 2 in an operation's own post scripts. In version 1\n\
-    those see what the pre scripts saw, but for the phase. Scripts of a failure have all of them.\n\n";
+    These variables are set in `global-post.d` (on the master, at the end of every job) and in `PREFIX-failed.d` (on the\n\
+    nodes of the pre phase, after an operation was denied or failed). In version 2 they are also set in an operation's own\n\
+    post scripts. In version 1, post scripts see the same environment as pre scripts, except for the phase. Scripts that\n\
+    run after a failure receive all of these variables.\n\n";
 
 const POINTS_HEAD: &str = "\n## Other hook points\n\n\
-    The same in both versions; only version 2 has those of the master address. Each table has all variables of the\n\
-    directory; what is not in it is not there, so that a script with `set -u` ends where it reads it. `gnt-hooks lint` knows\n\
-    these tables too.\n";
+    These are the same in both versions, except that only version 2 has the master address hooks. Each table lists all\n\
+    variables of its directory. Any other variable is unset, so a script with `set -u` exits when it reads one.\n\
+    The same tables are used by `gnt-hooks lint`.\n";
 
 const POINTS_GLOBAL: &str =
-    "Beside these, the operation's own variables, where it has hooks of its own in the cluster's version";
-const POINTS_GLOBAL_POST: &str = ", and in version 2 after a success\n\
-    those with the prefix `GANETI_POST_`. None of them is there after a job that was refused, or was over before it began";
+    "Scripts also receive the operation's own variables, if it has hooks of its own in the cluster's version";
+const POINTS_GLOBAL_POST: &str = ".\n\
+    In version 2, after a success, that includes those with the prefix `GANETI_POST_`. None of the operation's variables\n\
+    is set after a job that was refused or never started";
 
 /// The heading of a version's part.
 fn version_heading(version: HooksVersion) -> String {
@@ -108,7 +115,7 @@ fn section(operation: &OperationHooks) -> String {
 }
 
 fn point_section(point: &PointHooks) -> String {
-    let mut text = format!("\n### {}\n\nRun {}.\n\n", point.directory, point.when);
+    let mut text = format!("\n### {}\n\nScripts run {}.\n\n", point.directory, point.when);
     text += "| variable | set | meaning |\n|---|---|---|\n";
     for (name, presence, meaning) in &point.variables {
         let set = match (point.kind, presence) {
@@ -128,7 +135,7 @@ fn point_section(point: &PointHooks) -> String {
     text
 }
 
-/// When a variable is there, as the document says it.
+/// The condition under which a variable is set, according to the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Said {
     /// In every run.
@@ -152,10 +159,10 @@ impl Said {
     }
 }
 
-/// One table of the document: names as they are described, with when they are set.
+/// One table of the page: variable names as documented, and when they are set.
 pub type Table = BTreeMap<String, Said>;
 
-/// What the document says of one operation.
+/// The page's description of one operation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Documented {
     /// `GANETI_OP_CODE`.
