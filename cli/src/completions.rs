@@ -1,5 +1,4 @@
-//! Completion on the command line: a shell asks the command itself at each press of the key, so that what it offers is never older than
-//! the program.
+//! Shell completion. The shell calls `gnt` on every completion request, so the candidates always match the installed program.
 
 use muster_client::Master;
 use std::{ffi::OsString, future::Future, time::Duration};

@@ -1,8 +1,8 @@
-//! How the program ends: every failure has one exit code, given by one match.
+//! Command failures and their exit codes, which one exhaustive match assigns.
 
 use std::process::ExitCode;
 
-/// Why a command did not do what was asked.
+/// A command's failure, which determines its exit code.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// What was typed makes no sense here.

@@ -1,4 +1,4 @@
-//! A job on its way, told in lines.
+//! Follows a job and reports its progress line by line.
 
 use muster_client::{Master, Update};
 use muster_proto::v1::Job;
@@ -33,5 +33,5 @@ pub(crate) async fn follow(
 
 /// What is told when the master is away.
 pub(crate) fn away(limit: std::time::Duration) -> String {
-    format!("warning: the connection to the master is lost, trying again for {} s", limit.as_secs())
+    format!("warning: lost the connection to the master; retrying for up to {} s", limit.as_secs())
 }

@@ -1,4 +1,4 @@
-//! Manual pages: one for `gnt`, one for each link with all its verbs, made from the same types as the parser.
+//! Manual pages: one for `gnt` and one for each link with all its verbs, generated from the same types as the parser.
 
 use std::{fs, io, path::Path};
 
@@ -16,26 +16,26 @@ const OPERATION: &str = "Operation";
 const CONNECTION: &str = "Connection";
 
 const EXIT_CODES: [(&str, &str); 4] = [
-    ("0", "Done."),
+    ("0", "Success."),
     ("1", "Failed, refused, or denied by a hook script."),
-    ("2", "Wrong usage."),
-    ("3", "The master can't be reached, or there is none at present."),
+    ("2", "Usage error."),
+    ("3", "The master is unreachable, or there is currently no master."),
 ];
 const ENVIRONMENT: [(&str, &str); 5] = [
-    (
-        "MUSTER_SOCKET",
-        "The socket of the master on this host; several, separated by commas, where it may be any of them.",
-    ),
+    ("MUSTER_SOCKET", "The socket of the master on this host, or a comma-separated list of sockets to try."),
     (
         "MUSTER_MASTER",
-        "HOST:PORT of a master elsewhere, or several, separated by commas; the same as --master.",
+        "HOST:PORT of a remote master, or a comma-separated list of master candidates; the same as --master.",
     ),
     (
         "MUSTER_CERT, MUSTER_KEY, MUSTER_CA",
         "Client certificate, its key, and the CA for that master; the same as --cert, --key and --ca.",
     ),
-    ("GANETI_JOB_ID", "Set in hook scripts: the job whose script runs the command."),
-    ("GANETI_DATA_DIR", "Set in hook scripts: the node's facts, which name the master."),
+    ("GANETI_JOB_ID", "Set in hook scripts: the ID of the job that is running the script."),
+    (
+        "GANETI_DATA_DIR",
+        "Set in hook scripts: the directory of the node's ssconf files, which name the master.",
+    ),
 ];
 
 /// Writes all pages to a directory.
@@ -116,7 +116,7 @@ fn page(program: &Command) -> io::Result<String> {
         }
     }
     if let Some(verb) = operation_of(program).filter(|_| name != "gnt") {
-        page.heading("SH", "FLAGS OF ALL OPERATIONS");
+        page.heading("SH", "COMMON OPERATION FLAGS");
         page.arguments(verb, |argument| argument.get_help_heading() == Some(OPERATION))?;
     }
     page.heading("SH", "CONNECTION");

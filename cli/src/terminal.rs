@@ -1,4 +1,4 @@
-//! The terminal as a console needs it: every key is passed on as it is, and the operator's way out is told from what is typed.
+//! Terminal handling for the serial console: raw mode, and detection of the escape sequence that disconnects.
 
 use std::io;
 
@@ -9,7 +9,7 @@ const ESCAPE: u8 = 0x1d;
 /// After it: the end.
 const QUIT: u8 = b'q';
 
-/// A terminal that passes keys on as they are. It is as it was when the value goes away, however that happens.
+/// A guard that keeps the terminal in raw mode, and restores its settings when dropped.
 pub(crate) struct RawTerminal {
     before: Termios,
 }
@@ -32,7 +32,7 @@ impl Drop for RawTerminal {
     }
 }
 
-/// Looks for the way out in what is typed; a key may come alone or many at once.
+/// A detector of the escape sequence in typed input; keys may arrive singly or in batches.
 #[derive(Debug, Default)]
 pub(crate) struct Escape {
     /// The last key was the escape.

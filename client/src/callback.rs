@@ -1,4 +1,4 @@
-//! How a hook script calls back: the job that it belongs to, and who is master by the facts of its node.
+//! Support for calls from hook scripts: finds the script's job, and finds the master from the node's facts.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -41,13 +41,13 @@ fn parent_job_in(value: Option<OsString>) -> Result<Option<u64>, Error> {
     let number = if text.starts_with('+') { None } else { text.parse().ok().filter(|number| *number > 0) };
     number.map(Some).ok_or_else(|| {
         Error::Usage(format!(
-            "{JOB_ID} is {value:?}: it must be the number of a job, 1 or higher; it names the job whose script this is, unset \
-             it elsewhere"
+            "{JOB_ID} is {value:?}: it must be a job ID, 1 or higher; it identifies the job of a hook script, so unset it \
+             outside hook scripts"
         ))
     })
 }
 
-/// Where the master on this host is, if there is one.
+/// The location of the master on this host, if there is one.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LocalMaster {
     /// Its socket; it may be missing.
@@ -92,16 +92,16 @@ impl LocalMaster {
         let socket = self.socket.display();
         Error::Unreachable(match (self.master_by_facts(), &self.facts) {
             (Some(master), _) => format!(
-                "muster-masterd does not run on this host; run the command on the master, {master}, or use --master HOST:PORT with a client \
+                "muster-masterd is not running on this host; run the command on the master, {master}, or use --master HOST:PORT with a client \
                  certificate"
             ),
             (None, Some(facts)) => format!(
-                "the master can't be reached: there is no socket {socket}, and {} names no master (MUSTER_SOCKET names its \
-                 socket; on another host use --master)",
+                "cannot reach the master: there is no socket {socket}, and {} names no master (set MUSTER_SOCKET to its \
+                 socket, or use --master for a remote master)",
                 facts.join(MASTER_NODE).display()
             ),
             (None, None) => format!(
-                "the master can't be reached: MUSTER_SOCKET names {socket}, which does not exist (on another host use --master)"
+                "cannot reach the master: MUSTER_SOCKET names {socket}, which does not exist (use --master for a remote master)"
             ),
         })
     }

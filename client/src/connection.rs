@@ -1,4 +1,4 @@
-//! The connection to the master: where it is, and calls with a limit.
+//! The connection to the master: discovery of its endpoint, and calls with a timeout.
 
 use std::{
     ffi::OsString,
@@ -39,7 +39,7 @@ const RESTART_LIMIT: Duration = Duration::from_millis(700);
 /// Largest answer: a listing of the largest cluster and a full job queue fit in.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// How the master is reached, where that is given; the environment and what the node knows say the rest.
+/// Connection settings; unset values come from the environment or the node's facts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Connection {
     /// Address of a master on another host, `HOST:PORT`; several, separated by commas, where it may be on any of them.
@@ -63,20 +63,20 @@ fn endpoints(flags: &Connection, env: impl Fn(&str) -> Option<OsString>) -> Resu
     let address = match (&flags.master, env("MUSTER_MASTER")) {
         (Some(address), _) => Some(address.clone()),
         (None, Some(address)) => Some(address.into_string().map_err(|address| {
-            Error::Usage(format!("MUSTER_MASTER is not UTF-8 text: {}", address.display()))
+            Error::Usage(format!("MUSTER_MASTER is not valid UTF-8: {}", address.display()))
         })?),
         (None, None) => None,
     };
     let Some(address) = address else {
         if flags.cert.is_some() || flags.key.is_some() || flags.ca.is_some() {
-            return Err(Error::Usage("--cert, --key and --ca go with --master HOST:PORT".to_owned()));
+            return Err(Error::Usage("--cert, --key and --ca require --master HOST:PORT".to_owned()));
         }
         return Ok(LocalMaster::find(env).into_iter().map(Endpoint::Unix).collect());
     };
     let file = |flag: &Option<PathBuf>, name: &str, variable: &str| {
-        flag.clone().or_else(|| env(variable).map(PathBuf::from)).ok_or_else(|| {
-            Error::Usage(format!("a master elsewhere needs {name} FILE (or {variable}) as well"))
-        })
+        flag.clone()
+            .or_else(|| env(variable).map(PathBuf::from))
+            .ok_or_else(|| Error::Usage(format!("a remote master also requires {name} FILE (or {variable})")))
     };
     let cert = file(&flags.cert, "--cert", "MUSTER_CERT")?;
     let key = file(&flags.key, "--key", "MUSTER_KEY")?;
@@ -124,13 +124,11 @@ impl Endpoint {
     async fn connect(&self) -> Result<Channel, Error> {
         let hint = match self {
             Endpoint::Unix(local) if !local.has_socket() => return Err(local.no_socket()),
-            Endpoint::Unix(_) => " (MUSTER_SOCKET names its socket; on another host use --master)",
+            Endpoint::Unix(_) => " (set MUSTER_SOCKET to its socket, or use --master for a remote master)",
             Endpoint::Tls { .. } => "",
         };
         self.dial().await.map_err(|trouble| match trouble {
-            Trouble::Silent(error) => {
-                Error::Unreachable(format!("the master can't be reached: {error}{hint}"))
-            }
+            Trouble::Silent(error) => Error::Unreachable(format!("cannot reach the master: {error}{hint}")),
             Trouble::Wrong(error) => error,
         })
     }
@@ -140,7 +138,7 @@ impl Endpoint {
             Endpoint::Unix(local) => connect_local(&local.socket).await.map_err(Trouble::Silent),
             Endpoint::Tls { address, cert, key, ca } => {
                 let own = TlsState::load(ca, cert, key).map_err(|error| {
-                    Error::Usage(format!("the certificate can't be used: {}", error_chain(&error)))
+                    Error::Usage(format!("cannot load the client certificate: {}", error_chain(&error)))
                 })?;
                 let tls = ClientTls::new(&own, ExpectedPeer::Master { cluster: own.identity().cluster });
                 connect_tls(resolve(address).await?, &tls).await.map_err(Trouble::Silent)
@@ -239,7 +237,7 @@ async fn look(place: &Endpoint) -> Found {
     }
 }
 
-/// A connection to the master. Made anew by itself when it is lost and another call is made.
+/// A connection to the master. If it is lost, the next call reconnects.
 #[derive(Debug, Clone)]
 pub struct Master {
     places: Arc<[Endpoint]>,
@@ -338,7 +336,7 @@ pub async fn answer<T>(call: impl Future<Output = Result<Response<T>, Status>>) 
             }
             response.into_inner()
         }),
-        Err(_) => Err(Status::deadline_exceeded(format!("the limit is {} s", CALL_LIMIT.as_secs()))),
+        Err(_) => Err(Status::deadline_exceeded(format!("the timeout is {} s", CALL_LIMIT.as_secs()))),
     }
 }
 
@@ -361,11 +359,11 @@ async fn resolve(address: &str) -> Result<SocketAddr, Error> {
         return Err(Error::Usage(format!("{address:?} is not HOST:PORT, for example 192.0.2.1:1810")));
     }
     match timeout(CONNECT_LIMIT, tokio::net::lookup_host(address)).await {
-        Ok(Ok(mut found)) => {
-            found.next().ok_or_else(|| Error::Unreachable(format!("{address} has no address")))
-        }
-        Ok(Err(error)) => Err(Error::Unreachable(format!("{address} can't be looked up: {error}"))),
-        Err(_) => Err(Error::Unreachable(format!("{address} could not be looked up in time"))),
+        Ok(Ok(mut found)) => found
+            .next()
+            .ok_or_else(|| Error::Unreachable(format!("cannot resolve {address}: no addresses found"))),
+        Ok(Err(error)) => Err(Error::Unreachable(format!("cannot resolve {address}: {error}"))),
+        Err(_) => Err(Error::Unreachable(format!("cannot resolve {address}: timed out"))),
     }
 }
 

@@ -1,11 +1,11 @@
-//! Why something was not done, in words for people.
+//! The client's error type, with messages for users.
 
 use std::error::Error as _;
 
 use muster_core::text::visible;
 use muster_proto::transport::{describe, is_not_the_master};
 
-/// Why a master did not do what was asked.
+/// A failed request to the master.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// What was asked makes no sense.
@@ -37,10 +37,7 @@ impl From<tonic::Status> for Error {
         use tonic::Code;
         // A cause is there when the connection failed; what a master answered has none.
         if status.source().is_some() {
-            return Error::Unreachable(format!(
-                "the master can't be reached: {}",
-                visible(&describe(&status))
-            ));
+            return Error::Unreachable(format!("cannot reach the master: {}", visible(&describe(&status))));
         }
         let message = visible(status.message());
         let code = status.code();
@@ -49,11 +46,11 @@ impl From<tonic::Status> for Error {
         }
         let kinds: [(Code, Kind, &str); 6] = [
             (Code::Unavailable, Error::Unreachable, "the master is not available: "),
-            (Code::DeadlineExceeded, Error::Unreachable, "the master did not answer in time: "),
+            (Code::DeadlineExceeded, Error::Unreachable, "the master did not respond in time: "),
             (Code::InvalidArgument, Error::Usage, ""),
             (Code::PermissionDenied, Error::Refused, NOT_ALLOWED),
             (Code::Unauthenticated, Error::Refused, "the master does not accept this caller: "),
-            (Code::Unimplemented, Error::Refused, "the master's version can't do this: "),
+            (Code::Unimplemented, Error::Refused, "the master's version does not support this: "),
         ];
         match kinds.into_iter().find(|(known, _, _)| *known == code) {
             Some((_, error, prefix)) => error(format!("{prefix}{message}")),

@@ -1,4 +1,4 @@
-//! Submits operations and follows jobs to their end, over restarts of the master.
+//! Submits operations and follows jobs to completion, across restarts of the master.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 const QUIET_FIRST: Duration = Duration::from_secs(1);
 const QUIET_MAX: Duration = Duration::from_secs(60);
 
-/// What is told of a job on its way.
+/// A progress update for a job.
 #[derive(Debug)]
 pub enum Update<'a> {
     /// The master tells everything again from the job's start.
@@ -96,7 +96,7 @@ pub async fn submit(
 /// The master may have died between taking a job and saying so.
 fn perhaps_submitted(error: Error) -> Error {
     let Error::Unreachable(why) = error else { return error };
-    Error::Unreachable(format!("{why}; it may have accepted the job: look at gnt-job list when it is back"))
+    Error::Unreachable(format!("{why}; it may have accepted the job: check gnt-job list when it is back"))
 }
 
 /// Follows a job to its end and hands over what is told of it; ends early when `tell` fails.
@@ -158,7 +158,7 @@ async fn follow_once<E>(
             return Ok(job);
         }
     }
-    Err(Status::unavailable("the master closed the stream before the job's end").into())
+    Err(Status::unavailable("the master closed the stream before the job finished").into())
 }
 
 /// What a job is doing. Where another master may be in its place, one that says nothing is not waited for: its host may be frozen.
@@ -168,7 +168,7 @@ async fn what_it_does(master: &Master, id: u64) -> Result<Job, Status> {
     if !master.may_be_elsewhere() {
         return asked.await;
     }
-    let silent = |_| Err(Status::unavailable("it does not answer"));
+    let silent = |_| Err(Status::unavailable("it is not responding"));
     timeout(CONNECT_LIMIT, asked).await.unwrap_or_else(silent)
 }
 

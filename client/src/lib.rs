@@ -1,7 +1,7 @@
 //! The client library: connects to a master, submits operations, and follows their jobs over restarts of the master.
 //!
-//! [`Master::connect`] finds the master as `gnt` does: by what is given, by the environment, or by what the node knows.
-//! [`submit`] and [`follow`] try again when the connection is lost, without doing anything twice.
+//! [`Master::connect`] finds the master as `gnt` does: from its argument, the environment, or the node's facts.
+//! [`submit`] and [`follow`] retry when the connection is lost, and never submit an operation twice.
 
 mod callback;
 mod connection;

@@ -1,4 +1,4 @@
-//! A connection to the master by which a gateway says for whom it asks.
+//! The channel to the master, which adds the identity of a gateway's user to each call.
 
 use std::task::{Context, Poll};
 
@@ -7,7 +7,7 @@ use muster_proto::transport::{FORWARDED, Forwarded};
 use tonic::{body::Body, transport::Channel};
 use tower::Service;
 
-/// Carries calls to the master.
+/// The channel that carries calls to the master.
 #[derive(Debug, Clone)]
 pub struct Line {
     channel: Channel,

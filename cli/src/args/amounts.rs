@@ -1,4 +1,4 @@
-//! Parsers of sizes, times and numbers; each error says what would be right (clap prints the flag and the value).
+//! Parsers of sizes, durations and numbers. Each error states the expected form; clap adds the flag and the value.
 
 use std::{str::FromStr, time::Duration};
 
@@ -54,12 +54,12 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
         Ok(mib) if mib <= DISK_MIB_MAX => Ok(mib),
         Ok(_) | Err(AmountError::TooLarge) => Err(format!("the largest size is {}T", DISK_MIB_MAX >> 20)),
         Err(AmountError::Fraction) => {
-            Err("it must come to a whole number of MiB, for example 1.5G or 1536M".to_owned())
+            Err("it must be a whole number of MiB, for example 1.5G or 1536M".to_owned())
         }
     }
 }
 
-/// How old a job must be to be archived.
+/// Minimum age of the jobs to archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Age(pub(crate) Duration);
 
@@ -82,7 +82,7 @@ pub(super) fn age(text: &str) -> Result<Age, String> {
     }
     seconds_or_duration(text).map(Duration::from_millis).map(Age).map_err(|error| match error {
         DurationError::Ambiguous => error.to_string(),
-        DurationError::TooLong => "no job is that old".to_owned(),
+        DurationError::TooLong => "the age is too large".to_owned(),
         DurationError::Invalid => {
             "it must be an age, for example 30m, 12h or 7d (without a unit: seconds), or all".to_owned()
         }
@@ -137,19 +137,17 @@ pub(super) fn shutdown_timeout(text: &str) -> Result<u32, String> {
 
 /// The number of a disk's copy.
 pub(super) fn disk_id(text: &str) -> Result<u32, String> {
-    whole(text).ok_or_else(|| "it must be a number that `gnt-instance info` shows as DISK_ID".to_owned())
+    whole(text).ok_or_else(|| "it must be a DISK_ID, as shown by `gnt-instance info`".to_owned())
 }
 
 /// The number of a user of this host.
 pub(super) fn user_id(text: &str) -> Result<u32, String> {
-    whole(text).ok_or_else(|| "it must be the number of a user, for example 0 for root".to_owned())
+    whole(text).ok_or_else(|| "it must be a numeric user ID, for example 0 for root".to_owned())
 }
 
 /// A job's number; they begin with 1.
 pub(crate) fn job(text: &str) -> Result<u64, String> {
-    whole(text)
-        .filter(|number| *number > 0)
-        .ok_or_else(|| "it must be the number of a job, 1 or higher".to_owned())
+    whole(text).filter(|number| *number > 0).ok_or_else(|| "it must be a job ID, 1 or higher".to_owned())
 }
 
 #[cfg(test)]
@@ -216,7 +214,7 @@ mod tests {
             assert!(age(text).unwrap_err().contains("for example 30m, 12h or 7d"), "{text:?}");
         }
         for text in ["99999999999999999999", "18446744073709551615", "99999999999w"] {
-            assert!(age(text).unwrap_err().contains("no job is that old"), "{text:?}");
+            assert!(age(text).unwrap_err().contains("the age is too large"), "{text:?}");
         }
     }
 

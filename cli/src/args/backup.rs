@@ -1,4 +1,4 @@
-//! `gnt-backup`.
+//! Arguments of `gnt-backup`.
 
 use clap::Subcommand;
 use muster_core::names::{InstanceName, NodeName};
@@ -16,7 +16,7 @@ pub(crate) enum BackupVerb {
     Operation(BackupOperation),
     /// List exports
     List {
-        /// Only those on this node ; may be repeated
+        /// Only exports on this node; may be repeated
         #[arg(long = "node", short = 'n', value_name = "NODE", value_parser = values::node, num_args = 1)]
         nodes: Vec<NodeName>,
         #[command(flatten)]
@@ -24,10 +24,10 @@ pub(crate) enum BackupVerb {
     },
 }
 
-/// Verbs of `gnt-backup` that ask for operations.
+/// Verbs of `gnt-backup` that submit operations.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum BackupOperation {
-    /// Copy an instance's disks to a node
+    /// Export an instance's disks to a node
     Export {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -35,7 +35,7 @@ pub(crate) enum BackupOperation {
         /// The node that stores the export
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: NodeName,
-        /// Copy while the instance runs
+        /// Do not shut down the instance during the export
         #[arg(long)]
         noshutdown: bool,
         #[command(flatten)]
@@ -43,7 +43,8 @@ pub(crate) enum BackupOperation {
     },
     /// Create an instance from an export
     ///
-    /// The exported MAC address, IP address, network and tags are restored, unless you name others. An address that is in use is left out, with a warning.
+    /// The exported MAC address, IP address, network and tags are restored, unless you specify others. An address that is
+    /// already in use is skipped with a warning.
     #[command(after_help = "Example: gnt-backup import -t file -n node1 --src-node node2 web1")]
     Import {
         #[command(flatten)]
@@ -53,7 +54,7 @@ pub(crate) enum BackupOperation {
         /// The node that stores the export
         #[arg(long, value_name = "NODE", value_parser = values::node)]
         src_node: NodeName,
-        /// The export: the name of the exported instance, or the export's uuid [default: the new instance's name]
+        /// The export: the name of the exported instance, or the export's UUID [default: the new instance's name]
         #[arg(long, value_name = "EXPORT", value_parser = values::export)]
         src_dir: Option<String>,
         /// Do not restore the exported tags
@@ -62,13 +63,13 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove an instance's export, which can't be undone
+    /// Remove an instance's export; this cannot be undone
     #[command(after_help = "Example: gnt-backup remove -n node2 web1")]
     Remove {
-        /// The exported instances, as `gnt-backup list` shows them in the column Export; they may be gone
+        /// Instance names from the Export column of `gnt-backup list`; the instances need not exist any more
         #[arg(value_name = "EXPORT", required = true, value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// The node that stores the exports; needed where several nodes have one of the same instance
+        /// The node that stores the exports; required if several nodes have an export of the same instance
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: Option<NodeName>,
         #[command(flatten)]

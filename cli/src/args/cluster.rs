@@ -1,4 +1,4 @@
-//! `gnt-cluster`.
+//! Arguments of `gnt-cluster`.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -27,18 +27,18 @@ pub(crate) enum ClusterVerb {
     /// Show the cluster and its parameters
     #[command(alias = "show")]
     Info(AsJson),
-    /// Check the whole cluster, and run the site's own checks; exit code 1 if there is an error
+    /// Check the whole cluster, and run the site's verify hooks; exit code 1 if there is an error
     Verify(AsJson),
     /// Print the master node's name
     Getmaster(AsJson),
-    /// The job queue: show it, pause it, or accept no new jobs
+    /// Show, pause or drain the job queue
     #[command(subcommand)]
     Queue(QueueVerb),
     /// Back up configuration and jobs to a file while the master runs; keys are not included
     Backup(BackupStoreFlags),
-    /// Save the cluster's private keys to a file, on the master; a restore on another host needs them
+    /// Save the cluster's private keys to a file (run on the master); required to restore on another host
     ExportKeys(BackupStoreFlags),
-    /// Certificates of remote clients
+    /// Manage certificates of remote clients
     #[command(subcommand)]
     ClientCert(ClientCertVerb),
     /// Run a program on nodes; the cluster's parameters must allow it
@@ -49,7 +49,7 @@ pub(crate) enum ClusterVerb {
     Tags(ClusterTagsVerb),
 }
 
-/// Verbs of `gnt-cluster` that ask for an operation.
+/// Verbs of `gnt-cluster` that submit an operation.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum ClusterOperation {
     /// Make this host the master of a new cluster
@@ -57,16 +57,16 @@ pub(crate) enum ClusterOperation {
         /// The cluster's name
         #[arg(value_parser = values::cluster)]
         name: ClusterName,
-        /// What runs the instances, on all nodes
+        /// Hypervisor for all nodes
         #[arg(long, default_value = "qemu", value_parser = values::hypervisor())]
         hypervisor: HypervisorKind,
-        /// Version of the interface to hook scripts; 2 is that of scripts written for Ganeti 2 and 3
+        /// Version of the hook interface: 1, or 2 for scripts written for Ganeti 2 and 3
         #[arg(long, value_name = "1|2", default_value = "1", value_parser = values::hooks_version)]
         hooks_version: HooksVersion,
-        /// Network device that has the master address, on every host that can become the master
+        /// Network interface for the master IP address; it must exist on every master candidate
         #[arg(long, value_name = "DEV", requires = "master_ip", value_parser = values::netdev)]
         master_netdev: Option<String>,
-        /// Address at which the master can always be reached, whichever host it is
+        /// Master IP address, which moves with the master role
         #[arg(long, value_name = "IP[/PREFIX]", requires = "master_netdev", value_parser = values::master_ip)]
         master_ip: Option<MasterIp>,
         #[command(flatten)]
@@ -75,7 +75,7 @@ pub(crate) enum ClusterOperation {
     /// Make this host the master; it must be a master candidate
     #[command(alias = "masterfailover")]
     MasterFailover {
-        /// Continue without the master candidates that do not answer: only if their hosts are off for good
+        /// Proceed without the unreachable master candidates; use only if their hosts are permanently down
         #[arg(long, conflicts_with_all = ["submit", "reason", "dry_run", "depend", "priority", "json"])]
         no_voting: bool,
         /// Do not ask for confirmation
@@ -89,7 +89,7 @@ pub(crate) enum ClusterOperation {
         /// Only these nodes [default: all]
         #[arg(value_name = "NODE", value_parser = values::node)]
         nodes: Vec<NodeName>,
-        /// Replace the certificate authority and the master key, too; run it again until it says that this is done
+        /// Also replace the certificate authority and the master key; repeat the command until it reports completion
         #[arg(long, conflicts_with = "nodes")]
         new_ca: bool,
         #[command(flatten)]
@@ -125,7 +125,7 @@ pub(crate) enum ClusterOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Dissolve the cluster; its instances and all nodes but the master must have been removed
+    /// Destroy the cluster; first remove all instances, and all nodes except the master
     Destroy {
         /// The cluster's name, as a safeguard
         #[arg(value_parser = values::cluster)]
@@ -141,13 +141,13 @@ pub(crate) enum ClusterOperation {
 /// Verbs of `gnt-cluster queue`.
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(crate) enum QueueVerb {
-    /// Accept no new jobs; those in the queue go on
+    /// Reject new jobs; jobs already in the queue continue
     Drain(AsJson),
     /// Accept new jobs again
     Undrain(AsJson),
-    /// Start no more jobs; running ones go on
+    /// Stop starting jobs; running jobs continue
     Pause(AsJson),
-    /// Start jobs again
+    /// Resume starting jobs
     Resume(AsJson),
     /// Show the queue
     Info(AsJson),
@@ -173,10 +173,10 @@ pub(crate) enum ClientCertVerb {
         /// The client's name
         #[arg(value_parser = values::client)]
         name: ClientName,
-        /// What the client may do
+        /// The client's role
         #[arg(long, value_parser = values::client_role())]
         role: ClientRole,
-        /// Let it ask for people who have logged in to it, as muster-web does; the lower of both roles counts
+        /// Allow it to act on behalf of its logged-in users, as muster-web does; the lower of the two roles applies
         #[arg(long)]
         gateway: bool,
         /// Directory for the three files
@@ -185,11 +185,11 @@ pub(crate) enum ClientCertVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Print ca.pem, by which clients know the master
+    /// Print the CA certificate (ca.pem) that clients use to verify the master
     Ca,
     /// List the valid certificates
     List(ListFlags),
-    /// Revoke a certificate; open connections end, too
+    /// Revoke a certificate and close its open connections
     Revoke {
         /// The client's name
         #[arg(value_parser = values::client)]
@@ -199,7 +199,7 @@ pub(crate) enum ClientCertVerb {
     },
 }
 
-/// The cluster's parameters on hooks.
+/// Cluster parameters for hooks.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Parameters")]
 pub(crate) struct HookParameters {
@@ -209,58 +209,58 @@ pub(crate) struct HookParameters {
     /// Meaning of exit codes; strict: 0 allows, all others deny; graded: 1-31 deny, 32-63 warn
     #[arg(long, value_parser = values::exit_codes(), value_name = "strict|graded", hide_possible_values = true)]
     pub(crate) hook_exit_codes: Option<ExitCodes>,
-    /// What to do after the first error in a directory; default means continue if strict, stop if graded
+    /// Action after the first failed script in a directory; default means continue if strict, stop if graded
     #[arg(long, value_parser = values::on_error(), value_name = "continue|stop|default", hide_possible_values = true)]
     pub(crate) hook_on_error: Option<OnErrorChange>,
-    /// Whether an operation may begin when a node can't be asked
+    /// Whether to allow an operation when a node is unreachable for its hooks
     #[arg(long, value_parser = values::allow_deny(OnUnreachable::Allow, OnUnreachable::Deny), value_name = "allow|deny", hide_possible_values = true)]
     pub(crate) hook_unreachable: Option<OnUnreachable>,
-    /// Whether an operation may begin when a script has exceeded its time limit
+    /// Whether to allow an operation when a script times out
     #[arg(long, value_parser = values::allow_deny(OnTimeout::Allow, OnTimeout::Deny), value_name = "allow|deny", hide_possible_values = true)]
     pub(crate) hook_timeout: Option<OnTimeout>,
-    /// Whether the master's own node must answer
+    /// Whether the master node must be reachable for its hooks
     #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
     pub(crate) hook_master_required: Option<bool>,
-    /// Longest time limit that a script may set for itself, for example 24h
+    /// Longest timeout that a script may set for itself, for example 24h
     #[arg(long, value_name = "DURATION", value_parser = values::duration, allow_hyphen_values = true)]
     pub(crate) hook_timeout_max: Option<Duration>,
-    /// Time after which a script causes a warning, unless it sets its own
+    /// Warn when a script runs longer than this, unless it sets its own threshold
     #[arg(long, value_name = "DURATION", value_parser = values::duration, allow_hyphen_values = true)]
     pub(crate) hook_warn_limit: Option<Duration>,
-    /// Time limit of a script, unless it sets its own
+    /// Kill a script that runs longer than this, unless it sets its own timeout
     #[arg(long, value_name = "DURATION", value_parser = values::duration, allow_hyphen_values = true)]
     pub(crate) hook_kill_limit: Option<Duration>,
-    /// Time limit for all scripts of a phase on a node together, or none
+    /// Total time allowed for the scripts of one phase on one node, or none
     #[arg(long, value_name = "DURATION|none", value_parser = values::duration_or_none, allow_hyphen_values = true)]
     pub(crate) hook_phase_budget: Option<Duration>,
 }
 
-/// The cluster's parameters on guests; they count from each guest's next start.
+/// Cluster parameters for guests; they take effect at each guest's next start.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Parameters")]
 pub(crate) struct GuestParameters {
-    /// What runs the guests' code: kvm (the processor itself), tcg (emulation), or auto (kvm where possible)
+    /// QEMU accelerator: kvm (hardware virtualization), tcg (emulation), or auto (kvm where available)
     #[arg(long, value_parser = values::accel(), value_name = "auto|kvm|tcg", hide_possible_values = true)]
     pub(crate) accel: Option<Accel>,
-    /// How the network cards of guests are connected
+    /// How guest NICs are connected
     #[arg(long, value_name = "none|user|bridge:NAME", value_parser = values::nic)]
     pub(crate) nic: Option<NicMode>,
-    /// Program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; none removes it
+    /// Program that fences (powers off) a node, run on the master as COMMAND NODE ADDRESS; none removes it
     #[arg(long, value_name = "COMMAND")]
     pub(crate) fence_command: Option<String>,
-    /// After a longer time without a master, jobs that had not begun end as interrupted; none for any time
+    /// If there was no master for longer than this, jobs that had not started fail as interrupted; none means no limit
     #[arg(long, value_name = "DURATION|none", value_parser = values::duration_or_none, allow_hyphen_values = true)]
     pub(crate) resume_limit: Option<Duration>,
 }
 
-/// The address that the master has beside its host's own.
+/// Parameters of the master IP address, which is additional to the host's own.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Parameters")]
 pub(crate) struct MasterParameters {
-    /// Network device that has the master address, on every host that can become the master
+    /// Network interface for the master IP address; it must exist on every master candidate
     #[arg(long, value_name = "DEV", value_parser = values::netdev)]
     pub(crate) master_netdev: Option<String>,
-    /// Address at which the master can always be reached, whichever host it is; none removes it
+    /// Master IP address, which moves with the master role; none removes it
     #[arg(long, value_name = "IP[/PREFIX]|none", value_parser = values::or_none(values::master_ip))]
     pub(crate) master_ip: Option<Change<MasterIp>>,
 }

@@ -8,11 +8,11 @@ use muster_core::engine::{Dependency, Priority};
 
 use super::values;
 
-/// How the master is reached; by default through its local socket.
+/// Connection flags; the default is the master's local socket.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionFlags {
-    /// Address of a master on another host; several, separated by commas, where it may be any of them [env: MUSTER_MASTER]
+    /// Address of a remote master, or a comma-separated list of master candidates [env: MUSTER_MASTER]
     #[arg(long, global = true, value_name = "HOST:PORT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) master: Option<String>,
     /// Client certificate for that master [env: MUSTER_CERT]
@@ -49,25 +49,26 @@ impl ConnectionFlags {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Operation")]
 pub(crate) struct OperationFlags {
-    /// Print the job's number and do not wait for the job to end
+    /// Print the job ID and do not wait for the job to finish
     #[arg(long)]
     pub(crate) submit: bool,
-    /// Why this is done; it is shown with the job and to hook scripts
+    /// Reason for the operation; stored with the job and passed to hook scripts
     #[arg(long, value_name = "TEXT", value_parser = values::reason, allow_hyphen_values = true)]
     pub(crate) reason: Option<String>,
-    /// Check everything and run the pre scripts, but change nothing
+    /// Run the checks and the pre hooks, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Start only after this job has ended in one of STATES: success (the default), error or canceled, separated by commas; may be repeated
+    /// Start only after this job has finished in one of STATES: success (the default), error or canceled, separated by
+    /// commas; may be repeated
     #[arg(long, value_name = "JOB[:STATES]", value_parser = values::dependency, allow_hyphen_values = true)]
     pub(crate) depend: Vec<Dependency>,
     /// Priority among waiting jobs: low, normal, high, or a number from -20 (first) to 19 (last)
     #[arg(long, value_name = "PRIORITY", value_parser = values::priority, allow_hyphen_values = true)]
     pub(crate) priority: Option<Priority>,
-    /// Report every step and script, not only what matters
+    /// Report every step and script
     #[arg(short, long)]
     pub(crate) verbose: bool,
-    /// Print the job as JSON when it has ended
+    /// Print the job as JSON when it has finished
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -81,7 +82,7 @@ pub(crate) struct ListFlags {
     /// Print only matching rows, for example 'name =~ m/^web/ and not (offline or mfree < 2G)'; operators: == != < <= > >= =~ !~ =* !* in
     #[arg(short = 'F', long, value_name = "FILTER", value_parser = NonEmptyStringValueParser::new(), allow_hyphen_values = true)]
     pub(crate) filter: Option<String>,
-    /// Leave out the header line
+    /// Omit the header line
     #[arg(long)]
     pub(crate) no_headers: bool,
     /// Separate fields by SEP instead of aligning them; sizes are then in MiB, without a unit
@@ -92,7 +93,7 @@ pub(crate) struct ListFlags {
     pub(crate) json: bool,
 }
 
-/// The one flag of commands that show something.
+/// The `--json` flag of commands that display information.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct AsJson {
     /// Print JSON

@@ -1,4 +1,4 @@
-//! `gnt-group`.
+//! Arguments of `gnt-group`.
 
 use clap::Subcommand;
 use muster_core::{
@@ -23,7 +23,7 @@ pub(crate) enum GroupVerb {
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Show everything about groups
+    /// Show details of groups
     Info {
         /// Only these groups
         #[arg(value_name = "GROUP", value_parser = values::group)]
@@ -37,32 +37,32 @@ pub(crate) enum GroupVerb {
     Tags(TagsVerb),
 }
 
-/// Verbs of `gnt-group` that ask for an operation.
+/// Verbs of `gnt-group` that submit an operation.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum GroupOperation {
-    /// Create a group, without nodes at first
+    /// Create an empty node group
     Add {
         /// The group's name
         #[arg(value_parser = values::group)]
         name: GroupName,
-        /// Whether its nodes may get new instances
+        /// Whether new instances may be placed on its nodes
         #[arg(long, value_name = "POLICY", default_value = "preferred", value_parser = values::alloc_policy())]
         alloc_policy: AllocPolicy,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change whether a group's nodes may get new instances
+    /// Change a group's allocation policy
     Modify {
         /// The group
         #[arg(value_parser = values::group)]
         name: GroupName,
-        /// Whether its nodes may get new instances
+        /// Whether new instances may be placed on its nodes
         #[arg(long, value_name = "POLICY", required = true, value_parser = values::alloc_policy())]
         alloc_policy: AllocPolicy,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove a group that has no nodes; the last group can't be removed
+    /// Remove a group that has no nodes; the last group cannot be removed
     Remove {
         /// The group
         #[arg(value_parser = values::group)]

@@ -1,4 +1,4 @@
-//! Hints below errors of usage: what Ganeti's users type and Muster does differently, and which of clap's guesses are shown.
+//! Hints for usage errors: equivalents of Ganeti's verbs and flags, and a filter on clap's suggestions.
 //!
 //! A new difference is a row of `HINTS`. Its text names flags and whole command lines in backquotes; a test parses them.
 
@@ -16,59 +16,59 @@ const HINTS: &[Hint] = &[
     (
         &["instance add", "backup import", "instance modify"],
         &["-B", "--backend-parameters"],
-        "memory and processors have their own flags: `-m 1G -p 2`",
+        "memory and vCPUs have their own flags: `-m 1G -p 2`",
     ),
-    (NEW_INSTANCE, &["--disk"], "the first disk is `-s 10G`, the second one `--swap-size 1G`"),
+    (NEW_INSTANCE, &["--disk"], "use `-s 10G` for the first disk and `--swap-size 1G` for the second"),
     (
         &["instance add", "backup import", "instance modify"],
         &["--net"],
-        "an instance has one network card: `--network lan --ip pool`",
+        "an instance has one NIC: `--network lan --ip pool`",
     ),
     (
         NEW_INSTANCE,
         &["-I", "--iallocator"],
-        "name the node: `-n node1`, or `-n node1:node2` for a mirrored instance",
+        "specify the node: `-n node1`, or `-n node1:node2` for a mirrored instance",
     ),
     (NEW_INSTANCE, &["-t plain", "--disk-template plain"], "disks are files: `-t file`"),
     (
         &["instance add", "backup import", "instance rename"],
         &["--no-name-check", "--no-ip-check", "--no-conflicts-check"],
-        "leave this flag out: there is no such check",
+        "omit this flag: Muster has no such check",
     ),
     (
         &["instance", "backup import", "cluster"],
         &["-H", "--hypervisor-parameters"],
-        "guests have the cluster's settings: `gnt-cluster modify --accel kvm --nic bridge:br0`",
+        "hypervisor settings are cluster-wide: `gnt-cluster modify --accel kvm --nic bridge:br0`",
     ),
     (
         &["cluster init", "cluster modify", "instance start", "instance startup"],
         &["-B", "--backend-parameters"],
-        "memory and processors are each instance's own: `gnt-instance modify -m 1G -p 2 web1`",
+        "memory and vCPUs are set per instance: `gnt-instance modify -m 1G -p 2 web1`",
     ),
     (
         &["instance modify"],
         &["--disk"],
-        "the number of disks is fixed; `gnt-instance grow-disk web1 sda 2G` makes one larger",
+        "the number of disks is fixed; `gnt-instance grow-disk web1 sda 2G` enlarges a disk",
     ),
     (
         &["instance modify"],
         &["-t", "--disk-template"],
-        "`gnt-instance add-mirror -b sda -n node2 web1` gives a disk a copy on another node",
+        "`gnt-instance add-mirror -b sda -n node2 web1` adds a replica of a disk on another node",
     ),
     (
         &["instance start", "instance startup", "instance shutdown", "instance stop", "instance reboot"],
         &["--all", "--node", "--primary", "--secondary"],
-        "name the instances; `gnt-instance list --no-headers -o name` prints all names",
+        "specify the instances by name; `gnt-instance list --no-headers -o name` prints all names",
     ),
     (
         &["instance failover", "instance migrate"],
         &["-n", "--target-node", "-I", "--iallocator"],
-        "it moves to its secondary node; `gnt-instance replace-disks -n node3 web1` makes node3 the secondary",
+        "a mirrored instance moves to its secondary node; `gnt-instance replace-disks -n node3 web1` makes node3 the secondary",
     ),
     (
         &["instance migrate"],
         &["--cleanup"],
-        "a failed migration is undone by itself; `gnt-job repair 17` repeats what could not be undone",
+        "a failed migration is rolled back automatically; `gnt-job repair 17` retries a failed rollback",
     ),
     (
         &["instance migrate"],
@@ -78,29 +78,29 @@ const HINTS: &[Hint] = &[
     (
         &["instance replace-disks"],
         &["-a", "--auto"],
-        "say where the disks are made anew: `-s` on the secondary node, `-p` on the primary",
+        "specify which disks to replace: `-s` on the secondary node, `-p` on the primary",
     ),
-    (&["instance replace-disks"], &["-I", "--iallocator"], "name the new secondary node: `-n node3`"),
+    (&["instance replace-disks"], &["-I", "--iallocator"], "specify the new secondary node: `-n node3`"),
     (
         &["instance grow-disk"],
         &["--absolute"],
-        "the size is what is added: `gnt-instance grow-disk web1 sda 2G`",
+        "the size is the amount to add: `gnt-instance grow-disk web1 sda 2G`",
     ),
     (
         &["instance activate-disks", "instance deactivate-disks"],
         &[],
-        "disks need no activation; `gnt-instance sync-mirrors web1` brings copies in sync",
+        "disks need no activation; `gnt-instance sync-mirrors web1` resyncs stale replicas",
     ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
     (
         &["instance batch-create"],
         &[],
-        "add them one by one; `gnt-instance add -t file -n node1 -s 10G -o none --submit web1` does not wait for the end",
+        "add them one by one; `gnt-instance add -t file -n node1 -s 10G -o none --submit web1` does not wait for the job",
     ),
     (
         &["instance change-group", "group evacuate"],
         &[],
-        "move single instances: `gnt-instance move -n node3 web1`; mirrored ones with \
+        "move instances one by one: `gnt-instance move -n node3 web1`; if mirrored, use \
          `gnt-instance replace-disks -n node3 web1` and then `gnt-instance migrate web1`",
     ),
     (
@@ -118,7 +118,7 @@ const HINTS: &[Hint] = &[
     (
         &["node evacuate"],
         &["-I", "--iallocator"],
-        "leave this flag out, or name the node that gets the copies: `-n node3`",
+        "omit this flag, or specify the new secondary node: `-n node3`",
     ),
     (
         &["node failover"],
@@ -144,12 +144,12 @@ const HINTS: &[Hint] = &[
     (
         &["group assign-nodes", "instance modify", "instance rename", "network remove", "node modify"],
         &["-f", "--force"],
-        "leave this flag out: nothing is asked",
+        "omit this flag: the command does not ask for confirmation",
     ),
     (
         &["cluster redist-conf"],
         &[],
-        "the nodes always have the current configuration; `gnt-hooks sync` brings hook scripts to them",
+        "the nodes always have the current configuration; `gnt-hooks sync` distributes hook scripts",
     ),
     (&["cluster repair-disk-sizes", "cluster verify-disks"], &[], "`gnt-cluster verify` checks disks, too"),
     (&["cluster renew-crypto"], &[], "`gnt-cluster renew-certs` renews the certificates of the nodes"),
@@ -164,19 +164,19 @@ const HINTS: &[Hint] = &[
     (
         &["cluster init"],
         &["--enabled-disk-templates"],
-        "leave this flag out: each instance chooses its template",
+        "omit this flag: the disk template is chosen per instance",
     ),
     (
         &["cluster init"],
         &["-s", "--secondary-ip"],
-        "set it once the cluster is there: `gnt-node modify -s 192.0.2.1 node1`",
+        "set it after creating the cluster: `gnt-node modify -s 192.0.2.1 node1`",
     ),
     (
         &["job change-priority"],
         &[],
-        "the priority is set when a job is made: `gnt-instance start --priority high web1`",
+        "the priority is set when a job is submitted: `gnt-instance start --priority high web1`",
     ),
-    (&[""], &["--print-jobid"], "`--submit` prints the job's number and does not wait for its end"),
+    (&[""], &["--print-jobid"], "`--submit` prints the job ID and does not wait for the job"),
 ];
 
 /// What is never offered for a word that looks like it: verbs (by their beginning) and flags that may cost data.

@@ -1,4 +1,4 @@
-//! Which recorded cases are meant: `gnt-hooks cases` and `gnt-hooks rehearse`.
+//! Arguments of `gnt-hooks cases` and `gnt-hooks rehearse`, which select recorded cases.
 
 use std::path::PathBuf;
 
@@ -17,13 +17,14 @@ const LAST_DEFAULT: &str = "30d";
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct CaseFlags {
-    /// Only jobs that were submitted since then: an age such as 12h or 30d, or 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset follows)
+    /// Only jobs submitted since TIME: an age such as 12h or 30d, or 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset
+    /// follows)
     #[arg(long, value_name = "TIME", value_parser = since, default_value = LAST_DEFAULT, allow_hyphen_values = true)]
     pub(crate) last: Since,
-    /// Only this job, however old it is
+    /// Only this job, regardless of its age
     #[arg(long, value_name = "JOB", value_parser = values::job, allow_hyphen_values = true)]
     pub(crate) job: Option<u64>,
-    /// Only what ran on this node
+    /// Only runs on this node
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub(crate) node: Option<NodeName>,
 }
@@ -34,18 +35,18 @@ pub(crate) struct RehearseFlags {
     /// Only this script, for example instance-add-pre.d/20-quota
     #[arg(value_name = "DIR/SCRIPT", value_parser = script_path)]
     pub(crate) script: Option<ScriptPath>,
-    /// Try the hook directories in DIR, which are not in use yet
+    /// Test the hook directories in DIR before you deploy them
     #[arg(long, value_name = "DIR")]
     pub(crate) set: Option<PathBuf>,
-    /// Take the cases from a file that gnt-hooks cases has made, and try the scripts on this host, which need not be in a cluster
+    /// Read the cases from a file written by gnt-hooks cases, and test on this host, which need not be in a cluster
     #[arg(long, value_name = "FILE", conflicts_with = "last", requires = "set")]
     pub(crate) cases: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) which: CaseFlags,
-    /// Lay DIR over the copy of the machine first: stand-ins for programs that ask a network or a daemon; may be repeated
+    /// Overlay DIR on the sandbox, for example to stub programs that need a network or a daemon; may be repeated
     #[arg(long, value_name = "DIR")]
     pub(crate) over: Vec<PathBuf>,
-    /// What scripts do to this path does not count, nor below it; may be repeated
+    /// Ignore changes to this path and anything below it; may be repeated
     #[arg(long, value_name = "PATH")]
     pub(crate) ignore: Vec<PathBuf>,
     #[command(flatten)]

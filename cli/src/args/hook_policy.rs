@@ -1,4 +1,4 @@
-//! `gnt-hooks policy`.
+//! Arguments of `gnt-hooks policy`.
 
 use clap::Subcommand;
 
@@ -19,27 +19,27 @@ pub(crate) enum PolicyVerb {
     Operation(PolicyOperation),
 }
 
-/// Verbs of `gnt-hooks policy` that ask for an operation.
+/// Verbs of `gnt-hooks policy` that submit an operation.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum PolicyOperation {
-    /// Set rules for a directory; its other rules stay
+    /// Set rules for a directory; its other rules are unchanged
     #[command(after_help = "\
 Settings:
   exit_codes=strict|graded     strict: 0 allows, all others deny; graded: 1-31 deny, 32-63 warn
-  on_error=continue|stop       after the first error of the directory
-  unreachable=allow|deny       whether an operation may begin when a node can't be asked (only in -pre.d directories)
-  timeout=allow|deny           the same when a script has exceeded its time limit or the budget
-  warn_limit=DURATION          after which a script causes a warning, unless it sets its own
-  kill_limit=DURATION          after which a script is ended, unless it sets its own
-  phase_budget=DURATION        for all scripts of a phase on a node together; none: no budget there, whatever the
-                               cluster has
+  on_error=continue|stop       action after the first failed script in the directory
+  unreachable=allow|deny       whether to allow an operation when a node is unreachable (only in -pre.d directories)
+  timeout=allow|deny           the same when a script times out or exceeds the phase budget
+  warn_limit=DURATION          warn when a script runs longer, unless it sets its own threshold
+  kill_limit=DURATION          kill a script that runs longer, unless it sets its own timeout
+  phase_budget=DURATION        total time for the scripts of one phase on one node; none disables the
+                               cluster's budget for this directory
 
 A key may also be given by the name of the cluster's parameter: hook_timeout=allow.
 
 Example:
   gnt-hooks policy set instance-add-pre.d exit_codes=graded kill_limit=5s phase_budget=10s")]
     Set {
-        /// For example instance-add-pre.d
+        /// The hook directory, for example instance-add-pre.d
         #[arg(value_name = "DIRECTORY")]
         directory: String,
         /// KEY=VALUE
@@ -50,7 +50,7 @@ Example:
     },
     /// Remove the rules of a directory, so that the cluster's parameters apply again
     Reset {
-        /// For example instance-add-pre.d
+        /// The hook directory, for example instance-add-pre.d
         #[arg(value_name = "DIRECTORY")]
         directory: String,
         #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `gnt-hooks run` and `gnt-hooks history`.
+//! Arguments of `gnt-hooks run` and `gnt-hooks history`.
 
 use clap::Args;
 use muster_core::names::NodeName;
@@ -16,7 +16,7 @@ pub(crate) struct RunFlags {
     /// The node to run it on
     #[arg(value_name = "NODE", value_parser = values::node)]
     pub(crate) node: NodeName,
-    /// The script, for example instance-start-pre.d/10-quota; the directory is one of the job's
+    /// The script, for example instance-start-pre.d/10-quota; the directory must belong to the job's operation
     #[arg(value_name = "DIR/SCRIPT", value_parser = script_path)]
     pub(crate) script: ScriptPath,
     /// The job whose recorded environment is used; it may be archived
@@ -44,19 +44,20 @@ impl std::fmt::Display for ScriptPath {
 /// Flags of `gnt-hooks history`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct HistoryFlags {
-    /// Only what ran on this node
+    /// Only runs on this node
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub(crate) node: Option<NodeName>,
     /// Only these scripts: SCRIPT or DIR/SCRIPT, with * for any characters and ? for one
     #[arg(long, value_name = "PATTERN", value_parser = pattern, allow_hyphen_values = true)]
     pub(crate) script: Option<String>,
-    /// Only failures: error exit codes, time limits, signals, scripts that could not run, nodes that did not answer
+    /// Only failures: error exit codes, timeouts, signals, scripts that could not run, unreachable nodes
     #[arg(long)]
     pub(crate) failed: bool,
-    /// Only what began at this time or later: 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset follows), or an age such as 90s, 12h, 7d
+    /// Only runs that started at or after TIME: 2026-11-30 or '2026-11-30 08:00' (UTC unless an offset follows), or an age
+    /// such as 90s, 12h, 7d
     #[arg(long, value_name = "TIME", value_parser = since, allow_hyphen_values = true)]
     pub(crate) since: Option<Since>,
-    /// Print at most N rows, the newest first
+    /// Print at most N rows, newest first
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = values::rows, allow_hyphen_values = true)]
     pub(crate) limit: u32,
     #[command(flatten)]
@@ -71,7 +72,7 @@ pub(super) fn script_path(text: &str) -> Result<ScriptPath, String> {
     }
     if HookPhase::of_directory(directory).is_none() {
         return Err(format!(
-            "{directory:?} is not a hook directory: their names end in -pre.d, -post.d or -failed.d"
+            "{directory:?} is not a hook directory: the name must end in -pre.d, -post.d or -failed.d"
         ));
     }
     Ok(ScriptPath { directory: directory.to_owned(), script: script.to_owned() })

@@ -1,4 +1,4 @@
-//! `gnt-hooks`.
+//! Arguments of `gnt-hooks`.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ use super::{
 /// Verbs of `gnt-hooks`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum HooksVerb {
-    /// List what would run on the nodes, what is skipped and why, and directories that no operation uses
+    /// List the scripts on each node, skipped files with the reason, and unused directories
     List {
         /// Only these nodes
         #[arg(value_name = "NODE", value_parser = values::node)]
@@ -32,42 +32,39 @@ Examples:
   gnt-hooks explain --json instance failover web1
   gnt-hooks explain --new-master node2 cluster master-failover
 
-What is only known when an operation is submitted is shown in angle brackets: GANETI_JOB_ID=<the job's number>.")]
+Values that are unknown until the operation is submitted, such as GANETI_JOB_ID, are shown in <angle brackets>.")]
     Explain(ExplainFlags),
-    /// Run one script again on a node, for real, with the environment that was recorded with a job; exit code 1 if it fails. For
-    /// admins
+    /// Re-run one script on a node, with real effects, in the environment recorded for a job; exit code 1 if it fails (admin only)
     #[command(after_help = "\
 Examples:
   gnt-hooks run node2 instance-start-pre.d/10-quota --from-job 17
   gnt-hooks run --json node1 global-post.d/50-log --from-job 17
 
-The directory is one of the job's own (PREFIX-pre.d, -post.d, -failed.d) or global-pre.d or global-post.d. What the node adds
-(GANETI_HOST_NAME, GANETI_DATA_DIR, ...) is as it is now; files such as GANETI_POST_NODES_PATH are made again.")]
+DIR is one of the job's directories (PREFIX-pre.d, -post.d, -failed.d), global-pre.d or global-post.d. Variables set by the node
+(GANETI_HOST_NAME, GANETI_DATA_DIR, ...) have their current values; files such as GANETI_POST_NODES_PATH are re-created.")]
     Run(RunFlags),
-    /// List runs of scripts, the newest first, including those of archived jobs
+    /// List script runs, newest first, including those of archived jobs
     #[command(after_help = "\
 Examples:
   gnt-hooks history --failed --since 24h
   gnt-hooks history --node node2 --script 'instance-*-pre.d/*'
   gnt-hooks history -o +detail --limit 20")]
     History(HistoryFlags),
-    /// Try hook scripts on recorded jobs in copies of the nodes, before they count: would they decide otherwise than those in use,
-    /// and do they bear a second run, a restart and each other? Exit code 1 if something is found, 4 if that can't be tried. For
-    /// admins
+    /// Test hook scripts on recorded jobs in a sandbox before you deploy them: compare outcomes with the deployed scripts,
+    /// and check idempotency, crashes and races. Exit code 1 if there are findings, 4 if the test cannot run (admin only)
     #[command(after_help = "\
 Examples:
   gnt-hooks rehearse --set ~/hooks --last 30d
   gnt-hooks rehearse instance-add-pre.d/20-quota --node node2 --job 812
   gnt-hooks rehearse --set . --cases cases.json
 
-Nothing on the nodes is changed, and the scripts reach no network, no daemon and no other process.")]
+Nothing on the nodes is changed, and the scripts have no access to the network, daemons or other processes.")]
     Rehearse(RehearseFlags),
-    /// Print what hook directories were run with for finished jobs, and what their scripts answered, as JSON; for gnt-hooks rehearse
-    /// --cases. For admins
+    /// Print the recorded hook environments and results of finished jobs as JSON, for gnt-hooks rehearse --cases (admin only)
     Cases(CaseFlags),
-    /// Copy the hook scripts in the master's hooks_source directory to all nodes; exit code 1 if a node did not get them
+    /// Distribute the scripts in the master's hooks_source directory to all nodes; exit code 1 if a node was not updated
     Sync(SyncFlags),
-    /// Compare the copied hook scripts on each node with those that it should have; exit code 1 if they differ
+    /// Compare the synced hook scripts on each node with the expected set; exit code 1 if they differ
     Diff {
         /// Only these nodes
         #[arg(value_name = "NODE", value_parser = values::node)]
@@ -75,12 +72,12 @@ Nothing on the nodes is changed, and the scripts reach no network, no daemon and
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Rules for single directories: exit codes, time limits, nodes that can't be asked
+    /// Manage per-directory rules for exit codes, timeouts and unreachable nodes
     #[command(subcommand)]
     Policy(PolicyVerb),
     /// Create all hook directories on this host, each with a README and a disabled example; existing files are kept
     Init {
-        /// The hooks directory [default: that of the node daemon's configuration]
+        /// The hooks directory [default: from the node daemon's configuration]
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
         #[command(flatten)]
@@ -92,9 +89,9 @@ Nothing on the nodes is changed, and the scripts reach no network, no daemon and
     },
     /// Check the hook scripts on this host for mistakes, without running them; exit code 1 if there are any
     Lint {
-        /// The hooks directory [default: that of the node daemon's configuration]
+        /// The hooks directory [default: from the node daemon's configuration]
         dir: Option<PathBuf>,
-        /// Number of the user that the node daemon runs as [default: the owner of its state]
+        /// User ID that the node daemon runs as [default: the owner of its state directory]
         #[arg(long, value_name = "UID", value_parser = values::user_id, allow_hyphen_values = true)]
         daemon_user: Option<u32>,
         #[command(flatten)]
@@ -109,20 +106,20 @@ Nothing on the nodes is changed, and the scripts reach no network, no daemon and
 /// Flags of `gnt-hooks sync`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct SyncFlags {
-    /// Only to this node, which keeps them until the next sync without --node; may be repeated
+    /// Sync only this node, which keeps these scripts until the next sync without --node; may be repeated
     #[arg(long = "node", value_name = "NODE", value_parser = values::node)]
     pub(crate) nodes: Vec<NodeName>,
-    /// Send all files, even those that a node has already
+    /// Send all files, even those that a node already has
     #[arg(long)]
     pub(crate) full: bool,
     /// Keep running, and sync again after each change in the directory
     #[arg(long)]
     pub(crate) on_change: bool,
-    /// First try the scripts that changed on the jobs of the last 30 days, as gnt-hooks rehearse does; those that would decide
-    /// otherwise are not copied
+    /// First test the changed scripts on the last 30 days of jobs, as gnt-hooks rehearse does; do not sync if an outcome
+    /// would change
     #[arg(long, conflicts_with_all = ["on_change", "json"])]
     pub(crate) rehearse: bool,
-    /// Copy them all the same
+    /// Sync even if the rehearsal finds changed outcomes or cannot run
     #[arg(short, long, requires = "rehearse")]
     pub(crate) force: bool,
     #[command(flatten)]
@@ -132,17 +129,17 @@ pub(crate) struct SyncFlags {
 /// Flags of `gnt-hooks explain`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ExplainFlags {
-    /// For cluster master-failover: the node that is to be the master
+    /// For cluster master-failover: the node that would become the master
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub(crate) new_master: Option<NodeName>,
     #[command(flatten)]
     pub(crate) json: AsJson,
-    /// The operation and its arguments, as they are typed after gnt
+    /// The operation and its arguments, as you would type them after gnt
     #[arg(value_name = "OPERATION", required = true, trailing_var_arg = true, allow_hyphen_values = true)]
     pub(crate) operation: Vec<String>,
 }
 
-/// An interface version.
+/// The `--hooks-version` flag.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct VersionFlag {
     /// Version of the hook interface [default: the cluster's, or 1 if it is not known]
@@ -150,10 +147,10 @@ pub(crate) struct VersionFlag {
     pub(crate) hooks_version: Option<HooksVersion>,
 }
 
-/// This host's node daemon.
+/// Flags that locate this host's node daemon.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct HostFlags {
-    /// The node daemon's configuration
+    /// The node daemon's configuration file
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 }

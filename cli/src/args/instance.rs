@@ -1,4 +1,4 @@
-//! `gnt-instance`, and the flags that it shares with `gnt-backup import`.
+//! Arguments of `gnt-instance`, including the flags that it shares with `gnt-backup import`.
 
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
@@ -24,19 +24,19 @@ pub(crate) enum InstanceVerb {
         /// Only these instances
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// Ask the nodes now instead of showing what they last reported
+        /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Show everything about instances, including the DISK_ID of each copy
+    /// Show details of instances, including the DISK_ID of each replica
     #[command(alias = "show")]
     Info {
         /// Only these instances
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// Ask the nodes now instead of showing what they last reported
+        /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
         #[command(flatten)]
@@ -54,7 +54,7 @@ pub(crate) enum InstanceVerb {
     OnDisk(DiskVerb),
 }
 
-/// Verbs of `gnt-instance` that ask for operations.
+/// Verbs of `gnt-instance` that submit operations.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum InstanceOperation {
     /// Create an instance
@@ -75,7 +75,7 @@ pub(crate) enum InstanceOperation {
         /// The instances
         #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// Start even if something speaks against it, such as a secondary node that can't be reached
+        /// Start despite warnings, such as an unreachable secondary node
         #[arg(short, long)]
         force: bool,
         #[command(flatten)]
@@ -87,7 +87,7 @@ pub(crate) enum InstanceOperation {
         /// The instances
         #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// How many seconds a clean shutdown may take before it is forced [default: 120]
+        /// Seconds to wait for a clean shutdown before forcing it [default: 120]
         #[arg(long, value_name = "SECONDS", value_parser = values::shutdown_timeout, allow_hyphen_values = true)]
         timeout: Option<u32>,
         /// Confirm that the instances no longer run on their primary node, which is marked offline
@@ -96,12 +96,12 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Restart running instances, one job each
+    /// Reboot running instances, one job each
     Reboot {
         /// The instances
         #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
         names: Vec<InstanceName>,
-        /// How to restart them [default: soft]
+        /// Type of reboot [default: soft]
         #[arg(short = 't', long = "type", value_name = "TYPE", value_parser = values::reboot_type())]
         kind: Option<values::RebootType>,
         #[command(flatten)]
@@ -112,7 +112,7 @@ pub(crate) enum InstanceOperation {
         /// The instance; it must be down
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// OS definition to install instead of its present one
+        /// OS definition to install instead of the current one
         #[arg(short = 'o', long = "os-type", value_name = "OS", value_parser = values::os)]
         os: Option<OsName>,
         /// Do not ask for confirmation
@@ -132,19 +132,19 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change memory, processors, address or network; takes effect at the next start
+    /// Change memory, vCPUs, IP address or network; takes effect at the next start
     #[command(visible_alias = "set", group = ArgGroup::new("change").required(true).multiple(true).args(["memory", "vcpus", "ip", "network"]))]
     Modify {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// New memory
+        /// New memory size
         #[arg(short, long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
         memory: Option<u64>,
-        /// New number of virtual processors
+        /// New number of vCPUs
         #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, allow_hyphen_values = true)]
         vcpus: Option<u32>,
-        /// New address, none, or pool for the first free one of the network; for an address in a network, give --network as well
+        /// New IP address, none, or pool for the network's first free address; for an address in a network, also specify --network
         #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
         ip: Option<IpChange>,
         /// Network to connect it to, or none, which also removes its address
@@ -153,7 +153,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Stop an instance and start it on its secondary node, or on any node if all see its disks
+    /// Stop an instance and start it on its secondary node, or on any node if its disks are shared
     Failover {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -164,7 +164,7 @@ pub(crate) enum InstanceOperation {
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
-        /// Fail over even if the copy may be out of date; what it lacks is lost
+        /// Fail over even if the replica may be stale; writes that it missed are lost
         #[arg(long)]
         ignore_consistency: bool,
         /// Confirm that the instance no longer runs on its primary node, which is marked offline
@@ -173,7 +173,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move a running instance to its secondary node, or to any node if all see its disks, without stopping it
+    /// Live-migrate a running instance to its secondary node, or to any node if its disks are shared
     Migrate {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -187,7 +187,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move an instance without copies to another node; it is down while its disks are copied
+    /// Move an unmirrored instance to another node; it is down while its disks are copied
     Move {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -214,10 +214,10 @@ pub(crate) enum InstanceOperation {
     },
 }
 
-/// Verbs of `gnt-instance` on one disk or its copies.
+/// Verbs of `gnt-instance` for one disk or its replicas.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskVerb {
-    /// Make a disk larger
+    /// Grow a disk
     #[command(after_help = "Example: gnt-instance grow-disk web1 sda 2G")]
     GrowDisk {
         /// The instance; it must be down
@@ -226,13 +226,13 @@ pub(crate) enum DiskVerb {
         /// The disk
         #[arg(value_parser = values::disk())]
         disk: DiskName,
-        /// How much to add
+        /// Amount to add
         #[arg(value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
         by: u64,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Add a copy of a disk on another node
+    /// Add a replica of a disk on another node
     AddMirror {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -240,13 +240,13 @@ pub(crate) enum DiskVerb {
         /// The disk
         #[arg(short = 'b', long, value_parser = values::disk())]
         disk: DiskName,
-        /// The node for the new copy
+        /// The node for the new replica
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: NodeName,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove a copy of a disk
+    /// Remove a replica of a disk
     RemoveMirror {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -254,31 +254,31 @@ pub(crate) enum DiskVerb {
         /// The disk
         #[arg(short = 'b', long, value_parser = values::disk())]
         disk: DiskName,
-        /// The copy's DISK_ID, as shown by `gnt-instance info`
+        /// The replica's DISK_ID, as shown by `gnt-instance info`
         #[arg(short = 'p', long, value_name = "DISK_ID", value_parser = values::disk_id, allow_hyphen_values = true)]
         disk_id: u32,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Copy an instance's disks to new files: on another secondary node, or on one of its present nodes
+    /// Rebuild an instance's disks on a new secondary node, or on one of its current nodes
     #[command(group = ArgGroup::new("where").multiple(false).args(["new_secondary", "on_secondary", "on_primary"]))]
     ReplaceDisks {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// Put the copies on this node, which becomes the secondary
+        /// Create the replicas on this node, which becomes the secondary
         #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node)]
         new_secondary: Option<NodeName>,
         /// Replace the files on the secondary node (the default)
         #[arg(short = 's', long)]
         on_secondary: bool,
-        /// Replace the files on the primary node from the copies; the instance must be down
+        /// Replace the files on the primary node from the replicas; the instance must be down
         #[arg(short = 'p', long)]
         on_primary: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Create lost disks again, empty; refused for a disk whose file still exists
+    /// Re-create lost disks as empty disks; refused if a disk's file still exists
     #[command(after_help = "Example: gnt-instance recreate-disks --disk sdb web1")]
     RecreateDisks {
         /// The instance; it must be down
@@ -293,7 +293,7 @@ pub(crate) enum DiskVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Bring outdated copies in sync now instead of waiting for the master to do it
+    /// Resync stale replicas now instead of waiting for the master to do it
     SyncMirrors {
         /// The instance; it must be running
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -303,19 +303,19 @@ pub(crate) enum DiskVerb {
     },
 }
 
-/// What every new instance needs.
+/// Arguments common to `gnt-instance add` and `gnt-backup import`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NewInstance {
     /// The instance's name
     #[arg(value_parser = values::instance)]
     pub(crate) name: InstanceName,
-    /// How its disks are stored
+    /// Disk template
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: DiskTemplate,
     /// Primary node and, for mirror, secondary node
     #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
     pub(crate) node: Placement,
-    /// IP address, or none; pool takes the first free one of its network
+    /// IP address, or none; pool takes the network's first free address
     #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
     pub(crate) ip: Option<IpChange>,
     /// Network to connect it to, or none
@@ -324,18 +324,18 @@ pub(crate) struct NewInstance {
     /// Tags, separated by commas
     #[arg(long, value_name = "TAGS", value_delimiter = ',', value_parser = values::tag)]
     pub(crate) tags: Vec<Tag>,
-    /// Do not start it
+    /// Do not start the instance
     #[arg(long)]
     pub(crate) no_start: bool,
-    /// Start it at once, and bring its copies in sync while it runs
+    /// Start the instance immediately, and sync its replicas while it runs
     #[arg(long)]
     pub(crate) no_wait_for_sync: bool,
 }
 
-/// What an instance made from nothing is given.
+/// Hardware and OS of a new instance.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Hardware {
-    /// Size of the first disk, sda
+    /// Size of the first disk, sda (a Linux guest sees it as vda)
     #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
     #[arg(required_if_eq_any([("disk_template", "file"), ("disk_template", "mirror"), ("disk_template", "remote_raid1"), ("disk_template", "drbd")]))]
     pub(crate) disk_size: Option<u64>,
@@ -345,7 +345,7 @@ pub(crate) struct Hardware {
     /// Memory
     #[arg(short, long, value_name = "SIZE", value_parser = values::size, default_value = "128M", allow_hyphen_values = true)]
     pub(crate) memory: u64,
-    /// Number of virtual processors
+    /// Number of vCPUs
     #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, default_value = "1", allow_hyphen_values = true)]
     pub(crate) vcpus: u32,
     /// OS definition to install; none leaves the disks empty
@@ -353,10 +353,10 @@ pub(crate) struct Hardware {
     pub(crate) os: OsName,
 }
 
-/// What an instance made from an export is given; what is left out is taken from the export.
+/// Hardware and OS of an imported instance; omitted values come from the export.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ImportedHardware {
-    /// Size of the first disk, sda [default: as exported]
+    /// Size of the first disk, sda (a Linux guest sees it as vda) [default: as exported]
     #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
     pub(crate) disk_size: Option<u64>,
     /// Size of the second disk, sdb [default: as exported]
@@ -365,7 +365,7 @@ pub(crate) struct ImportedHardware {
     /// Memory [default: as exported]
     #[arg(short, long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
     pub(crate) memory: Option<u64>,
-    /// Number of virtual processors [default: as exported]
+    /// Number of vCPUs [default: as exported]
     #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, allow_hyphen_values = true)]
     pub(crate) vcpus: Option<u32>,
     /// OS definition [default: as exported]

@@ -1,4 +1,4 @@
-//! `gnt-job`.
+//! Arguments of `gnt-job`.
 
 use clap::{Args, Subcommand};
 
@@ -20,30 +20,30 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Show everything about jobs: hooks by node and script, timings, log
+    /// Show details of jobs: hooks by node and script, timings, log
     #[command(alias = "show")]
     Info {
         /// The jobs
         #[arg(value_name = "ID", required = true, value_parser = values::job, allow_negative_numbers = true)]
         ids: Vec<u64>,
-        /// Also the environment of the hooks and the output of every script
+        /// Also show the hook environment and the output of every script
         #[arg(short, long)]
         verbose: bool,
         #[command(flatten)]
         json: AsJson,
     },
-    /// Cancel jobs: at once if queued or waiting, else at the next safe point
+    /// Cancel jobs: immediately if queued or waiting, otherwise at the next safe point
     Cancel {
         /// The jobs
         #[arg(value_name = "ID", required = true, value_parser = values::job, allow_negative_numbers = true)]
         ids: Vec<u64>,
-        /// Stop their scripts and other work on the nodes at once
+        /// Kill their scripts and other work on the nodes immediately
         #[arg(long)]
         kill: bool,
         #[command(flatten)]
         json: AsJson,
     },
-    /// Repeat what could not be undone of a failed job, and free the locks of a blocked one
+    /// Retry the failed undo steps of a job, and release the locks of a blocked job
     Repair {
         /// The job
         #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
@@ -51,7 +51,7 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Archive ended jobs: they leave the list, but `gnt-job info` still shows them
+    /// Archive finished jobs: they are no longer listed, but `gnt-job info` still shows them
     Archive {
         /// The jobs
         #[arg(value_name = "ID", required = true, value_parser = values::job, allow_negative_numbers = true)]
@@ -59,7 +59,7 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
-    /// Archive all jobs that ended at least this long ago
+    /// Archive all jobs that finished at least this long ago
     Autoarchive {
         /// Seconds, or a number with s, m, h, d or w, for example 7d; or all
         #[arg(value_name = "AGE", value_parser = values::age, allow_hyphen_values = true)]
@@ -67,7 +67,7 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
-    /// Follow a job's log until the job ends, and exit with its exit code
+    /// Follow a job's log until the job finishes, and exit with its exit code
     Watch {
         /// The job
         #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
@@ -75,7 +75,7 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
-    /// Wait until a job ends, without any output, and exit with its exit code
+    /// Wait silently until a job finishes, and exit with its exit code
     Wait {
         /// The job
         #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
@@ -85,7 +85,7 @@ pub(crate) enum JobVerb {
     },
 }
 
-/// Which jobs are listed; none of them means all.
+/// Status filters of `gnt-job list`; without any, all jobs are listed.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct JobStateFlags {
     /// Only queued and waiting jobs
@@ -97,7 +97,7 @@ pub(crate) struct JobStateFlags {
     /// Only failed jobs
     #[arg(long)]
     pub(crate) error: bool,
-    /// Only ended jobs
+    /// Only finished jobs
     #[arg(long)]
     pub(crate) finished: bool,
 }

@@ -1,7 +1,7 @@
-//! The command line: what may be typed, parsed by clap into types that need no further check.
+//! The command line, parsed by clap into types that need no further validation.
 //!
-//! A new verb is a variant in its group's file here and an arm in the group's file in `commands`; the compiler asks
-//! for the second. `gnt GROUP VERB` and a link named `gnt-GROUP` lead to the same types.
+//! A new verb is a variant in its group's file here and an arm in the group's file in `commands`; the compiler enforces
+//! the second. `gnt GROUP VERB` and a link named `gnt-GROUP` lead to the same types.
 
 mod amounts;
 mod any_case;
@@ -66,7 +66,7 @@ Examples:
 
 `gnt-instance list` and `gnt instance list` are the same.
 
-Exit codes: 0 done; 1 failed, refused or denied; 2 wrong usage; 3 the master can't be reached or is elsewhere.";
+Exit codes: 0 success; 1 failed, refused or denied; 2 usage error; 3 the master is unreachable or on another host.";
 
 /// Manage a Muster cluster.
 #[derive(Debug, Parser)]
@@ -80,29 +80,29 @@ struct Gnt {
     group: Group,
 }
 
-/// The command's object.
+/// The command group, such as `instance`.
 #[derive(Debug, Subcommand)]
 #[expect(clippy::enum_variant_names, reason = "groups of nodes are called so too")]
 pub(crate) enum Group {
     /// The cluster: create it, check it, change its parameters
     #[command(subcommand)]
     Cluster(ClusterVerb),
-    /// Nodes: add, remove, list and empty them
+    /// Nodes: add, remove, list and evacuate them
     #[command(subcommand)]
     Node(NodeVerb),
     /// Instances: add, start, stop, move and list them
     #[command(subcommand)]
     Instance(InstanceVerb),
-    /// Exports of instances: make them, list them, import them
+    /// Instance exports: create, list and import them
     #[command(subcommand)]
     Backup(BackupVerb),
-    /// Jobs: list, follow and cancel them
+    /// Jobs: list, watch and cancel them
     #[command(subcommand)]
     Job(JobVerb),
-    /// Groups of nodes: add, fill and list them
+    /// Node groups: add and list them, assign nodes
     #[command(subcommand)]
     Group(GroupVerb),
-    /// Networks, from which instances get their addresses
+    /// Networks: manage the address pools of instances
     #[command(subcommand)]
     Network(NetworkVerb),
     /// OS definitions: list and check them
@@ -224,7 +224,7 @@ fn utf8_check(argv: &[OsString]) -> Result<(), clap::Error> {
     match argv.iter().enumerate().find(|(_, argument)| argument.to_str().is_none()) {
         None => Ok(()),
         Some((index, argument)) => {
-            let text = format!("argument {index} is not UTF-8 text: {argument:?}");
+            let text = format!("argument {index} is not valid UTF-8: {argument:?}");
             Err(Gnt::command().error(ErrorKind::InvalidUtf8, text))
         }
     }

@@ -1,4 +1,4 @@
-//! `gnt-network`.
+//! Arguments of `gnt-network`.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -27,7 +27,7 @@ pub(crate) enum NetworkVerb {
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Show everything about networks, including each instance's address
+    /// Show details of networks, including each instance's address
     Info {
         /// Only these networks
         #[arg(value_name = "NETWORK", value_parser = values::network)]
@@ -41,7 +41,7 @@ pub(crate) enum NetworkVerb {
     Tags(TagsVerb),
 }
 
-/// Verbs of `gnt-network` that ask for operations.
+/// Verbs of `gnt-network` that submit operations.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum NetworkOperation {
     /// Create a network, not yet connected to any group
@@ -111,28 +111,28 @@ pub(crate) enum NetworkOperation {
     },
 }
 
-/// A new network.
+/// Arguments of `gnt-network add`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NewNetwork {
     /// The network's name
     #[arg(value_parser = values::network)]
     pub(crate) name: NetworkName,
-    /// Its IPv4 range, from /16 to /30, for example 198.51.100.0/24
+    /// IPv4 subnet, from /16 to /30, for example 198.51.100.0/24
     #[arg(long, value_name = "ADDRESS/LENGTH", value_parser = values::subnet)]
     pub(crate) network: Subnet,
-    /// Address of its router
+    /// IPv4 gateway
     #[arg(long, value_name = "IP", value_parser = values::ipv4)]
     pub(crate) gateway: Option<Ipv4Addr>,
-    /// Its IPv6 range
+    /// IPv6 subnet
     #[arg(long, value_name = "ADDRESS/LENGTH", value_parser = values::subnet6)]
     pub(crate) network6: Option<Subnet6>,
-    /// IPv6 address of its router
+    /// IPv6 gateway
     #[arg(long, value_name = "IP", requires = "network6", value_parser = values::ipv6)]
     pub(crate) gateway6: Option<Ipv6Addr>,
     /// The first three octets of its instances' MAC addresses, for example aa:00:55
     #[arg(short, long, value_name = "PREFIX", value_parser = values::mac_prefix)]
     pub(crate) mac_prefix: Option<MacPrefix>,
-    /// Addresses that no instance may get, separated by commas
+    /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,
     /// Tags, separated by commas
@@ -140,28 +140,28 @@ pub(crate) struct NewNetwork {
     pub(crate) tags: Vec<Tag>,
 }
 
-/// What changes in a network.
+/// Arguments of `gnt-network modify`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NetworkChanges {
     /// The network
     #[arg(value_parser = values::network)]
     pub(crate) name: NetworkName,
-    /// New address of its router, or none
+    /// New IPv4 gateway, or none
     #[arg(long, value_name = "IP", value_parser = values::or_none(values::ipv4))]
     pub(crate) gateway: Option<Change<Ipv4Addr>>,
-    /// New IPv6 range, or none
+    /// New IPv6 subnet, or none
     #[arg(long, value_name = "ADDRESS/LENGTH", value_parser = values::or_none(values::subnet6))]
     pub(crate) network6: Option<Change<Subnet6>>,
-    /// New IPv6 address of its router, or none
+    /// New IPv6 gateway, or none
     #[arg(long, value_name = "IP", value_parser = values::or_none(values::ipv6))]
     pub(crate) gateway6: Option<Change<Ipv6Addr>>,
-    /// New first octets of MAC addresses, or none; for instances that are connected from now on
+    /// New MAC prefix, or none; applies to instances that are connected from now on
     #[arg(short, long, value_name = "PREFIX", value_parser = values::or_none(values::mac_prefix))]
     pub(crate) mac_prefix: Option<Change<MacPrefix>>,
-    /// Addresses that no instance may get from now on, separated by commas
+    /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,
-    /// Addresses that instances may get again, separated by commas
+    /// Reserved addresses to release, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) remove_reserved_ips: Vec<Ipv4Addr>,
 }

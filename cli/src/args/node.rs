@@ -1,4 +1,4 @@
-//! `gnt-node`.
+//! Arguments of `gnt-node`.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -14,12 +14,12 @@ use super::{
 /// Verbs of `gnt-node`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeVerb {
-    /// Tokens with which new hosts ask to join
+    /// Manage the tokens that new hosts use to join
     #[command(subcommand)]
     Token(TokenVerb),
-    /// List the hosts that have asked to join
+    /// List the hosts that are waiting to join
     Pending(ListFlags),
-    /// Forget a host that has asked to join; another one can ask under its name
+    /// Reject a host's join request, which frees its name for another host
     Reject {
         /// The pending host's name
         #[arg(value_parser = values::node)]
@@ -32,19 +32,19 @@ pub(crate) enum NodeVerb {
         /// Only these nodes
         #[arg(value_name = "NODE", value_parser = values::node)]
         names: Vec<NodeName>,
-        /// Ask the nodes now instead of showing what they last reported
+        /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
         #[command(flatten)]
         list: ListFlags,
     },
-    /// Show everything about nodes
+    /// Show details of nodes
     #[command(alias = "show")]
     Info {
         /// Only these nodes
         #[arg(value_name = "NODE", value_parser = values::node)]
         names: Vec<NodeName>,
-        /// Ask the nodes now instead of showing what they last reported
+        /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
         #[command(flatten)]
@@ -54,18 +54,18 @@ pub(crate) enum NodeVerb {
     Tags(TagsVerb),
 }
 
-/// Verbs of `gnt-node` that ask for an operation.
+/// Verbs of `gnt-node` that submit an operation.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum NodeOperation {
-    /// Add a host that has asked to join
+    /// Add a host that is waiting to join
     Add {
         /// The pending host's name
         #[arg(value_parser = values::node)]
         name: NodeName,
-        /// Address for disk replication [default: the primary one]
+        /// Address for disk replication [default: the primary address]
         #[arg(short = 's', long, value_name = "IP", value_parser = values::ip)]
         secondary_ip: Option<IpAddr>,
-        /// Address for traffic between nodes [default: what the host advertised, else its source address]
+        /// Address for traffic between nodes [default: the address that the host advertised, or else its source address]
         #[arg(long, value_name = "IP", value_parser = values::ip)]
         address: Option<IpAddr>,
         /// Replace the node of this name (new machine or new key)
@@ -85,9 +85,9 @@ pub(crate) enum NodeOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move all instances that are on a node as their primary to their secondary nodes, by migration where possible, else by failover
+    /// Move a node's primary instances to their secondary nodes, by migration where possible, otherwise by failover
     #[command(
-        after_help = "Makes a job for each instance and follows them all; exit code 1 if one of them fails."
+        after_help = "Submits one job per instance and waits for all of them; exit code 1 if one of them fails."
     )]
     Migrate {
         /// The node
@@ -96,44 +96,44 @@ pub(crate) enum NodeOperation {
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
-        /// Skip instances that can't be moved; without this flag, one of them stops the whole command
+        /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
         #[arg(long)]
         ignore_unmovable: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move instances, copies of instances, or both off a node
+    /// Move primary instances, secondary replicas, or both off a node
     #[command(
         group = ArgGroup::new("which").multiple(false).args(["primary_only", "secondary_only", "all"]),
-        after_help = "Makes a job for each instance (two where it leaves the node wholly) and follows them all; exit code 1 if \
+        after_help = "Submits one job per instance (two if it leaves the node entirely) and waits for all of them; exit code 1 if \
                       one of them fails."
     )]
     Evacuate {
         /// The node
         #[arg(value_name = "NODE", value_parser = values::node)]
         name: NodeName,
-        /// Only instances whose primary node it is; they move to their secondary nodes
+        /// Only the node's primary instances; they move to their secondary nodes
         #[arg(short = 'p', long)]
         primary_only: bool,
-        /// Only copies of instances whose secondary node it is
+        /// Only the replicas of the node's secondary instances
         #[arg(short = 's', long)]
         secondary_only: bool,
         /// Both (the default)
         #[arg(short = 'a', long)]
         all: bool,
-        /// The node for the copies [default: for each, the node of its group with the least memory in use]
+        /// The new secondary node [default: for each instance, the node in its group with the least memory in use]
         #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node, conflicts_with = "primary_only")]
         new_secondary: Option<NodeName>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
-        /// Fail over even if a copy may be out of date; what it lacks is lost
+        /// Fail over even if a replica may be stale; writes that it missed are lost
         #[arg(long)]
         ignore_consistency: bool,
-        /// Confirm that nothing runs on the node any more, which is marked offline
+        /// Confirm that the node, which is marked offline, no longer runs any instance
         #[arg(long)]
         fenced: bool,
-        /// Skip instances that can't be moved; without this flag, one of them stops the whole command
+        /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
         #[arg(long)]
         ignore_unmovable: bool,
         #[command(flatten)]
@@ -147,13 +147,13 @@ pub(crate) enum NodeOperation {
         /// The node
         #[arg(value_name = "NODE", value_parser = values::node)]
         name: NodeName,
-        /// Whether the node is offline: then it is not contacted at all
+        /// Mark the node offline; an offline node is never contacted
         #[arg(short = 'O', long, value_name = "yes|no", value_parser = values::yes_no)]
         offline: Option<bool>,
-        /// Whether the node is drained: then it gets no new instances
+        /// Mark the node drained; a drained node gets no new instances
         #[arg(short = 'D', long, value_name = "yes|no", value_parser = values::yes_no)]
         drained: Option<bool>,
-        /// Whether the node may become master; it then gets the whole configuration, with the cluster's keys
+        /// Make the node a master candidate; it receives the whole configuration, including the cluster's keys
         #[arg(short = 'C', long, value_name = "yes|no", value_parser = values::yes_no)]
         master_candidate: Option<bool>,
         /// New address for traffic between nodes

@@ -1,4 +1,4 @@
-//! `gnt-os`.
+//! Arguments of `gnt-os`.
 
 use clap::Subcommand;
 use muster_core::names::OsName;
@@ -13,7 +13,7 @@ use super::{
 pub(crate) enum OsVerb {
     /// List the OS definitions, and whether they can be used on all nodes
     List(ListFlags),
-    /// Show where OS definitions are, and what is wrong with those that can't be used
+    /// Show where OS definitions are installed, and why any are unusable
     #[command(alias = "show")]
     Info {
         /// Only these definitions
@@ -22,7 +22,7 @@ pub(crate) enum OsVerb {
         #[command(flatten)]
         json: AsJson,
     },
-    /// List each OS definition on each node: valid, broken and why, or missing
+    /// List each OS definition on each node: valid, broken (with the reason) or missing
     Diagnose {
         /// Only these definitions
         #[arg(value_name = "OS", value_parser = values::os)]

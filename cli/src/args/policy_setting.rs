@@ -4,7 +4,7 @@ use muster_core::hooks::{DirectoryPolicy, ExitCodes, OnError, OnTimeout, OnUnrea
 
 use super::amounts::duration;
 
-/// One setting.
+/// One `KEY=VALUE` setting of a directory's policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PolicySetting(pub(crate) DirectoryPolicy);
 
@@ -12,7 +12,7 @@ pub(crate) struct PolicySetting(pub(crate) DirectoryPolicy);
 pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
     const KEYS: &str = "exit_codes, on_error, unreachable, timeout, warn_limit, kill_limit, phase_budget";
     let (key, value) =
-        text.split_once('=').ok_or_else(|| format!("it must be KEY=VALUE; keys are {KEYS}"))?;
+        text.split_once('=').ok_or_else(|| format!("it must be KEY=VALUE; the keys are {KEYS}"))?;
     let (key, value) = (key.trim(), value.trim());
     let wrong = |right: &str| format!("{key} must be {right}");
     let limit = || -> Result<Option<u64>, String> {
@@ -37,7 +37,7 @@ pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
         ("kill_limit", _) => DirectoryPolicy { kill_ms: limit()?, ..nothing },
         ("phase_budget", "none") => DirectoryPolicy { budget_ms: Some(0), ..nothing },
         ("phase_budget", _) => DirectoryPolicy { budget_ms: limit()?, ..nothing },
-        _ => return Err(format!("there is no key {key:?}; keys are {KEYS}")),
+        _ => return Err(format!("unknown key {key:?}; the keys are {KEYS}")),
     };
     Ok(PolicySetting(set))
 }
@@ -63,8 +63,8 @@ mod tests {
         }
         for (text, why) in [
             ("exit_codes", "KEY=VALUE"),
-            ("hook_hook_timeout=allow", "there is no key"),
-            ("exit_code=strict", "there is no key"),
+            ("hook_hook_timeout=allow", "unknown key"),
+            ("exit_code=strict", "unknown key"),
             ("timeout=stop", "timeout must be allow or deny"),
             ("warn_limit=0s", "warn_limit: it must be a duration"),
             ("kill_limit=5", "duration"),

@@ -1,4 +1,4 @@
-//! `gnt completions` and `gnt man`: what a shell and `man` know of the commands, made from the same types as the parser.
+//! Arguments of `gnt completions` and `gnt man`, whose output is generated from the same types as the parser.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use clap::{Subcommand, ValueEnum};
 /// Verbs of `gnt` itself; they need no cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProgramVerb {
-    /// Print the script by which a shell completes gnt, its links, and the names of instances and nodes
+    /// Print the shell completion script for gnt and the gnt-* commands; it also completes instance and node names
     #[command(after_help = "\
 For one user, in ~/.bashrc:
   . <(gnt completions bash)
@@ -18,7 +18,7 @@ For all users, with Debian's package bash-completion:
         #[arg(value_enum)]
         shell: ShellValue,
     },
-    /// Write the manual pages of gnt and its links to a directory, which is created if needed
+    /// Write the manual pages for gnt and the gnt-* commands to a directory, which is created if needed
     #[command(after_help = "Example: gnt man /usr/local/share/man/man8")]
     Man {
         /// The directory
@@ -26,7 +26,7 @@ For all users, with Debian's package bash-completion:
     },
 }
 
-/// Shells that can be told what to complete.
+/// Shells with completion support.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ShellValue {
     Bash,

@@ -1,4 +1,4 @@
-//! `gnt-cluster command` and `gnt-cluster copyfile`, and what the cluster allows of both.
+//! Arguments of `gnt-cluster command` and `gnt-cluster copyfile`, and the cluster parameters that allow them.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -10,11 +10,12 @@ use muster_core::{
 
 use super::{common::AsJson, values};
 
-/// What the cluster's parameters allow on nodes, as changes.
+/// Changes to the commands and files that are allowed on nodes.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Parameters")]
 pub(crate) struct AllowedParameters {
-    /// Allow `gnt-cluster command` to run this command line: an absolute path and its arguments, * for any single one; may be repeated
+    /// Allow `gnt-cluster command` to run this command line: an absolute path and its arguments, where * matches any one
+    /// argument; may be repeated
     #[arg(long, value_name = "COMMAND", value_parser = values::command_pattern)]
     pub(crate) allow_command: Vec<CommandPattern>,
     /// Stop allowing this command line
@@ -34,7 +35,7 @@ pub(crate) struct CommandFlags {
     /// Only on this node; may be repeated [default: all nodes that are not marked offline]
     #[arg(short, long = "node", value_name = "NODE", value_parser = values::node)]
     pub(crate) nodes: Vec<NodeName>,
-    /// How long it may run, at most 1h
+    /// Timeout, at most 1h
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "60s", allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
     /// Show identical outputs once, with the names of the nodes
@@ -58,7 +59,7 @@ pub(crate) struct CopyfileFlags {
     pub(crate) to: Option<FilePath>,
     #[command(flatten)]
     pub(crate) output: AsJson,
-    /// Files of this host, at most 16 MiB each
+    /// Local files, at most 16 MiB each
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! Verbs about tags: the same for nodes, instances, groups and networks, and others for the cluster.
+//! Tag verbs: one set shared by nodes, instances, groups and networks, and one for the cluster.
 
 use std::path::PathBuf;
 
@@ -10,13 +10,13 @@ use super::{
     values,
 };
 
-/// Verbs about the tags of something that has a name.
+/// Tag verbs for nodes, instances, groups and networks.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TagsVerb {
     /// List tags
     #[command(name = "list-tags")]
     List {
-        /// The name of what has them
+        /// Name of the object
         #[arg(value_parser = values::tagged)]
         name: String,
         #[command(flatten)]
@@ -25,16 +25,16 @@ pub(crate) enum TagsVerb {
     /// Add tags
     #[command(name = "add-tags")]
     Add {
-        /// The name of what gets them
+        /// Name of the object
         #[arg(value_parser = values::tagged)]
         name: String,
         #[command(flatten)]
         tags: TagWords,
     },
-    /// Remove tags; each must be there
+    /// Remove tags; each must exist
     #[command(name = "remove-tags")]
     Remove {
-        /// The name of what loses them
+        /// Name of the object
         #[arg(value_parser = values::tagged)]
         name: String,
         #[command(flatten)]
@@ -42,7 +42,7 @@ pub(crate) enum TagsVerb {
     },
 }
 
-/// Verbs about the cluster's own tags, and the search in all.
+/// Verbs for the cluster's own tags, and the search across all tags.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterTagsVerb {
     /// List the cluster's tags
@@ -51,10 +51,10 @@ pub(crate) enum ClusterTagsVerb {
     /// Add tags to the cluster
     #[command(name = "add-tags")]
     Add(TagWords),
-    /// Remove tags from the cluster; each must be there
+    /// Remove tags from the cluster; each must exist
     #[command(name = "remove-tags")]
     Remove(TagWords),
-    /// Find tags of the cluster, of nodes, instances, groups and networks
+    /// Search the tags of the cluster, nodes, instances, groups and networks
     #[command(after_help = "\
 A pattern without * and ? matches any part of a tag. With them it must match the whole tag: * stands for any characters, ? for
 one. Regular expressions do not work: instead of Ganeti's '^site:.*', write 'site:*'.
@@ -72,7 +72,7 @@ Examples:
     },
 }
 
-/// Tags to be added or taken.
+/// Tags to add or remove.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TagWords {
     /// Tags: at most 128 letters, digits and . + * / : @ _ - each

@@ -289,7 +289,7 @@ fn arguments_that_are_not_utf_8_are_refused() {
         vec![OsString::from("gnt-instance"), OsString::from("start"), OsString::from_vec(b"w\xe9b".to_vec())];
     let error = parse(argv).unwrap_err();
     assert_eq!(error.exit_code(), 2);
-    assert!(error.to_string().contains("argument 2 is not UTF-8"), "{error}");
+    assert!(error.to_string().contains("argument 2 is not valid UTF-8"), "{error}");
 }
 
 #[test]

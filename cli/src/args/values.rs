@@ -1,4 +1,4 @@
-//! Parsers of names, addresses and words; each error says what would be right (clap prints the flag and the value).
+//! Parsers of names, addresses and keywords. Each error states the expected form; clap adds the flag and the value.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -30,7 +30,7 @@ use super::any_case::AnyCase;
 /// The longest pattern: a tag's own bytes, and a sign between any two of them.
 const PATTERN_BYTES_MAX: usize = 2 * TAG_BYTES_MAX + 1;
 
-/// A node's name and, after a colon, another's.
+/// A primary node and an optional secondary node: `NODE[:NODE]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Placement {
     /// Where the instance runs.
@@ -39,7 +39,7 @@ pub(crate) struct Placement {
     pub(crate) secondary: Option<NodeName>,
 }
 
-/// How a network is connected to a group.
+/// Mode and link that connect a network to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NicParameters {
     /// Through a bridge, or by the node's own routes.
@@ -124,16 +124,15 @@ fn word<T: Clone + Send + Sync + 'static>(
         "" => PossibleValue::new(*word),
         meaning => PossibleValue::new(*word).help(meaning),
     });
-    AnyCase(PossibleValuesParser::new(words))
-        .try_map(move |word| parse(&word).ok_or("this word is not known"))
+    AnyCase(PossibleValuesParser::new(words)).try_map(move |word| parse(&word).ok_or("unknown value"))
 }
 
 /// Values of `--alloc-policy`.
 pub(super) fn alloc_policy() -> impl TypedValueParser<Value = AllocPolicy> {
     const WORDS: &[(&str, &str)] = &[
-        ("preferred", "They may"),
-        ("last_resort", "They may, if no other group has room"),
-        ("unallocable", "They may not, neither as primary nor as secondary node"),
+        ("preferred", "Allow new instances"),
+        ("last_resort", "Allow new instances only if no other group has room"),
+        ("unallocable", "Allow no new instances, primary or secondary"),
     ];
     word(WORDS, AllocPolicy::parse)
 }
@@ -143,8 +142,8 @@ pub(super) fn disk_template() -> impl TypedValueParser<Value = DiskTemplate> {
     const WORDS: &[(&str, &str)] = &[
         ("diskless", "No disks"),
         ("file", "Files on the primary node"),
-        ("mirror", "Files on two nodes"),
-        ("sharedfile", "Files in a directory that all nodes see"),
+        ("mirror", "Files mirrored on two nodes"),
+        ("sharedfile", "Files in a directory shared by all nodes"),
         ("remote_raid1", "The same as mirror"),
         ("drbd", "The same as mirror"),
     ];
@@ -162,9 +161,9 @@ pub(crate) struct RebootType {
 /// Values of `reboot --type`.
 pub(super) fn reboot_type() -> impl TypedValueParser<Value = RebootType> {
     const WORDS: &[(&str, &str)] = &[
-        ("soft", "Ask the guest to shut down, and start it again in the same process"),
-        ("reset", "Reset it without asking the guest, which loses its unwritten data"),
-        ("hard", "The same as reset. Ganeti's hard is full here"),
+        ("soft", "Shut the guest down cleanly and restart it in the same process"),
+        ("reset", "Reset the guest without a shutdown; unwritten data is lost"),
+        ("hard", "The same as reset; for Ganeti's hard reboot, use full"),
         ("full", "Shut it down and start it, so that changed parameters take effect"),
     ];
     word(WORDS, |text| {
@@ -185,7 +184,7 @@ pub(super) fn disk() -> impl TypedValueParser<Value = DiskName> {
 /// Values of `--role`.
 pub(super) fn client_role() -> impl TypedValueParser<Value = ClientRole> {
     const WORDS: &[(&str, &str)] = &[
-        ("reader", "May list, show and follow"),
+        ("reader", "May list and show objects, and watch jobs"),
         ("operator", "May also submit and cancel jobs"),
         ("admin", "May do everything"),
     ];
@@ -195,7 +194,7 @@ pub(super) fn client_role() -> impl TypedValueParser<Value = ClientRole> {
 /// Values of `--hypervisor`.
 pub(super) fn hypervisor() -> impl TypedValueParser<Value = HypervisorKind> {
     const WORDS: &[(&str, &str)] =
-        &[("qemu", "Virtual machines"), ("fake", "Stand-ins for tests, which run nothing")];
+        &[("qemu", "QEMU virtual machines"), ("fake", "Simulated guests for tests; nothing is run")];
     word(WORDS, HypervisorKind::parse)
 }
 
@@ -385,7 +384,7 @@ pub(super) fn instance(text: &str) -> Result<InstanceName, String> {
 
 /// An export: the name of the instance, or its own uuid, which has the form of a name.
 pub(super) fn export(text: &str) -> Result<String, String> {
-    let wrong = |_| "it must be the name of the exported instance, or the export's uuid".to_owned();
+    let wrong = |_| "it must be the name of the exported instance, or the export's UUID".to_owned();
     InstanceName::parse(text).map(String::from).map_err(wrong)
 }
 
@@ -402,7 +401,7 @@ pub(super) fn group(text: &str) -> Result<GroupName, String> {
 /// A network's name; `none` is the word for no network.
 pub(super) fn network(text: &str) -> Result<NetworkName, String> {
     if is_none(text) {
-        return Err("none means no network, and is not the name of one".to_owned());
+        return Err("none is reserved: it means no network".to_owned());
     }
     NetworkName::parse(text).map_err(|error| error.why().to_owned())
 }

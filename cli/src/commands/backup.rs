@@ -1,4 +1,4 @@
-//! `gnt-backup`.
+//! Implementation of `gnt-backup`.
 
 use muster_client::{Master, answer};
 use muster_core::{
@@ -54,7 +54,8 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
         [] => Err(Failure::Refused(format!("there is no export of {instance}; see gnt-backup list"))),
         [node] => NodeName::parse(node).map_err(|error| Failure::Refused(error.to_string())),
         [first, ..] => Err(Failure::Refused(format!(
-            "there are exports of {instance} on {}; say which one to remove, for example: gnt-backup remove -n {first} {instance}",
+            "there are exports of {instance} on {}; specify which one to remove, for example: gnt-backup remove -n \
+             {first} {instance}",
             nodes.join(", ")
         ))),
     }
@@ -71,7 +72,7 @@ pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure>
 fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
         BackupOperation::Remove { node: None, .. } => {
-            return Err(Failure::Usage("name the node that stores the export, with -n".to_owned()));
+            return Err(Failure::Usage("specify the node that stores the export, with -n".to_owned()));
         }
         BackupOperation::Remove { names, node: Some(node), operation } => {
             let remove = |instance| BackupRemove { instance, node: node.clone() };

@@ -1,4 +1,5 @@
-//! `gnt-cluster backup`: the master's store in a file here, whole and checked, or no file; and `export-keys`.
+//! `gnt-cluster backup` and `export-keys`. A backup of the master's store is written to a local file, which exists only once
+//! it is complete and verified.
 
 use muster_client::Master;
 use std::{
@@ -52,7 +53,7 @@ pub(super) async fn export_keys(master: &Master, flags: &BackupStoreFlags) -> Re
         target.forget();
         return Err(failed("write", &flags.file, &error));
     }
-    note("whoever has this file commands all nodes: store it apart from the backups");
+    note("this file gives full control of all nodes: store it separately from the backups");
     let (file, cluster) = (flags.file.display().to_string(), keys.cluster_name);
     match flags.output.json {
         true => print_json(&json!({ "file": file, "cluster": cluster })),
@@ -61,7 +62,7 @@ pub(super) async fn export_keys(master: &Master, flags: &BackupStoreFlags) -> Re
 }
 
 fn too_late() -> Status {
-    Status::deadline_exceeded(format!("the limit is {} s", MESSAGE_LIMIT.as_secs()))
+    Status::deadline_exceeded(format!("the timeout is {} s", MESSAGE_LIMIT.as_secs()))
 }
 
 /// The file that is to be, and the one that is written until it is whole.
@@ -89,7 +90,7 @@ impl<'a> Target<'a> {
                 Err(Failure::Usage(format!("{} is a directory", self.file.display())))
             }
             Ok(_) if !self.replace => Err(Failure::Refused(format!(
-                "{} exists already; give another name, or -f to replace it",
+                "{} already exists; choose another name, or use -f to replace it",
                 self.file.display()
             ))),
             Ok(_) | Err(_) => Ok(()),
@@ -113,19 +114,23 @@ impl<'a> Target<'a> {
                     bytes += u64::try_from(data.len()).unwrap_or(u64::MAX);
                 }
                 Some(Part::End(end)) => break end,
-                None => return Err(Failure::Refused("the backup broke off; nothing was kept".to_owned())),
+                None => {
+                    return Err(Failure::Refused(
+                        "the backup was interrupted; no file was written".to_owned(),
+                    ));
+                }
             }
         };
         let found = hex(&digest.finalize());
         if (bytes, &found) != (end.bytes, &end.sha256) {
             return Err(Failure::Refused(format!(
-                "the backup arrived damaged ({bytes} bytes of {}); nothing was kept",
+                "the received backup is corrupt ({bytes} of {} bytes); no file was written",
                 end.bytes
             )));
         }
         out.sync_all().map_err(failed)?;
         self.check()?;
-        self.publish().map_err(|error| self::failed("make", self.file, &error))?;
+        self.publish().map_err(|error| self::failed("create", self.file, &error))?;
         Ok(end)
     }
 
@@ -159,7 +164,7 @@ fn hex(bytes: &[u8]) -> String {
 
 fn tell(file: &Path, end: &BackupEnd, as_json: bool) -> Result<(), Failure> {
     note(
-        "the backup holds no private keys: gnt-cluster export-keys FILE saves them; store that file elsewhere",
+        "the backup contains no private keys: save them with gnt-cluster export-keys FILE, and store that file separately",
     );
     if as_json {
         return print_json(&json!({

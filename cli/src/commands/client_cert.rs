@@ -1,4 +1,4 @@
-//! `gnt-cluster client-cert`. The key is made here and never leaves this host.
+//! `gnt-cluster client-cert`. The private key is generated locally and never leaves this host.
 
 use muster_client::Master;
 use muster_host::{MODE_PUBLIC, PEM_BYTES_MAX, UserFile, error_chain, write_atomic};
@@ -66,14 +66,14 @@ impl Files {
     /// Their paths; a key that is there already is never replaced.
     fn new(folder: &Path, name: &str) -> Result<Self, Failure> {
         if !folder.is_dir() {
-            return Err(Failure::Usage(format!("--out {}: there is no such directory", folder.display())));
+            return Err(Failure::Usage(format!("--out {}: no such directory", folder.display())));
         }
         let file = |suffix: &str| folder.join(format!("{name}.{suffix}"));
         let files = Files { key: file("key"), certificate: file("pem"), ca: folder.join("ca.pem") };
         for path in [&files.key, &files.certificate] {
             if path.symlink_metadata().is_ok() {
                 return Err(Failure::Refused(format!(
-                    "{} exists already; move it away or give another --out DIR",
+                    "{} already exists; move it or choose another --out DIR",
                     path.display()
                 )));
             }
@@ -88,7 +88,7 @@ impl Files {
             return Ok(());
         }
         Err(Failure::Refused(format!(
-            "{} exists and is not this cluster's CA certificate; move it away or give another --out DIR",
+            "{} exists and is not this cluster's CA certificate; move it or choose another --out DIR",
             self.ca.display()
         )))
     }
@@ -97,7 +97,7 @@ impl Files {
     fn write(&self, job: &Job) -> Result<(), Failure> {
         let result = |name: &str| {
             job.result.get(name).ok_or_else(|| {
-                Failure::Refused(format!("job {} ended without {name:?} in its result", job.id))
+                Failure::Refused(format!("job {} finished without {name:?} in its result", job.id))
             })
         };
         for (path, text) in [(&self.certificate, result(RESULT_CERTIFICATE)?), (&self.ca, result(RESULT_CA)?)]
@@ -127,9 +127,7 @@ async fn sign(
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     if flags.submit {
-        return Err(Failure::Usage(
-            "client-cert sign waits for the certificate: leave out --submit".to_owned(),
-        ));
+        return Err(Failure::Usage("client-cert sign waits for the certificate: omit --submit".to_owned()));
     }
     let (key, csr_der) =
         new_key_and_csr(&wanted.name).map_err(|error| Failure::Refused(error_chain(&error)))?;

@@ -1,4 +1,4 @@
-//! `gnt-cluster`.
+//! Implementation of `gnt-cluster`.
 
 use muster_client::{Master, answer, master_by_facts};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Questions before what can't be undone.
+//! Confirmation prompts for irreversible operations.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -17,7 +17,9 @@ pub(super) fn confirm(question: &str, force: bool, flags: &OperationFlags) -> Re
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        return Err(Failure::Usage(format!("{question} There is no terminal to ask on; -f means yes")));
+        return Err(Failure::Usage(format!(
+            "{question} Cannot ask for confirmation without a terminal; use -f to confirm"
+        )));
     }
     let mut err = io::stderr().lock();
     let mut line = String::new();

@@ -1,4 +1,4 @@
-//! `gnt-instance console`: the guest's serial console on this terminal, or between pipes.
+//! `gnt-instance console`: connects the guest's serial console to this terminal, or to stdin and stdout.
 
 use muster_client::{Master, answer};
 use std::io::{self, IsTerminal, Read, Write};
@@ -32,7 +32,7 @@ pub(super) async fn run(connection: &ConnectionFlags, instance: String) -> Resul
     let output = answer(master.queries().instance_console(ReceiverStream::new(waiting))).await?;
     let on_terminal = io::stdin().is_terminal();
     if on_terminal {
-        note(&format!("console of {instance}: Ctrl-] and then q leaves it"));
+        note(&format!("console of {instance}: Ctrl-] and then q disconnects"));
     }
     let shown = {
         let _raw = if on_terminal { Some(RawTerminal::switch().map_err(no_terminal)?) } else { None };
@@ -45,13 +45,13 @@ pub(super) async fn run(connection: &ConnectionFlags, instance: String) -> Resul
         shown
     };
     if on_terminal {
-        note(&format!("\nleft the console of {instance}"));
+        note(&format!("\ndisconnected from the console of {instance}"));
     }
     shown
 }
 
 fn no_terminal(error: io::Error) -> Failure {
-    Failure::Refused(format!("the terminal can't be switched: {error}"))
+    Failure::Refused(format!("cannot put the terminal into raw mode: {error}"))
 }
 
 /// Shows what the guest says until one side ends; a signal that ends the command leaves the terminal in order, too.

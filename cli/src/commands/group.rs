@@ -1,4 +1,4 @@
-//! `gnt-group`.
+//! Implementation of `gnt-group`.
 
 use muster_client::{Master, answer};
 use muster_core::{

@@ -1,4 +1,4 @@
-//! `gnt-hooks cases`: what hook directories were run with for jobs, and what their scripts answered.
+//! `gnt-hooks cases`: exports the recorded environments and script results of jobs' hook runs.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{
     output::print,
 };
 
-/// Asks for recorded cases, a part at a time.
+/// A reader that fetches recorded cases page by page.
 pub(super) struct Recorded {
     master: Master,
     request: Option<ListHookCasesRequest>,
@@ -46,7 +46,7 @@ impl Recorded {
         self.request =
             part.next_before_job.map(|before| ListHookCasesRequest { before_job: Some(before), ..request });
         let unknown =
-            |error| Failure::Refused(format!("the master's answer can't be read: {}", error_chain(&error)));
+            |error| Failure::Refused(format!("cannot decode the master's response: {}", error_chain(&error)));
         let cases = part.cases.into_iter().map(HookCase::try_from);
         cases.collect::<Result<_, _>>().map(Some).map_err(unknown)
     }
@@ -65,7 +65,7 @@ pub(super) async fn cases(connection: &ConnectionFlags, flags: CaseFlags) -> Res
         let mut lines = String::new();
         for case in part {
             let case = serde_json::to_string(&case)
-                .map_err(|error| Failure::Refused(format!("a case has no form as JSON: {error}")))?;
+                .map_err(|error| Failure::Refused(format!("cannot encode a case as JSON: {error}")))?;
             if let Some(before) = last.replace(case) {
                 lines.push_str(&before);
                 lines.push_str(",\n");

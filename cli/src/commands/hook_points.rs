@@ -1,4 +1,4 @@
-//! What `gnt-hooks init` writes of hook points beside an operation's own directories.
+//! Templates of `gnt-hooks init` for hook directories other than an operation's pre and post directories.
 
 use muster_core::{
     hooks::HookPhase,
@@ -9,15 +9,15 @@ use muster_core::{
 /// A disabled example: it does nothing.
 pub(super) const EXAMPLE_TEXT: &str = "\
 #!/bin/sh
-# An example; rename it to 10-example to have it run. What it prints is kept with its result.
+# An example; rename it to 10-example to enable it. Its output is stored with its result.
 env | grep '^GANETI_' | sort
 exit 0
 ";
 
 /// What a README says below the table of a global directory.
 const OF_THE_OPERATION: &str = "
-Beside these there are the operation's own variables, where it has hooks of its own. They are absent after a job that was
-refused, or was over before it began.
+If the operation has hooks of its own, its variables are also set. They are not set after a job that was
+refused, or that finished without starting.
 ";
 
 /// Each directory with its README.
@@ -26,13 +26,13 @@ pub(super) fn directories(reference: &Reference) -> Vec<(String, String)> {
     for operation in &reference.operations {
         let name = HookPhase::Failed.directory(operation.prefix);
         let when = format!(
-            "Executables here are run after {} ({}) was denied or failed, on {}. They change nothing of it.",
+            "Executables here run after {} ({}) was denied or failed, on {}. They do not affect its outcome.",
             operation.op_id, operation.commands, operation.pre_on
         );
         all.push((name.clone(), readme(&name, &when, &after(operation))));
     }
     for point in &reference.points {
-        let when = format!("Executables here are run {}.", point.when);
+        let when = format!("Executables here run {}.", point.when);
         let mut text = readme(&point.directory, &when, &point.variables);
         if point.kind == PointKind::Global {
             text += OF_THE_OPERATION;
@@ -51,8 +51,7 @@ fn after(operation: &OperationHooks) -> Vec<PointVariable> {
 
 fn readme(name: &str, when: &str, variables: &[PointVariable]) -> String {
     let mut text = format!("# {name}\n\n{when}\n");
-    text +=
-        "\nVariables, each with GANETI_ before its name:\n\n| variable | set | meaning |\n|---|---|---|\n";
+    text += "\nVariables, each with the prefix GANETI_:\n\n| variable | set | meaning |\n|---|---|---|\n";
     for (variable, presence, meaning) in variables {
         text += &format!("| {variable} | {} | {meaning} |\n", presence.words(variable));
     }

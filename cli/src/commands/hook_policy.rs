@@ -1,4 +1,4 @@
-//! `gnt-hooks policy`.
+//! Implementation of `gnt-hooks policy`.
 
 use muster_client::{Master, answer};
 use muster_core::{

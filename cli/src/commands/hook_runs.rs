@@ -1,4 +1,4 @@
-//! `gnt-hooks run` and `gnt-hooks history`.
+//! Implementation of `gnt-hooks run` and `gnt-hooks history`.
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{ListHookRunsRequest, RunAgainRequest, run_again_event::Event};
@@ -40,7 +40,7 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RunFlags) -> Result
             Some(Event::Going(_)) | None => {}
         }
     }
-    Err(Status::unavailable("the master closed the stream before the script's end").into())
+    Err(Status::unavailable("the master closed the stream before the script finished").into())
 }
 
 /// Lists what scripts did.

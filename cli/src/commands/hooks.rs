@@ -1,4 +1,4 @@
-//! `gnt-hooks`.
+//! Dispatch of the `gnt-hooks` verbs, and the implementation of `list` and `explain`.
 
 use muster_client::{Master, answer};
 use std::time::Duration;
@@ -72,17 +72,17 @@ async fn version_of(connection: &ConnectionFlags, flag: VersionFlag, host: &Host
     let asked = tokio::time::timeout(VERSION_WAIT, asked).await.ok().flatten();
     let told = || Host::load(host).ok()?.hooks_version();
     let (version, why) = match (asked, asked.is_none().then(told).flatten()) {
-        (Some(version), _) => (version, "the cluster's".to_owned()),
+        (Some(version), _) => (version, "the cluster's setting".to_owned()),
         (None, Some((version, file))) => {
             let file = file.display();
             (
                 version,
-                format!("the cluster's when this node heard of it last ({file}): no master could be asked"),
+                format!("the cluster's setting as last sent to this node ({file}); the master is unreachable"),
             )
         }
         (None, None) => (
             HooksVersion::default(),
-            "no master could be asked and this node was told nothing; --hooks-version names another"
+            "the default, because the master is unreachable and this node has no record; use --hooks-version to override it"
                 .to_owned(),
         ),
     };

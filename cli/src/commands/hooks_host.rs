@@ -1,4 +1,4 @@
-//! What this host's node daemon is told by its configuration: where hooks are, and as whom it runs.
+//! The local node daemon's configuration: its hooks directory and the user that it runs as.
 
 use std::{
     fs,

@@ -1,5 +1,5 @@
-//! `gnt-hooks init`: makes every hook directory of an interface version with a README and a disabled example. What is there
-//! already stays as it is, so that it can be run again.
+//! `gnt-hooks init`: creates every hook directory of an interface version, with a README and a disabled example. Existing
+//! files are left unchanged, so the command is idempotent.
 
 use std::{
     fs::{self, OpenOptions, Permissions},
@@ -59,11 +59,11 @@ pub(super) fn run(
             &json!({ "hooks_dir": hooks_dir, "made": shown(&made.made), "kept": shown(&made.kept) }),
         );
     }
-    let mut text: String = shown(&made.made).iter().map(|path| format!("made {path}\n")).collect();
+    let mut text: String = shown(&made.made).iter().map(|path| format!("created {path}\n")).collect();
     let count = |paths: &[PathBuf]| u64::try_from(paths.len()).unwrap_or(u64::MAX);
     text += &format!(
-        "{} made in {}; {} there before and left alone\n",
-        counted(count(&made.made), "thing"),
+        "{} created in {}; {} already present and left unchanged\n",
+        counted(count(&made.made), "item"),
         dir.display(),
         match count(&made.kept) {
             1 => "1 was".to_owned(),
@@ -76,7 +76,7 @@ pub(super) fn run(
 fn init(dir: &Path, version: HooksVersion) -> Result<Made, Failure> {
     let mut made = Made::default();
     if !dir.is_dir() {
-        let failed = |error| cannot("make", dir, &error);
+        let failed = |error| cannot("create", dir, &error);
         fs::create_dir_all(dir).map_err(failed)?;
         fs::set_permissions(dir, Permissions::from_mode(DIRECTORY_MODE)).map_err(failed)?;
         made.made.push(dir.to_owned());
@@ -116,7 +116,7 @@ impl Made {
                 self.kept.push(path.to_owned());
                 Ok(())
             }
-            Err(error) => Err(cannot("make", path, &error)),
+            Err(error) => Err(cannot("create", path, &error)),
         }
     }
 
@@ -128,7 +128,7 @@ impl Made {
                 self.kept.push(path.to_owned());
                 return Ok(());
             }
-            Err(error) => return Err(cannot("make", path, &error)),
+            Err(error) => return Err(cannot("create", path, &error)),
         };
         let written =
             file.write_all(text.as_bytes()).and_then(|()| file.set_permissions(Permissions::from_mode(mode)));
@@ -157,12 +157,12 @@ fn when(phase: HookPhase) -> &'static str {
 fn exit_codes(phase: HookPhase) -> &'static str {
     match phase {
         HookPhase::Pre => {
-            "Exit code 0 allows the operation. Any other denies it: nothing is changed, and the operator is shown the\n\
-             script, its exit code and what it printed. If the cluster's parameter `hook_exit_codes` is `graded`, 32 to 63\n\
-             are warnings that deny nothing. A script may be run again for the same operation, so what it does must bear that."
+            "Exit code 0 allows the operation. Any other denies it: nothing is changed, and the operator sees the\n\
+             script, its exit code and its output. If the cluster's parameter `hook_exit_codes` is `graded`, 32 to 63\n\
+             are only warnings. A script may run more than once for the same operation, so it must be idempotent."
         }
         HookPhase::Post | HookPhase::Failed => {
-            "The operation is done. Exit codes are written to the job's log and change nothing. Do not rely on the scripts\n\
+            "The operation has finished. Exit codes are logged with the job and have no effect. Do not rely on the scripts\n\
              of the pre directory having run."
         }
     }
@@ -179,14 +179,15 @@ fn readme(version: HooksVersion, operation: &OperationHooks, phase: HookPhase) -
         exit_codes(phase),
     );
     text += &format!(
-        "A script is an executable file whose name has letters, digits, `_` and `-` only, for example `10-check`; all else is\n\
-         skipped. Scripts run in the order of their names, without arguments, without a terminal, in `/`. One that takes\n\
-         longer than {} is remarked on, and ended after {} unless it sets a limit itself, in its first lines:\n\
+        "A script is an executable file whose name has only letters, digits, `_` and `-`, for example `10-check`; other files are\n\
+         skipped. Scripts run in the order of their names, without arguments, without a terminal, in `/`. A script that runs\n\
+         longer than {} causes a warning, and is killed after {} unless it sets its own timeout in its first lines:\n\
          `# HOOK_KILL_TIMEOUT = 20 minutes`.\n\n",
         duration(WARN_DEFAULT_MS),
         duration(KILL_DEFAULT_MS),
     );
-    text += "`gnt-hooks explain` shows what an operation would run and with which values, `gnt-hooks lint` what will surprise.\n\n";
+    text += "`gnt-hooks explain` shows what an operation would run and with which values. `gnt-hooks lint` finds common \
+     mistakes.\n\n";
     text += "## Variables\n\nEach has the prefix `GANETI_`.\n\n| variable | set | meaning |\n|---|---|---|\n";
     let own = operation.own.iter().map(|variable| (variable.name, variable.presence, variable.meaning));
     for (name, presence, meaning) in own.chain(common_variables()) {
@@ -198,7 +199,8 @@ fn readme(version: HooksVersion, operation: &OperationHooks, phase: HookPhase) -
         }
     }
     if phase == HookPhase::Post && operation.own.iter().any(|variable| variable.restated) {
-        text += "\nThe operation's own variables are there once more with the prefix `GANETI_POST_`: as the operation left them.\n";
+        text += "\nThe operation's own variables are also set with the prefix `GANETI_POST_`, with their values after the \
+         operation.\n";
     }
     text
 }
@@ -208,13 +210,13 @@ fn example(version: HooksVersion, operation: &OperationHooks, phase: HookPhase) 
     let mut text = format!(
         "#!/bin/sh\n\
          # {directory}: run {} {} on {}.\n\
-         # To use it, give it a name that is not skipped: mv {EXAMPLE} 10-example\n\
+         # To enable it, rename it: mv {EXAMPLE} 10-example\n\
          #\n\
          # HOOK_KILL_TIMEOUT = 5 minutes\n\
          set -eu\n\n\
-         # Made for version {version} of the hook interface; it does nothing in another version.\n\
+         # Written for version {version} of the hook interface; it does nothing in another version.\n\
          [ \"${{GANETI_HOOKS_VERSION-}}\" = {version} ] || exit 0\n\n\
-         # README.md says what each variable is. Those of this operation:\n",
+         # README.md describes each variable. This operation sets:\n",
         when(phase),
         commands(operation),
         operation.nodes_of(phase),
@@ -224,17 +226,17 @@ fn example(version: HooksVersion, operation: &OperationHooks, phase: HookPhase) 
             Presence::Sometimes if is_one_of_many(variable.name) => format!("#   GANETI_{}\n", variable.name),
             Presence::Always => format!("#   \"$GANETI_{}\"\n", variable.name),
             Presence::Sometimes => {
-                format!("#   \"${{GANETI_{}-}}\"    (absent unless given)\n", variable.name)
+                format!("#   \"${{GANETI_{}-}}\"    (not always set)\n", variable.name)
             }
         };
     }
     if operation.own.is_empty() {
-        text += "#   none but those of every operation\n";
+        text += "#   only the variables common to all operations\n";
     }
     text += "echo \"$GANETI_OP_ID of $GANETI_OP_TARGET, job $GANETI_JOB_ID, seen on $GANETI_HOST_NAME\"\n";
     text += match phase {
         HookPhase::Pre => {
-            "\n# To deny: say why, for the operator to read, and exit with something else than 0.\n# echo \"not today\" >&2\n# exit 1\nexit 0\n"
+            "\n# To deny the operation, print the reason for the operator and exit with a non-zero code.\n# echo \"not today\" >&2\n# exit 1\nexit 0\n"
         }
         HookPhase::Post | HookPhase::Failed => "exit 0\n",
     };
@@ -290,7 +292,7 @@ mod tests {
             "on the master, the instance's primary node",
             "| INSTANCE_IP | when given |",
             "| JOB_ID | always |",
-            "ended after 5 min",
+            "killed after 5 min",
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }

@@ -1,4 +1,4 @@
-//! `gnt-hooks lint`: looks at the files of a hooks directory and hands what it sees to core's rules.
+//! `gnt-hooks lint`: inspects the files of a hooks directory and applies the rules of `muster_core::lint`.
 
 use std::{
     ffi::OsStr,
@@ -91,20 +91,21 @@ struct Walk {
 /// Checks a hooks directory.
 fn lint(dir: &Path, owners: [u32; 2], version: HooksVersion) -> Result<Report, Failure> {
     let shown = dir.display();
-    let cannot = |error| Failure::Refused(format!("{shown} can't be looked at: {error}"));
+    let cannot = |error| Failure::Refused(format!("cannot access {shown}: {error}"));
     let root = match fs::canonicalize(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(Failure::Usage(format!("there is no directory {shown} (gnt-hooks init makes it)")));
+            return Err(Failure::Usage(format!(
+                "directory {shown} does not exist; gnt-hooks init creates it"
+            )));
         }
         found => found.map_err(cannot)?,
     };
-    let metadata = fs::metadata(&root)
-        .map_err(|error| Failure::Refused(format!("{shown} can't be looked at: {error}")))?;
+    let metadata =
+        fs::metadata(&root).map_err(|error| Failure::Refused(format!("cannot access {shown}: {error}")))?;
     if !metadata.is_dir() {
         return Err(Failure::Usage(format!("{shown} is not a directory")));
     }
-    let names =
-        names_in(&root).map_err(|error| Failure::Refused(format!("{shown} can't be read: {error}")))?;
+    let names = names_in(&root).map_err(|error| Failure::Refused(format!("cannot read {shown}: {error}")))?;
     let mut walk = Walk { root, owners, linter: Linter::of(version), report: Report::default() };
     let access = walk.access(&metadata, None);
     walk.add(Path::new(""), Linter::directory_access(access));
@@ -163,9 +164,10 @@ impl Walk {
                 if is_used {
                     findings.extend(Linter::directory_access(self.access(&metadata, Some(&path))));
                     findings.extend(self.leads_outside(&path).map(|target| {
-                        let surprise =
-                            format!("the directory is a link out of the hooks directory, to {target}");
-                        Finding::new(Rule::LinkOutside, surprise, "a directory of its own")
+                        let surprise = format!(
+                            "the directory is a symbolic link to {target}, outside the hooks directory"
+                        );
+                        Finding::new(Rule::LinkOutside, surprise, "use a real directory")
                     }));
                 }
                 self.add(name, findings);
@@ -175,11 +177,14 @@ impl Walk {
             }
             Ok(_) if is_used => {
                 let surprise = "it has a hook directory's name, but is not a directory: nothing is run";
-                self.add(name, vec![Finding::new(Rule::NotAFile, surprise, "a directory of this name")]);
+                self.add(name, vec![Finding::new(Rule::NotAFile, surprise, "replace it with a directory")]);
             }
             Err(_) if is_used => {
-                let surprise = "it is a link to a directory that is not there: nothing is run";
-                self.add(name, vec![Finding::new(Rule::DanglingLink, surprise, "a directory of this name")]);
+                let surprise = "it is a dangling symbolic link: nothing is run";
+                self.add(
+                    name,
+                    vec![Finding::new(Rule::DanglingLink, surprise, "replace it with a directory")],
+                );
             }
             Ok(_) | Err(_) => {}
         }
@@ -193,8 +198,9 @@ impl Walk {
         let names = match names_in(&path) {
             Ok(names) => names,
             Err(error) => {
-                let surprise = format!("it can't be read: {error}");
-                return self.add(name, vec![Finding::new(Rule::Unreadable, surprise, "let root read it")]);
+                let surprise = format!("it cannot be read: {error}");
+                return self
+                    .add(name, vec![Finding::new(Rule::Unreadable, surprise, "make it readable by root")]);
             }
         };
         let sync = HookPhase::Pre.directory(SYNC_PREFIX);

@@ -1,4 +1,4 @@
-//! `gnt-hooks sync` and `gnt-hooks diff`: the cluster's own hook set.
+//! `gnt-hooks sync` and `gnt-hooks diff`: distribute and compare the cluster's hook set.
 
 use muster_client::{Master, answer};
 use muster_core::names::NodeName;
@@ -84,21 +84,26 @@ async fn rehearsed(master: &Master, nodes: Vec<NodeName>, force: bool) -> Result
             Some(Event::Node(_) | Event::Done(_) | Event::Failed(_) | Event::Going(_)) | None => {}
         }
     }
-    let digest = digest.ok_or_else(|| Failure::Refused("the master did not name the set".to_owned()))?;
+    let digest = digest
+        .ok_or_else(|| Failure::Refused("the master did not report the hook set's digest".to_owned()))?;
     let begin = RehearseBegin { with_set: true, ..RehearseBegin::default() };
     let cases = ListHookCasesRequest { since_ms: Some(REHEARSED.ms()), ..ListHookCasesRequest::default() };
     let mut output = Output::new(false);
     if on_nodes(master, OnNodes { begin, files, cases, nodes }, &mut output).await? {
         print(&output.end())?;
     } else {
-        note("note: no job of the last 30 days ran hook directories there: nothing was tried");
+        note("note: nothing was rehearsed: no job ran hooks on those nodes in the last 30 days");
     }
     let why = match (output.decides_otherwise(), output.failed_nodes()) {
-        (true, _) => "scripts would decide otherwise than those in use".to_owned(),
+        (true, _) => "the new scripts would change the outcome of recorded jobs".to_owned(),
         (false, nodes) if nodes.is_empty() => return Ok(digest),
-        (false, nodes) => format!("scripts could not be tried on {nodes}"),
+        (false, nodes) => format!("the scripts could not be rehearsed on {nodes}"),
     };
-    if force { Ok(digest) } else { Err(Failure::Refused(format!("not copied: {why}; --force copies them"))) }
+    if force {
+        Ok(digest)
+    } else {
+        Err(Failure::Refused(format!("cannot sync the hook set: {why}; use --force to sync anyway")))
+    }
 }
 
 /// Shows which nodes do not have what they should; one is a failure.
@@ -113,7 +118,7 @@ pub(super) async fn diff(
     print(&selection.render(&found.nodes)?)?;
     if let Some(problem) = &found.problem {
         let problem = visible_line(problem);
-        note(&format!("the master can't bring the cluster's set to a node: {problem}; run gnt-hooks sync"));
+        note(&format!("the master cannot distribute the cluster's hook set: {problem}; run gnt-hooks sync"));
     }
     match found.problem.is_none() && found.nodes.iter().all(render::is_right) {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! `gnt-instance`.
+//! Implementation of `gnt-instance`.
 
 use muster_client::{Master, answer};
 use muster_core::{
@@ -70,14 +70,16 @@ fn operation(verb: InstanceOperation) -> OperationBatch {
         }
         InstanceOperation::Migrate { name, target_node, force, operation } => {
             let subject = Subject::Instance(name.clone());
-            let question = format!("This moves instance {name} to {} while it runs.", next(&target_node));
+            let question = format!("This live-migrates instance {name} to {}.", next(&target_node));
             let migrate = InstanceMigrate { instance: name, node: target_node };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
         InstanceOperation::Failover { name, target_node, force, ignore_consistency, fenced, operation } => {
             let subject = Subject::Instance(name.clone());
-            let question =
-                format!("This moves instance {name} to {}; if it runs, it is restarted.", next(&target_node));
+            let question = format!(
+                "This moves instance {name} to {}; if it is running, it is restarted.",
+                next(&target_node)
+            );
             let failover = InstanceFailover {
                 instance: name,
                 node: target_node,
@@ -102,7 +104,7 @@ fn operation(verb: InstanceOperation) -> OperationBatch {
         }
         InstanceOperation::Reinstall { name, os, force, operation } => {
             let subject = Subject::Instance(name.clone());
-            let question = format!("This installs instance {name} again; what its disks hold is lost.");
+            let question = format!("This reinstalls instance {name}; all data on its disks is lost.");
             let reinstall = InstanceReinstall { instance: name, os, after_shutdown: false };
             OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }

@@ -1,4 +1,4 @@
-//! `gnt-job`.
+//! Implementation of `gnt-job`.
 
 use muster_client::{Master, answer};
 use muster_core::ops::JobRepair;
@@ -58,7 +58,7 @@ async fn list(
     let mut jobs = answer(master.jobs().list_jobs(ListJobsRequest { active })).await?.jobs;
     if let Some(unknown) = ids.iter().find(|id| !jobs.iter().any(|job| job.id == **id)) {
         return Err(Failure::Refused(format!(
-            "there is no job {unknown} in the list; one that is archived is shown by gnt-job info {unknown}"
+            "job {unknown} is not in the job list; if it is archived, use gnt-job info {unknown}"
         )));
     }
     jobs.retain(|job| (ids.is_empty() || ids.contains(&job.id)) && wanted(job, states));

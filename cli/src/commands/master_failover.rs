@@ -1,5 +1,5 @@
-//! `gnt-cluster master-failover`: as long as the master candidates can elect a master, this is a job like others. If they can't, the
-//! daemon on this host can continue alone.
+//! `gnt-cluster master-failover`. With a quorum of master candidates it is an ordinary job. Without one, the local daemon
+//! can take over alone.
 
 use std::time::{Duration, Instant};
 
@@ -21,8 +21,7 @@ use crate::{
 };
 
 /// What is lost and what can go wrong without a vote.
-const RISK: &str =
-    "changes that only they have are lost, and if one of them still runs, there are two masters";
+const RISK: &str = "changes that only they have will be lost, and if one of them is still running, there will be two masters";
 /// A daemon that continues alone is the master by then. It first tries to reach all nodes.
 const TAKE_OVER_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
@@ -48,7 +47,7 @@ pub(super) async fn by_votes(
     }
     // Whoever reads JSON is told by the job.
     if !flags.json && is_master(&master, &state.node).await {
-        return print(&format!("{} is the master already", state.node));
+        return print(&format!("{} is already the master", state.node));
     }
     if !state.outdated.is_empty() && !is_master(&master, &state.node).await {
         return Err(Failure::Refused(format!(
@@ -68,10 +67,10 @@ pub(super) async fn without_votes(connection: &ConnectionFlags, force: bool) -> 
     let state = ask(&master, false).await?;
     if state.missing.is_empty() {
         if is_master(&master, &state.node).await {
-            return print(&format!("{} is the master already", state.node));
+            return print(&format!("{} is already the master", state.node));
         }
         return Err(Failure::Refused(
-            "more than half of the master candidates answer: run gnt-cluster master-failover without --no-voting".to_owned(),
+            "a majority of the master candidates is reachable: run gnt-cluster master-failover without --no-voting".to_owned(),
         ));
     }
     if !state.newer.is_empty() {
@@ -79,7 +78,8 @@ pub(super) async fn without_votes(connection: &ConnectionFlags, force: bool) -> 
     }
     let missing = state.missing.join(", ");
     let question = format!(
-        "This makes {} the master without these master candidates: {missing}. Continue only if these hosts are off for good: {RISK}.",
+        "This makes {} the master without these master candidates: {missing}. Continue only if these hosts are \
+         permanently down: {RISK}.",
         state.node
     );
     confirm(&question, force, &OperationFlags::default())?;
@@ -87,7 +87,7 @@ pub(super) async fn without_votes(connection: &ConnectionFlags, force: bool) -> 
     while !has_taken_over(connection, &state.node).await? {
         if since.elapsed() > TAKE_OVER_LIMIT {
             return Err(Failure::Unreachable(format!(
-                "muster-masterd on {} has not become the master within {} s; its log says why, and you can run this command again",
+                "muster-masterd on {} has not become the master within {} s; check its log, then run this command again",
                 state.node,
                 TAKE_OVER_LIMIT.as_secs()
             )));
@@ -148,8 +148,8 @@ fn no_majority(state: &TakeOverResponse) -> Option<String> {
         newer => format!(" on {newer}, which has newer changes than {node}"),
     };
     Some(format!(
-        "no master can be elected: more than half of the master candidates must answer, and these do not: {}. \
-         Start muster-masterd there. Only if these hosts are off for good, run{place}: gnt-cluster master-failover --no-voting \
+        "no master can be elected: a majority of the master candidates is required, and these are unreachable: {}. \
+         Start muster-masterd there. Only if these hosts are permanently down, run{place}: gnt-cluster master-failover --no-voting \
          ({RISK})",
         missing.join(", ")
     ))
@@ -169,8 +169,8 @@ mod tests {
         };
         assert_eq!(no_majority(&state(&[], "")), None);
         let text = no_majority(&state(&["node1", "node2"], "")).unwrap();
-        assert!(text.contains("do not: node1, node2.") && text.contains("run: gnt-cluster"), "{text}");
-        assert!(text.contains("off for good") && text.contains("two masters"), "{text}");
+        assert!(text.contains("unreachable: node1, node2.") && text.contains("run: gnt-cluster"), "{text}");
+        assert!(text.contains("permanently down") && text.contains("two masters"), "{text}");
         let text = no_majority(&state(&["node1", "node2"], "node4")).unwrap();
         assert!(text.contains("run on node4, which has newer changes than node3: gnt-cluster"), "{text}");
     }

@@ -1,4 +1,4 @@
-//! What each verb does: a file for each group, and what operations have in common.
+//! Implementations of the verbs: one module for each command group, and the code that operations share.
 
 mod backup;
 mod backup_store;

@@ -1,4 +1,4 @@
-//! `gnt-network`.
+//! Implementation of `gnt-network`.
 
 use muster_client::{Master, answer};
 use muster_core::{

@@ -1,4 +1,4 @@
-//! `gnt-node`.
+//! Implementation of `gnt-node`.
 
 use muster_client::{Master, answer};
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<
             let master = Master::connect(connection).await?;
             let request = RejectPendingRequest { name: name.to_string() };
             answer(master.tokens().reject_pending(request)).await?;
-            print(&format!("{name} is not pending any more\n"))
+            print(&format!("{name} is no longer pending\n"))
         }
         NodeVerb::List { names, live, list } => {
             let selection = select(render::FIELDS, render::DEFAULT, &list)?;
@@ -90,7 +90,7 @@ fn operation(verb: NodeOperation) -> OperationBatch {
         NodeOperation::Remove { name, operation } => OperationBatch::one(NodeRemove { name }, operation),
         NodeOperation::Migrate { name, force, ignore_unmovable, operation } => {
             let subject = Subject::Node(name.clone());
-            let question = format!("This moves all instances away from node {name}.");
+            let question = format!("This moves all primary instances off node {name}.");
             let migrate = NodeMigrate { name, ignore_unmovable };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
@@ -113,9 +113,9 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             };
             let subject = Subject::Node(name.clone());
             let question = match which {
-                EvacuationScope::Primaries => format!("This moves all instances away from node {name}."),
-                EvacuationScope::Secondaries => format!("This moves all copies away from node {name}."),
-                EvacuationScope::All => format!("This moves all instances and copies off node {name}."),
+                EvacuationScope::Primaries => format!("This moves all primary instances off node {name}."),
+                EvacuationScope::Secondaries => format!("This moves all secondary replicas off node {name}."),
+                EvacuationScope::All => format!("This moves all instances and replicas off node {name}."),
             };
             let evacuate =
                 NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable };

@@ -1,4 +1,4 @@
-//! `gnt-cluster command` and `gnt-cluster copyfile`.
+//! Implementation of `gnt-cluster command` and `gnt-cluster copyfile`.
 
 use muster_client::Master;
 use std::{
@@ -36,7 +36,7 @@ const COPY_BYTES_MAX: u64 = 16 * 1024 * 1024;
 const PART_BYTES: usize = 64 * 1024;
 
 fn too_late(limit: Duration) -> Status {
-    Status::deadline_exceeded(format!("the limit is {} s", limit.as_secs()))
+    Status::deadline_exceeded(format!("the timeout is {} s", limit.as_secs()))
 }
 
 /// Runs a command on nodes. The answers come as nodes give them, and are shown in the order of names.
@@ -77,7 +77,7 @@ pub(super) async fn command(master: &Master, flags: CommandFlags) -> Result<(), 
 /// Copies files to nodes, one after another.
 pub(super) async fn copyfile(master: &Master, flags: CopyfileFlags) -> Result<(), Failure> {
     if flags.to.is_some() && flags.files.len() > 1 {
-        return Err(Failure::Usage("--to is for one file".to_owned()));
+        return Err(Failure::Usage("--to can only be used with a single file".to_owned()));
     }
     let to = flags.to.map(String::from);
     let nodes = super::texts(flags.nodes);
@@ -126,7 +126,7 @@ fn read(file: &Path, to: Option<&str>) -> Result<(FileStart, Vec<u8>), Failure> 
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let opened = match open(file, flags, Mode::empty()) {
         Ok(opened) => File::from(opened),
-        Err(Errno::LOOP) => return Err(wrong("it is a link, which is not followed")),
+        Err(Errno::LOOP) => return Err(wrong("it is a symbolic link, which is not followed")),
         Err(error) => return Err(failed(error.into())),
     };
     let metadata = opened.metadata().map_err(failed)?;
@@ -135,7 +135,7 @@ fn read(file: &Path, to: Option<&str>) -> Result<(FileStart, Vec<u8>), Failure> 
     }
     let absolute = std::path::absolute(file).map_err(failed)?;
     let path = to.map(str::to_owned).or_else(|| absolute.to_str().map(str::to_owned));
-    let path = path.ok_or_else(|| wrong("its path is not UTF-8 text"))?;
+    let path = path.ok_or_else(|| wrong("its path is not valid UTF-8"))?;
     let mut content = Vec::new();
     opened.take(COPY_BYTES_MAX + 1).read_to_end(&mut content).map_err(failed)?;
     let size = u64::try_from(content.len()).unwrap_or(u64::MAX);
@@ -172,7 +172,7 @@ mod tests {
         let pipe = folder.join("pipe");
         rustix::fs::mknodat(rustix::fs::CWD, &pipe, rustix::fs::FileType::Fifo, Mode::RUSR, 0).unwrap();
         for (name, says) in [
-            ("link", "is a link"),
+            ("link", "is a symbolic link"),
             ("missing", "No such file"),
             (".", "not a regular file"),
             ("pipe", "not a regular file"),

@@ -1,4 +1,4 @@
-//! Submitting operations and following their jobs to the end; the same for all of them.
+//! Submission of operations, and progress and results of their jobs. All verbs that submit jobs share it.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use crate::{
     output::{denial, jobs, note, one_or_array, print, print_json, progress::Detail},
 };
 
-/// What a verb asks for: operations that are submitted together.
+/// The operations that one command submits together.
 #[derive(Debug, Clone)]
 pub(super) struct OperationBatch {
     /// One for each object that was named.
@@ -30,7 +30,7 @@ pub(super) struct OperationBatch {
     subjects: Vec<Subject>,
 }
 
-/// Something that has a name, as it was typed.
+/// An instance or node in a confirmation prompt, named as the user typed it.
 #[derive(Debug, Clone)]
 pub(super) enum Subject {
     Instance(InstanceName),

@@ -1,4 +1,4 @@
-//! `gnt-os`.
+//! Implementation of `gnt-os`.
 
 use muster_client::{Master, answer};
 use muster_core::names::OsName;
@@ -60,7 +60,7 @@ fn named(nodes: &[NodeOses], names: &[OsName]) -> Result<Vec<render::Definition>
         return Err(Failure::Refused(match silent.is_empty() {
             true => format!("no node has an OS definition {unknown}"),
             false => format!(
-                "no node that answers has an OS definition {unknown}; not asked: {}",
+                "no reachable node has an OS definition {unknown}; unreachable: {}",
                 silent.join(", ")
             ),
         }));
@@ -86,7 +86,7 @@ mod tests {
         let names = [OsName::parse("alpine").unwrap()];
         let refused = |nodes: &[NodeOses]| named(nodes, &names).unwrap_err().text().unwrap();
         assert!(refused(std::slice::from_ref(&node1)).contains("no node has an OS definition alpine"));
-        let text = "no node that answers has an OS definition alpine; not asked: node2";
+        let text = "no reachable node has an OS definition alpine; unreachable: node2";
         assert!(refused(&[node1, node2]).contains(text));
     }
 }

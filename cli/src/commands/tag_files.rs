@@ -1,4 +1,4 @@
-//! `--from FILE` of the verbs that add and take tags: tags by the line, before anything else is done.
+//! `--from FILE` of `add-tags` and `remove-tags`: reads one tag per line before the command runs.
 
 use muster_core::tags::Tag;
 use muster_host::{Line, UserFile, error_chain};
@@ -23,7 +23,7 @@ pub(super) fn read(group: &mut Group) -> Result<(), Failure> {
     let tag = |line: Line<'_>| Tag::parse(line.content()?).map_err(|why| line.error(why));
     words.tags.extend(file.lines().map(tag).collect::<Result<Vec<_>, _>>().map_err(wrong)?);
     if words.tags.is_empty() {
-        return Err(Failure::Usage(format!("--from {}: there is no tag in it", path.display())));
+        return Err(Failure::Usage(format!("--from {}: the file contains no tags", path.display())));
     }
     Ok(())
 }
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(found("gnt-cluster remove-tags", "\u{feff}b # old\r\n# end\r\n").unwrap(), ["b"]);
         let why = found("gnt-instance add-tags web1", "good\nnot good\n").unwrap_err();
         assert!(why.contains("line 2") && why.contains("\"not good\""), "{why}");
-        assert!(found("gnt-network add-tags lan", "\n").unwrap_err().contains("no tag in it"));
+        assert!(found("gnt-network add-tags lan", "\n").unwrap_err().contains("contains no tags"));
         let long = "a\n".repeat(2 << 20);
         assert!(found("gnt-group add-tags rack1", &long).unwrap_err().contains("larger"));
         let mut none = group("gnt-node add-tags node1 --from /nonexistent/tags");

@@ -1,4 +1,4 @@
-//! Tags of the cluster, nodes, instances, groups and networks.
+//! The tag verbs of the cluster, nodes, instances, groups and networks.
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{FoundTag, ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};

@@ -1,4 +1,4 @@
-//! `gnt-cluster verify`: what the master finds, and in interface version 2 what the site's own scripts find.
+//! `gnt-cluster verify`: the master's findings and, with hook interface version 2, those of the site's verify hooks.
 
 use muster_client::{Master, answer};
 use muster_core::ops::{ClusterVerify, Op};
@@ -50,7 +50,7 @@ async fn site_findings(master: &Master, cluster: &str) -> Result<Vec<VerifyFindi
         Ok(id) => id,
         Err(failure) if failure.code() == 1 => {
             let why = failure.text().unwrap_or_default();
-            let text = format!("the site's own checks were not run: {why}");
+            let text = format!("the site's verify hooks were not run: {why}");
             return Ok(vec![finding(false, "cluster", cluster, text)]);
         }
         Err(failure) => return Err(failure),
@@ -66,11 +66,11 @@ fn findings(job: &Job, cluster: &str) -> Vec<VerifyFinding> {
     let error = job.error.clone().unwrap_or_default();
     if error.objections.is_empty() {
         let why = if error.message.is_empty() { "it was canceled" } else { &error.message };
-        let text = format!("the site's own checks (job {}) did not finish: {why}", job.id);
+        let text = format!("the site's verify hooks (job {}) did not finish: {why}", job.id);
         return vec![finding(true, "cluster", cluster, text)];
     }
     // A script in global-pre.d may have kept the site's own checks from running.
-    let folder = if error.kind() == ErrorKind::Denied { "before them" } else { "cluster-verify-post.d" };
+    let folder = if error.kind() == ErrorKind::Denied { "pre hooks" } else { "cluster-verify-post.d" };
     error.objections.iter().map(|objection| objection_finding(objection, folder)).collect()
 }
 

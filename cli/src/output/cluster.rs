@@ -1,4 +1,4 @@
-//! The cluster, its clients and the findings of a check.
+//! Output for the cluster, its job queue, its client certificates and the findings of `gnt-cluster verify`.
 
 use muster_proto::v1::{ClientInfo, ClusterInfo, HookPolicy, QueueInfo, VerifyFinding, VerifyResponse};
 use serde_json::{Value as Json, json};
@@ -35,7 +35,7 @@ pub(crate) fn queue_text(queue: &QueueInfo) -> String {
         text += "The queue is drained: new jobs are refused until gnt-cluster queue undrain.\n";
     }
     if queue.paused {
-        text += "The queue is paused: jobs that wait are not started until gnt-cluster queue resume.\n";
+        text += "The queue is paused: waiting jobs are not started until gnt-cluster queue resume.\n";
     }
     text
 }

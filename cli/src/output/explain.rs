@@ -1,4 +1,4 @@
-//! `gnt-hooks explain`: nodes, scripts in order and environments, for people and as JSON.
+//! Output of `gnt-hooks explain` as text and JSON: nodes, scripts in run order, and environments.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::{
 
 /// Said of each operation that has placeholders.
 const PLACEHOLDERS: &str =
-    "Values in <angle brackets> are drawn when the operation is submitted, or known after it.\n";
+    "Values in <angle brackets> are generated at submission, or known only after the operation.\n";
 
 /// An operation for people. What all nodes of a phase have in common is printed once.
 pub(crate) fn explain_text(explained: &ExplainResponse) -> String {
@@ -25,7 +25,7 @@ pub(crate) fn explain_text(explained: &ExplainResponse) -> String {
         ),
     };
     if explained.prefix.is_none() && explained.phases.is_empty() {
-        text += "There are none either: nothing would run.\n";
+        text += "There are no global hooks either, so nothing would run.\n";
         return text;
     }
     for phase in &explained.phases {
@@ -56,7 +56,7 @@ fn phase_text(explained: &ExplainedPhase, path: &str) -> String {
     for node in &explained.nodes {
         let own = &pairs(node) - &common;
         if !own.is_empty() {
-            text += &format!("  and on {}:\n{}", node.node, lines(&own));
+            text += &format!("  also on {}:\n{}", node.node, lines(&own));
         }
     }
     text
@@ -69,24 +69,25 @@ fn lines(variables: &BTreeSet<(String, String)>) -> String {
 fn node_text(node: &ExplainedNode, directory: &str) -> String {
     let name = &node.node;
     if let Some(why) = &node.not_reached {
-        return format!("  {name}: not reached: {}\n", visible_line(why));
+        return format!("  {name}: unreachable: {}\n", visible_line(why));
     }
     let mut text = format!("  {name}: {}/{directory}\n", visible_line(&node.hooks_dir));
     if let Some(why) = &node.failure {
         text += &format!("    failed   {}\n", visible_line(why));
     }
     if node.r#unsafe {
-        text += "    unsafe   others than root and the daemon's user can write the directory\n";
+        text += "    unsafe   the directory is writable by users other than root and the daemon's user\n";
     }
     for explained in &node.scripts {
         let script = explained.script.clone().unwrap_or_default();
         let own: Vec<String> = explained.env.iter().map(|v| format!("{}={}", v.name, v.value)).collect();
         let remark = if script.r#unsafe {
-            "  unsafe: others than root and the daemon's user can write it"
+            "  unsafe: writable by users other than root and the daemon's user"
         } else {
             ""
         };
-        let from = if script.from_cluster { "  of the cluster's set" } else { "" };
+        let from =
+            if script.from_cluster { "  (from the cluster's hook set, not this directory)" } else { "" };
         text += &format!("    runs     {}  {}{from}{remark}\n", script.name, own.join(" "));
     }
     for entry in &node.skipped {
@@ -213,18 +214,18 @@ pre: node-add-pre.d on node1, node2
   node1: /h/node-add-pre.d
     runs     10-check  GANETI_HOOK_KILL_TIMEOUT_S=5
     skipped  x.sh  bad name
-  node2: not reached: connection refused
+  node2: unreachable: connection refused
   environment:
     PATH=/sbin:/bin
     GANETI_JOB_REASON=a\\nb
-  and on node1:
+  also on node1:
     GANETI_HOST_NAME=node1
-  and on node2:
+  also on node2:
     GANETI_HOST_NAME=node2
 
 post: node-add-post.d on no node
 
-Values in <angle brackets> are drawn when the operation is submitted, or known after it.
+Values in <angle brackets> are generated at submission, or known only after the operation.
 ";
         assert_eq!(explain_text(&explained()), expected);
         let bare = ExplainResponse { prefix: None, hooks_version: 1, ..explained() };
@@ -232,7 +233,10 @@ Values in <angle brackets> are drawn when the operation is submitted, or known a
         let text = explain_text(&bare);
         assert!(text.starts_with(title) && text.contains("runs     10-check"), "{text}");
         let none = ExplainResponse { phases: Vec::new(), ..bare };
-        assert_eq!(explain_text(&none), format!("{title}There are none either: nothing would run.\n"));
+        assert_eq!(
+            explain_text(&none),
+            format!("{title}There are no global hooks either, so nothing would run.\n")
+        );
     }
 
     #[test]

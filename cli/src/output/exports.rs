@@ -1,4 +1,4 @@
-//! Exports in listings.
+//! Fields of `gnt-backup list`.
 
 use muster_proto::v1::ExportInfo;
 

@@ -1,4 +1,4 @@
-//! Fields of listings: a table for each kind of object, and the choice of `-o`.
+//! Field tables for listings, and the selection of fields by `-o`.
 
 use muster_client::filter::{self, Filter};
 use serde_json::{Value as Json, json};
@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use super::{filter::comparable, text};
 use crate::{args::ListFlags, exit::Failure};
 
-/// One value of one object.
+/// The value of one field of one object.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Value {
     Text(String),
@@ -136,7 +136,7 @@ pub(crate) const fn alias<T>(name: &'static str, title: &'static str, value: fn(
     Field { name, title, value, alias: true, has_host_names: false }
 }
 
-/// A listing's fields and how they are to be printed.
+/// A listing's selected fields, filter and output format.
 pub(crate) struct Selection<T: 'static> {
     fields: Vec<&'static Field<T>>,
     form: Form,
@@ -215,7 +215,7 @@ fn nearest<'a>(unknown: &str, known: &[&'a str]) -> Option<&'a str> {
 impl<T> Selection<T> {
     /// The whole listing.
     ///
-    /// Refused where a value of the filter can't be compared with the field that it names.
+    /// Refused where a value of the filter cannot be compared with the field that it names.
     pub(crate) fn render(&self, rows: &[T]) -> Result<String, Failure> {
         let mut passing: Vec<&T> = Vec::new();
         for row in rows {
@@ -351,8 +351,8 @@ mod tests {
         assert!(filtered("szie > 5").unwrap_err().contains("did you mean \"size\"?"));
         assert!(filtered("size >").unwrap_err().contains("expected a value"));
         for (filter, said) in [
-            ("name == x and size > big", "\"big\" can't be compared with the field size: it is a size"),
-            ("age > 5parsecs", "field age: it is a span of time"),
+            ("name == x and size > big", "\"big\" cannot be compared with the field size: it is a size"),
+            ("age > 5parsecs", "field age: it is a duration"),
             ("mib == nan", "field mib: it is a number"),
         ] {
             let why = filtered(filter).unwrap_err();

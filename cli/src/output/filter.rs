@@ -15,7 +15,7 @@ const SPAN: Unit = Unit {
     parse: |literal| {
         with_unit(literal, seconds_of_one).or_else(|| duration(literal).ok().map(|span| span.as_secs_f64()))
     },
-    description: "a span of time, for example 90s, 1.5h or a number of seconds",
+    description: "a duration, for example 90s, 1.5h or a number of seconds",
 };
 
 /// Converts a value for the filter's evaluator.

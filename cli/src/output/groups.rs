@@ -1,4 +1,4 @@
-//! Groups of nodes in listings, in `info` and in JSON.
+//! Output for node groups: listings, `info` and JSON.
 
 use muster_proto::v1::{GroupInfo, GroupNetwork};
 use serde_json::{Value as Json, json};

@@ -1,4 +1,4 @@
-//! What holds in single directories of hooks.
+//! Output for per-directory hook policies.
 
 use muster_proto::v1::{AllowDeny, ExitCodes, HookPolicy, OnError};
 
@@ -9,7 +9,7 @@ use super::{
     words,
 };
 
-/// A row of the table.
+/// A hook directory and its policy.
 pub(crate) type Row = (String, HookPolicy);
 
 /// The fields without `-o`.

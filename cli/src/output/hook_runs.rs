@@ -1,4 +1,4 @@
-//! What hook scripts did, in listings; and the end of one that was run again.
+//! Output of `gnt-hooks history` and `gnt-hooks run`.
 
 use muster_proto::v1::{HookPhase, HookRun, RunAgainDone, ScriptClass};
 use serde_json::{Value as Json, json};

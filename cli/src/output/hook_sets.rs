@@ -1,4 +1,4 @@
-//! `gnt-hooks sync` and `gnt-hooks diff`: a line for each node.
+//! Output of `gnt-hooks sync` and `gnt-hooks diff`: the status of each node.
 
 use muster_proto::v1::{HookSetNode, HookSetRead, NodeHookSet};
 use serde_json::{Value as Json, json};
@@ -27,18 +27,17 @@ pub(crate) fn read_text(read: &HookSetRead) -> String {
 
 /// A node's end.
 pub(crate) fn node_text(node: &HookSetNode) -> String {
-    let sent = format!(
-        "{} with {} sent",
-        counted(u64::from(node.files_sent), "file"),
-        counted(node.bytes_sent, "byte")
-    );
+    let sent =
+        format!("sent {}, {}", counted(u64::from(node.files_sent), "file"), counted(node.bytes_sent, "byte"));
     let what = match (&node.refused, &node.not_reached, node.switched) {
-        (Some(why), _, _) => format!("refused, keeps what it had ({sent}): {}", visible_line(why)),
-        (None, Some(why), _) => {
-            format!("not reached, gets it when it is back: {}", visible_line(why))
+        (Some(why), _, _) => {
+            format!("rejected the hook set and keeps the previous one ({sent}): {}", visible_line(why))
         }
-        (None, None, true) => format!("uses it now, {sent}"),
-        (None, None, false) => "uses it already".to_owned(),
+        (None, Some(why), _) => {
+            format!("unreachable, will be synced when it is back: {}", visible_line(why))
+        }
+        (None, None, true) => format!("updated ({sent})"),
+        (None, None, false) => "already up to date".to_owned(),
     };
     format!("{}: {what}\n", node.node)
 }
@@ -91,10 +90,10 @@ pub(crate) const FIELDS: &[Field<NodeHookSet>] = &[
 
 fn detail(node: &NodeHookSet) -> String {
     let mut parts: Vec<String> = node.not_reached.iter().map(|why| visible_line(why)).collect();
-    parts.extend(node.refused.iter().map(|why| format!("not taken: {}", visible_line(why))));
+    parts.extend(node.refused.iter().map(|why| format!("rejected: {}", visible_line(why))));
     parts.extend(node.changed.iter().map(|change| visible_line(change)));
     if node.own {
-        parts.push("named in a sync: a set that is not the cluster's".to_owned());
+        parts.push("has its own hook set, from a sync with --node".to_owned());
     }
     parts.join("; ")
 }
@@ -106,16 +105,19 @@ mod tests {
     #[test]
     fn a_line_for_each_node_says_what_travelled() {
         let node = HookSetNode { node: "node2".to_owned(), ..HookSetNode::default() };
-        assert_eq!(node_text(&node), "node2: uses it already\n");
+        assert_eq!(node_text(&node), "node2: already up to date\n");
         let switched = HookSetNode { switched: true, files_sent: 1, bytes_sent: 18, ..node.clone() };
-        assert_eq!(node_text(&switched), "node2: uses it now, 1 file with 18 bytes sent\n");
+        assert_eq!(node_text(&switched), "node2: updated (sent 1 file, 18 bytes)\n");
         let refused = HookSetNode { refused: Some("no".to_owned()), ..node.clone() };
         assert_eq!(
             node_text(&refused),
-            "node2: refused, keeps what it had (0 files with 0 bytes sent): no\n"
+            "node2: rejected the hook set and keeps the previous one (sent 0 files, 0 bytes): no\n"
         );
         let silent = HookSetNode { not_reached: Some("connection refused".to_owned()), ..node };
-        assert_eq!(node_text(&silent), "node2: not reached, gets it when it is back: connection refused\n");
+        assert_eq!(
+            node_text(&silent),
+            "node2: unreachable, will be synced when it is back: connection refused\n"
+        );
     }
 
     #[test]

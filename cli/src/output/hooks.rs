@@ -1,4 +1,4 @@
-//! `gnt-hooks list`: a row for each script, each skipped entry and each thing that is wrong.
+//! Output of `gnt-hooks list`: one row for each script, skipped entry and problem.
 
 use muster_proto::v1::{HookDirectory, HookScript, NodeHooks, SkipReason};
 
@@ -92,10 +92,12 @@ pub(crate) fn rows(node: &NodeHooks) -> Vec<Row> {
         let unused = node.unused.iter().find(|unused| unused.name == directory.name).map(|unused| {
             let hint = match (&unused.nearest, unused.hooks_version) {
                 (Some(here), Some(version)) => {
-                    format!("; version {version} of the interface has it, and the cluster's has {here}")
+                    format!(
+                        "; it belongs to interface version {version}, and the cluster's version uses {here}"
+                    )
                 }
                 (Some(nearest), None) => format!("; did you mean {nearest}?"),
-                (None, Some(version)) => format!("; version {version} of the interface has it"),
+                (None, Some(version)) => format!("; it belongs to interface version {version}"),
                 (None, None) => String::new(),
             };
             format!("no operation uses this directory{hint}")
@@ -115,7 +117,7 @@ fn directory_rows(directory: &HookDirectory, unused: Option<String>, base: &Row)
         rows.push(Row { state: State::Failed, detail: why.clone(), ..base.clone() });
     }
     if directory.r#unsafe {
-        let detail = "others than root and the daemon's user can write the directory".to_owned();
+        let detail = "the directory is writable by users other than root and the daemon's user".to_owned();
         rows.push(Row { state: State::Unsafe, detail, writable_by_others: true, ..base.clone() });
     }
     if let Some(detail) = &unused {
@@ -140,7 +142,7 @@ pub(crate) fn source(from_cluster: bool) -> &'static str {
 
 fn script_row(script: &HookScript, unused: bool, base: &Row) -> Row {
     let detail =
-        if script.r#unsafe { "unsafe: others than root and the daemon's user can write it" } else { "" };
+        if script.r#unsafe { "unsafe: writable by users other than root and the daemon's user" } else { "" };
     Row {
         name: script.name.clone(),
         source: source(script.from_cluster),
@@ -208,9 +210,9 @@ mod tests {
         let text = select(FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&rows).unwrap();
         let expected = "\
 Node  Directory          Name       Source  State       Detail
-node1 instance-add-pre.d -          -       unsafe      others than root and the daemon's user can write the directory
+node1 instance-add-pre.d -          -       unsafe      the directory is writable by users other than root and the daemon's user
 node1 instance-add-pre.d 10-check   node    runs        -
-node1 instance-add-pre.d 20-b       cluster runs        unsafe: others than root and the daemon's user can write it
+node1 instance-add-pre.d 20-b       cluster runs        unsafe: writable by users other than root and the daemon's user
 node1 instance-add-pre.d x.disabled -       skipped     disabled
 node1 instnace-add-pre.d -          -       unused      no operation uses this directory; did you mean instance-add-pre.d?
 node1 instnace-add-pre.d 10-check   node    unused      -

@@ -1,4 +1,4 @@
-//! What hosts are, as values of fields: unknown where a node has not told, absent where its host does not tell.
+//! Host facts as field values: unknown if the node has not reported, absent if its host does not provide the fact.
 
 use muster_proto::v1::HostFacts;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Instances in listings, in `info` and in JSON.
+//! Output for instances: listings, `info` and JSON.
 
 use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus};
 use serde_json::{Value as Json, json};
@@ -140,7 +140,7 @@ pub(crate) fn instance_text(instance: &InstanceInfo) -> String {
                 (Some(word), Some(percent)) => format!(" ({word}, {percent} %)"),
             };
             text += &format!(
-                "    mirror component, DISK_ID {}, on {}, {}{follows}, uuid {}\n",
+                "    replica, DISK_ID {}, on {}, {}{follows}, uuid {}\n",
                 mirror.disk_id, mirror.node, mirror.state, mirror.uuid
             );
         }
@@ -208,8 +208,8 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
         let text = instance_text(&instances()[0]);
         assert!(text.ends_with(
             "  disk sda, 10.0G, uuid d
-    mirror component, DISK_ID 0, on node1, consistent, uuid m0
-    mirror component, DISK_ID 1, on node2, consistent (syncing, 34 %), uuid m1
+    replica, DISK_ID 0, on node1, consistent, uuid m0
+    replica, DISK_ID 1, on node2, consistent (syncing, 34 %), uuid m1
 "
         ));
         let value = instance_json(&instances()[0]);

@@ -1,4 +1,4 @@
-//! `gnt-job info`: one job for people.
+//! Text output of `gnt-job info`.
 
 use muster_client::words::scripts::{outcome_cell, remark};
 use muster_proto::v1::{Job, JobStatus, LogLevel, LogLine, NodeReport, Timings};
@@ -101,14 +101,14 @@ fn log(job: &Job, verbose: bool) -> String {
     if lines.is_empty() { lines } else { format!("\n  log\n{lines}") }
 }
 
-/// What could not be undone, and whether it was made good since; the locks of a blocked job.
+/// What could not be undone, and whether it was repaired; the locks of a blocked job.
 fn undos(job: &Job) -> String {
     let mut text = String::new();
     if let Some(call) = &job.blocked {
         text += &format!("  {:<12} {}\n", "holds:", call.locks.join(", "));
     }
     for undo in &job.failed_undos {
-        let state = if undo.repaired { "made good since" } else { "not undone" };
+        let state = if undo.repaired { "repaired" } else { "not undone" };
         let place = place_text(&undo.step, &undo.node);
         text += &format!(
             "  {:<12} {} ({state}): {}\n",
@@ -272,13 +272,13 @@ Job 17: start of web1
   end_ts:      1970-01-01T00:00:02Z
   timings:     locks 0 ms, pre hooks 41 ms
   holds:       instance:web1
-  failed undo: start guest web1 on node2 (made good since): silent
+  failed undo: start guest web1 on node2 (repaired): silent
 
   pre hooks
     Node   Time   10-check   20-b            Remark
     node1  50 ms  ok, 41 ms  exit 40, 41 ms
     node2  50 ms  ok, 41 ms  -               skipped x.disabled (disabled)
-    node3  0 ms   -          -               not reached: connection refused
+    node3  0 ms   -          -               unreachable: connection refused
 
   log
     1970-01-01T00:00:01Z warning node node3 could not be reached

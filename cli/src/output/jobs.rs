@@ -1,4 +1,4 @@
-//! Jobs in listings and in JSON.
+//! Output for jobs: listings and JSON.
 
 use muster_proto::v1::{Dependency, Job, LogLine};
 use serde_json::{Value as Json, json};

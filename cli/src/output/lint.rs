@@ -1,4 +1,4 @@
-//! `gnt-hooks lint`: findings, each with its place.
+//! Output of `gnt-hooks lint`: findings with their locations.
 
 use std::{
     collections::BTreeSet,
@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::text::{counted, visible_line};
 
-/// A finding and where it is.
+/// A finding with its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Located {
     /// The entry's path below the hooks directory; empty for that directory itself.
@@ -18,7 +18,7 @@ pub(crate) struct Located {
     pub(crate) finding: Finding,
 }
 
-/// All that was found.
+/// The lint results for one hooks directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     /// By path.
@@ -42,7 +42,7 @@ pub(crate) fn report_text(base: &Path, report: &Report) -> String {
         let finding = &located.finding;
         let line = finding.line.map(|line| format!(":{line}")).unwrap_or_default();
         text += &format!(
-            "{}{line}: [{}] {}\n    right: {}\n",
+            "{}{line}: [{}] {}\n    fix: {}\n",
             path_text(base, located),
             finding.rule.code(),
             visible_line(&finding.surprise),
@@ -67,8 +67,8 @@ pub(crate) fn guards_text(reports: &[Report]) -> String {
     match directories.is_empty() {
         true => String::new(),
         false => format!(
-            "this node is not the master: while it can't be reached, its scripts deny nothing; for guards that must always be \
-             asked:\n{}",
+            "this node is not the master: while it is unreachable, its scripts cannot deny operations; to enforce them at \
+             all times, run:\n{}",
             commands.collect::<String>()
         ),
     }
@@ -106,13 +106,13 @@ mod tests {
         let text = report_text(Path::new("/h"), &report);
         assert_eq!(
             text,
-            "/h/node-add-pre.d/10-x:3: [maybe-unset] it ends\n    right: a default\n1 finding in 1 directory with 2 entries\n"
+            "/h/node-add-pre.d/10-x:3: [maybe-unset] it ends\n    fix: a default\n1 finding in 1 directory with 2 entries\n"
         );
         assert_eq!(guards_text(&[Report::default()]), "");
         let guards = BTreeSet::from(["node-add-pre.d".to_owned()]);
         let advice = guards_text(&[Report { guards, ..Report::default() }]);
         assert!(
-            advice.ends_with("asked:\n    gnt-hooks policy set node-add-pre.d unreachable=deny\n"),
+            advice.ends_with("run:\n    gnt-hooks policy set node-add-pre.d unreachable=deny\n"),
             "{advice}"
         );
         let json = report_json(Path::new("/h"), &report);

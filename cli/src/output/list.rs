@@ -1,4 +1,4 @@
-//! Plain columns without borders.
+//! Tables of aligned columns without borders.
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::NOTHING};
 

@@ -1,6 +1,6 @@
-//! What is printed: results on stdout, everything else on stderr.
+//! Command output: results go to stdout, everything else to stderr.
 //!
-//! Rendering is made of pure functions from messages to text or JSON; writing happens here alone.
+//! The submodules are pure functions from messages to text or JSON. Only this module writes.
 
 pub(crate) mod cluster;
 pub(crate) mod explain;

@@ -1,4 +1,4 @@
-//! Networks in listings, in `info` and in JSON.
+//! Output for networks: listings, `info` and JSON.
 
 use muster_proto::v1::{NetworkInfo, NetworkInstance};
 use serde_json::{Value as Json, json};

@@ -1,4 +1,4 @@
-//! What commands said on nodes, and which nodes got a file.
+//! Per-node output of `gnt-cluster command` and `gnt-cluster copyfile`.
 
 use muster_proto::v1::{
     CommandResult, CopyFileResult, NodeCommandResult, command_result::End,
@@ -27,10 +27,10 @@ fn ended(result: &CommandResult) -> String {
     match &result.end {
         Some(End::ExitCode(code)) => format!("return code = {code}"),
         Some(End::Signal(signal)) => format!("return code = {} (signal {signal})", SIGNAL_CODE + signal),
-        Some(End::TimedOut(_)) => "ended at its time limit".to_owned(),
-        Some(End::OutputLimit(_)) => "ended: its output was too long".to_owned(),
+        Some(End::TimedOut(_)) => "killed: timed out".to_owned(),
+        Some(End::OutputLimit(_)) => "killed: too much output".to_owned(),
         Some(End::NotStarted(why)) => format!("not started: {}", visible_line(why)),
-        None => "ended in a way that this version does not know".to_owned(),
+        None => "finished with a status that this version does not recognize".to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Nodes in listings, in `info` and in JSON; and hosts that asked to join.
+//! Output for nodes (listings, `info` and JSON) and for hosts that are waiting to join.
 
 use std::collections::BTreeMap;
 
@@ -176,7 +176,7 @@ pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTree
         names.insert(instance.uuid.clone(), instance.name.clone());
         for disk in &instance.disks {
             let name = format!("{} of {}", disk.name, instance.name);
-            names.extend(disk.mirrors.iter().map(|copy| (copy.uuid.clone(), format!("copy of {name}"))));
+            names.extend(disk.mirrors.iter().map(|copy| (copy.uuid.clone(), format!("replica of {name}"))));
             names.insert(disk.uuid.clone(), name);
         }
     }

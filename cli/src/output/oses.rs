@@ -1,4 +1,4 @@
-//! OS definitions: one row for each, and one for each on each node.
+//! Output for OS definitions: one row per definition, or one per definition and node.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ impl State {
     }
 }
 
-/// A definition on a node.
+/// An OS definition on one node.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeDefinition {
     name: String,
@@ -81,7 +81,7 @@ pub(crate) struct NodeDefinition {
     detail: String,
 }
 
-/// A definition on all nodes.
+/// An OS definition across all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct Definition {
     pub(crate) name: String,

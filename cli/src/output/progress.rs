@@ -1,5 +1,5 @@
-//! A job's events as lines, each line once even if the master tells the story again. Silence is success: what went as it
-//! should is told only to those who want to hear everything.
+//! Progress lines for a job's events. Each line is printed once, even if the master replays the events. Routine events are
+//! shown only in verbose mode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use super::{text::visible, words};
 /// Percents are told in steps of this size, so that a long copy makes few lines.
 const PERCENT_STEP: u32 = 25;
 
-/// How much is told of a job on its way.
+/// Verbosity of a job's progress output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Detail {
     /// Warnings and errors, scripts that ran, how far long steps are.
@@ -23,7 +23,7 @@ pub(crate) enum Detail {
     Everything,
 }
 
-/// What was told already.
+/// A record of the progress lines already printed.
 ///
 /// Log lines are counted by level and text: the n-th of its kind is told once, however often the stream starts anew.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! Tags, alone and with what has them.
+//! Output for tags, alone or with the objects that have them.
 
 use muster_proto::v1::FoundTag;
 use serde_json::{Value as Json, json};

@@ -106,7 +106,7 @@ fn on_a_terminal_every_key_is_passed_on_and_the_escape_leaves_it_as_it_was() {
     let mut command = gnt(master.socket(), "instance console web1");
     let end_of_pty = || Stdio::from(terminal.try_clone().unwrap());
     let child = command.stdin(end_of_pty()).stdout(end_of_pty()).stderr(end_of_pty()).spawn().unwrap();
-    let told = read_to(&mut pty, "leaves it");
+    let told = read_to(&mut pty, "disconnects");
     assert!(told.contains("console of web1: Ctrl-] and then q"), "{told}");
     let deadline = Instant::now() + LIMIT;
     while !is_raw() {

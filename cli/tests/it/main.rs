@@ -92,10 +92,10 @@ fn wrong_usage_is_found_without_a_master() {
     let socket = folder.path().join("master.sock");
     for (line, part) in [
         ("instance list -o nmae", "did you mean \"name\"?"),
-        ("instance remove web1", "-f means yes"),
-        ("instance failover web1", "-f means yes"),
-        ("cluster destroy dev", "-f means yes"),
-        ("cluster master-failover", "-f means yes"),
+        ("instance remove web1", "use -f to confirm"),
+        ("instance failover web1", "use -f to confirm"),
+        ("cluster destroy dev", "use -f to confirm"),
+        ("cluster master-failover", "use -f to confirm"),
         ("instance start web:1", "only letters"),
     ] {
         let (code, out, err) = run(&socket, line);

@@ -101,7 +101,7 @@ fn a_killed_job_ends_with_1_and_says_what_stays() {
     for line in ["job wait 1", "job watch 1"] {
         let (code, out, err) = run(master.socket(), line);
         assert_eq!((code, out.as_str()), (1, ""), "{line}: {err}");
-        assert!(err.contains("was killed; what the operation did stays"), "{line}: {err}");
+        assert!(err.contains("was killed; its changes remain in effect"), "{line}: {err}");
     }
     let (code, out, _) = run(master.socket(), "job wait 1 --json");
     let job: serde_json::Value = serde_json::from_str(&out).unwrap();

@@ -26,7 +26,7 @@ pub enum Value {
     Object(Json),
 }
 
-/// How the literals for a numeric field are written.
+/// The unit syntax of literals for a numeric field.
 #[derive(Debug, Clone, Copy)]
 pub struct Unit {
     /// Parses a literal that is not a plain number, such as `2G`.
@@ -109,7 +109,7 @@ pub(super) fn holds(name: &str, test: &Test, value: &Value) -> Result<Option<boo
             Literal::Word(word) => format!("{:?}", excerpt(word)),
             Literal::Json(json) => excerpt(&json.to_string()),
         };
-        FilterError(format!("{literal} can't be compared with the field {name}: it is {kind}"))
+        FilterError(format!("{literal} cannot be compared with the field {name}: it is {kind}"))
     };
     Ok(Some(match test {
         Test::IsSet => value.is_set(),
@@ -211,7 +211,7 @@ fn order_to_word(value: &Value, word: &str) -> Relation {
     match value {
         Value::Unknown | Value::Absent | Value::List(_) => Ok(None),
         Value::Time(_) if !word.starts_with(|first: char| first.is_ascii_digit()) => {
-            Err("a moment, for example 2026-11-30 or 2026-11-30T08:00")
+            Err("a time, for example 2026-11-30 or 2026-11-30T08:00")
         }
         Value::Text(text) | Value::Host(text) | Value::Time(text) => {
             Ok((!text.is_empty()).then(|| natural_order(text, word)))

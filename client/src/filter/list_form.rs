@@ -19,7 +19,7 @@ fn node(list: &Json, level: usize, patterns: &mut Patterns) -> Result<Node, Filt
         FilterError(format!("cannot parse the filter {}: expected {expected}", excerpt(&list.to_string())))
     };
     let Some([Json::String(sign), operands @ ..]) = list.as_array().map(Vec::as_slice) else {
-        return Err(wrong("a list that begins with an operator"));
+        return Err(wrong("a list that starts with an operator"));
     };
     let mut nested = |part| node(part, level + 1, patterns);
     let field = |name: &String, test| Node::Field(name.clone(), test);

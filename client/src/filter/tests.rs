@@ -140,17 +140,17 @@ fn errors_name_the_place_and_the_cause() {
         ("name =~ m/a", "closing delimiter"),
         ("name =~ m/a/g", "unknown flags \"g\""),
         ("name =~ m/(/", "cannot use the pattern \"(\""),
-        ("up or vcpus == many", "\"many\" can't be compared with the field vcpus: it is a number"),
+        ("up or vcpus == many", "\"many\" cannot be compared with the field vcpus: it is a number"),
         ("2 in vcpus", "neither a list nor text"),
     ] {
         let error = text(filter).unwrap_err().to_string();
         assert!(error.contains(cause), "{filter}: {error}");
     }
     for (filter, cause) in [
-        (json!([]), "begins with an operator"),
+        (json!([]), "starts with an operator"),
         (json!(["=", "name"]), "a field and a value"),
         (json!(["~", "name", "a"]), "one of the operators"),
-        (json!(["=", "os", 5]), "5 can't be compared with the field os: it is text"),
+        (json!(["=", "os", 5]), "5 cannot be compared with the field os: it is text"),
     ] {
         let error = list(&filter).unwrap_err().to_string();
         assert!(error.contains(cause), "{filter}: {error}");

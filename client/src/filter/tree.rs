@@ -7,7 +7,7 @@ use super::{Value, compare, list_form, pattern::Pattern, text_form};
 /// Deepest nesting. It bounds the recursion of the parsers and of the evaluation.
 pub(super) const DEPTH_MAX: usize = 16;
 
-/// Why a filter cannot be parsed, or cannot be applied to a field.
+/// An error in parsing a filter or applying it to a field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FilterError(pub(super) String);

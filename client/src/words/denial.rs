@@ -1,5 +1,5 @@
-//! How a job's end is told: nothing for success, the reason for a failure, and for a denial every objection with
-//! what the script wrote.
+//! Messages for a finished job: none for a success, the reason for a failure, and for a denial every objection with the
+//! script's output.
 
 use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobError, JobStatus, Objection, ScriptResult};
 
@@ -61,7 +61,7 @@ fn how_text(job: &Job) -> String {
 /// What a kill left of a job.
 fn killed_text(job: &Job) -> String {
     let id = job.id;
-    let stays = if job.committed { "; what the operation did stays" } else { "" };
+    let stays = if job.committed { "; its changes remain in effect" } else { "" };
     let Some(call) = &job.blocked else { return format!("was killed{stays}\n") };
     let place = if call.node.is_empty() { "it" } else { &call.node };
     format!(
@@ -138,11 +138,11 @@ fn stream_text(name: &str, output: &Captured, node: &str) -> String {
     let mut lines: Vec<&str> = whole.lines().collect();
     let is_long = lines.len() > LINES_MAX;
     if is_long {
-        lines.splice(LINES_MAX / 2..lines.len() - LINES_MAX / 2, ["[lines are left out here]"]);
+        lines.splice(LINES_MAX / 2..lines.len() - LINES_MAX / 2, ["[lines omitted]"]);
     }
     let mut text: String = lines.into_iter().map(|line| format!("    {name} | {line}\n")).collect();
     if (is_long || is_cut(output)) && !output.path.is_empty() {
-        text += &format!("    whole {name} on {node}: {}\n", visible_line(&output.path));
+        text += &format!("    full {name} on {node}: {}\n", visible_line(&output.path));
     }
     text
 }
@@ -184,7 +184,7 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
     stdout | 
     stdout | [cut: 999990 bytes]
     stdout | end
-    whole stdout on node2: /var/lib/muster/node/runs/1.out
+    full stdout on node2: /var/lib/muster/node/runs/1.out
   node2: could not read the directory
 "
         );
@@ -195,12 +195,9 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
         let lines: String = (1..=1000).map(|number| format!("line {number}\n")).collect();
         let long = script("10-check", Kind::FailedCode(1), lines.as_bytes(), b"");
         let text = script_text(&long, "node1");
+        assert!(text.contains("| line 100\n    stdout | [lines omitted]\n    stdout | line 901\n"), "{text}");
         assert!(
-            text.contains("| line 100\n    stdout | [lines are left out here]\n    stdout | line 901\n"),
-            "{text}"
-        );
-        assert!(
-            text.ends_with("| line 1000\n    whole stdout on node1: /var/lib/muster/node/runs/1.out\n"),
+            text.ends_with("| line 1000\n    full stdout on node1: /var/lib/muster/node/runs/1.out\n"),
             "{text}"
         );
     }
@@ -255,7 +252,7 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
         let committed = Job { committed: true, ..killed.clone() };
         assert_eq!(
             end_text(&committed),
-            "error: job 5: start of web1 was killed; what the operation did stays\n"
+            "error: job 5: start of web1 was killed; its changes remain in effect\n"
         );
         let call = BlockedCall {
             step: "stop guest web1".into(),

@@ -1,4 +1,4 @@
-//! What the tests of whoever shows jobs have in common.
+//! Test fixtures shared by the crates that display jobs.
 
 use muster_proto::v1::{
     Captured, ErrorKind, Job, JobError, JobStatus, Objection, ScriptOutcome, ScriptResult,

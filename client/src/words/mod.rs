@@ -1,4 +1,4 @@
-//! What jobs and scripts did, in words: the same at a terminal, in JSON, and in a browser.
+//! Display text for jobs and scripts, shared by the command line, its JSON output and the web console.
 
 pub mod denial;
 pub mod examples;

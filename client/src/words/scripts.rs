@@ -1,4 +1,4 @@
-//! What hook scripts did: one in words, one in a cell, and what there is to say of a node beside them.
+//! Display text for hook script outcomes, as a phrase or a table cell, and remarks on a node's hook run.
 
 use muster_core::hooks::ScriptOutcome;
 use muster_proto::v1::{NodeReport, ScriptResult};
@@ -16,8 +16,7 @@ pub fn passed(script: &ScriptResult) -> bool {
 
 /// The outcome in words: `exit code 3`.
 pub fn outcome_text(script: &ScriptResult) -> String {
-    outcome(script)
-        .map_or_else(|| "of a kind that this program does not know".to_owned(), |known| known.text())
+    outcome(script).map_or_else(|| "unknown outcome".to_owned(), |known| known.text())
 }
 
 /// The outcome in a cell of a table.
@@ -42,10 +41,10 @@ pub fn outcome_cell(script: &ScriptResult) -> String {
 pub fn remark(report: &NodeReport) -> String {
     let mut remarks = Vec::new();
     if let Some(why) = &report.not_reached {
-        remarks.push(format!("not reached: {}", visible_line(why)));
+        remarks.push(format!("unreachable: {}", visible_line(why)));
     }
     if report.lost {
-        remarks.push("lost: the run's end is unknown".to_owned());
+        remarks.push("lost: the result of the run is unknown".to_owned());
     }
     if let Some(result) = &report.result {
         if let Some(failure) = &result.failure {

@@ -1,4 +1,4 @@
-//! Values as text for people: bytes made visible, times, sizes, durations.
+//! Formatting of values for display: escaped bytes, times, sizes and durations.
 
 use muster_core::hooks::Captured;
 pub use muster_core::text::{counted, duration, size, visible, visible_line};
