@@ -54,7 +54,7 @@ pub(crate) use os::OsVerb;
 pub(crate) use program::{ProgramVerb, ShellValue};
 pub(crate) use since::Since;
 pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
-pub(crate) use tags::{ClusterTagsVerb, TagWords, TagsVerb};
+pub(crate) use tags::{ClusterTagsVerb, TagArgs, TagsVerb};
 
 const EXAMPLES: &str = "\
 Examples:

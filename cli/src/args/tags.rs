@@ -29,7 +29,7 @@ pub(crate) enum TagsVerb {
         #[arg(value_parser = values::tagged)]
         name: String,
         #[command(flatten)]
-        tags: TagWords,
+        tags: TagArgs,
     },
     /// Remove tags; each must exist
     #[command(name = "remove-tags")]
@@ -38,7 +38,7 @@ pub(crate) enum TagsVerb {
         #[arg(value_parser = values::tagged)]
         name: String,
         #[command(flatten)]
-        tags: TagWords,
+        tags: TagArgs,
     },
 }
 
@@ -50,10 +50,10 @@ pub(crate) enum ClusterTagsVerb {
     List(AsJson),
     /// Add tags to the cluster
     #[command(name = "add-tags")]
-    Add(TagWords),
+    Add(TagArgs),
     /// Remove tags from the cluster; each must exist
     #[command(name = "remove-tags")]
-    Remove(TagWords),
+    Remove(TagArgs),
     /// Search the tags of the cluster, nodes, instances, groups and networks
     #[command(after_help = "\
 A pattern without * and ? matches any part of a tag. With them it must match the whole tag: * stands for any characters, ? for
@@ -74,7 +74,7 @@ Examples:
 
 /// Tags to add or remove.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct TagWords {
+pub(crate) struct TagArgs {
     /// Tags: at most 128 letters, digits and . + * / : @ _ - each
     #[arg(value_name = "TAG", required_unless_present = "from", value_parser = values::tag)]
     pub(crate) tags: Vec<Tag>,

@@ -5,7 +5,7 @@ use muster_host::{Line, UserFile, error_chain};
 
 use crate::{
     args::{
-        ClusterTagsVerb, ClusterVerb, Group, GroupVerb, InstanceVerb, NetworkVerb, NodeVerb, TagWords,
+        ClusterTagsVerb, ClusterVerb, Group, GroupVerb, InstanceVerb, NetworkVerb, NodeVerb, TagArgs,
         TagsVerb,
     },
     exit::Failure,
@@ -29,7 +29,7 @@ pub(super) fn read(group: &mut Group) -> Result<(), Failure> {
 }
 
 /// The tags that a verb names, where it names any.
-fn words(group: &mut Group) -> Option<&mut TagWords> {
+fn words(group: &mut Group) -> Option<&mut TagArgs> {
     match group {
         Group::Node(NodeVerb::Tags(verb))
         | Group::Instance(InstanceVerb::Tags(verb))

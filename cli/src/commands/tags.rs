@@ -8,7 +8,7 @@ use super::{
     texts,
 };
 use crate::{
-    args::{ClusterTagsVerb, ConnectionFlags, TagWords, TagsVerb},
+    args::{ClusterTagsVerb, ConnectionFlags, TagArgs, TagsVerb},
     exit::Failure,
     output::{print, print_json, tags as render},
 };
@@ -63,12 +63,12 @@ fn object(kind: &str, name: String) -> TagObject {
     TagObject { kind: kind.to_owned(), name }
 }
 
-fn add(object: TagObject, words: TagWords) -> OperationBatch {
+fn add(object: TagObject, words: TagArgs) -> OperationBatch {
     let set = TagsSet { object: Some(object), tags: texts(words.tags) };
     OperationBatch::message(Operation::TagsSet(set), words.operation)
 }
 
-fn remove(object: TagObject, words: TagWords) -> OperationBatch {
+fn remove(object: TagObject, words: TagArgs) -> OperationBatch {
     let del = TagsDel { object: Some(object), tags: texts(words.tags) };
     OperationBatch::message(Operation::TagsDel(del), words.operation)
 }
