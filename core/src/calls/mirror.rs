@@ -114,19 +114,19 @@ pub enum MirrorCall {
 impl MirrorCall {
     pub(super) fn text(&self) -> String {
         match self {
-            MirrorCall::Serve { peer, .. } => format!("serve copies to {peer}"),
-            MirrorCall::Release { .. } => "end serving copies".to_owned(),
-            MirrorCall::Clean { .. } => "ask whether the copies are the same".to_owned(),
-            MirrorCall::Trust { .. } => "note that the copies are the same".to_owned(),
+            MirrorCall::Serve { peer, .. } => format!("serve replicas to {peer}"),
+            MirrorCall::Release { .. } => "stop serving replicas".to_owned(),
+            MirrorCall::Clean { .. } => "check that replicas are in sync".to_owned(),
+            MirrorCall::Trust { .. } => "mark replicas in sync".to_owned(),
             MirrorCall::Start { name, peer, sync: Sync::Same | Sync::Unproven, .. } => {
                 format!("mirror {name} to {peer}")
             }
             MirrorCall::Start { name, peer, sync: Sync::Full, .. } => {
                 format!("copy the disks of {name} to {peer} and mirror them")
             }
-            MirrorCall::Stop { .. } => "end mirrors".to_owned(),
-            MirrorCall::Check { .. } => "ask what the mirrors do".to_owned(),
-            MirrorCall::Served { peer, .. } => format!("ask whether copies are still served to {peer}"),
+            MirrorCall::Stop { .. } => "stop mirroring".to_owned(),
+            MirrorCall::Check { .. } => "check mirror status".to_owned(),
+            MirrorCall::Served { peer, .. } => format!("check that replicas are still served to {peer}"),
         }
     }
 
@@ -192,11 +192,13 @@ pub enum MigrationCall {
 impl MigrationCall {
     pub(super) fn text(&self) -> String {
         match self {
-            MigrationCall::Machine { name, .. } => format!("ask what {name} was started with"),
-            MigrationCall::Receive { guest, peer, .. } => format!("await {} from {peer}", guest.name),
+            MigrationCall::Machine { name, .. } => format!("query the running parameters of {name}"),
+            MigrationCall::Receive { guest, peer, .. } => {
+                format!("prepare to receive {} from {peer}", guest.name)
+            }
             MigrationCall::Send { name, peer, .. } => format!("send {name} to {peer}"),
             MigrationCall::Finish { name, .. } => format!("finish sending {name}"),
-            MigrationCall::Cancel { name, .. } => format!("keep {name} here"),
+            MigrationCall::Cancel { name, .. } => format!("cancel the migration of {name}"),
         }
     }
 

@@ -297,28 +297,35 @@ impl Call {
 impl MasterCall {
     fn text(&self) -> String {
         match self {
-            MasterCall::CopyImage { from_node, to_node, .. } => {
-                format!("copy image from {from_node} to {to_node}")
+            MasterCall::CopyImage { from_node, from, to_node, to } => {
+                let what = match (from, to) {
+                    (_, Image::Export { name, .. }) => format!("export disk {}", disk_of_image(name)),
+                    (Image::Export { name, .. }, Image::Disk { .. }) => {
+                        format!("import disk {}", disk_of_image(name))
+                    }
+                    (Image::Disk { disk }, Image::Disk { .. }) => format!("copy disk {disk}"),
+                };
+                if from_node == to_node { what } else { format!("{what} from {from_node} to {to_node}") }
             }
-            MasterCall::CaCreate { .. } => "make the cluster's keys".to_owned(),
+            MasterCall::CaCreate { .. } => "generate the cluster's keys".to_owned(),
             MasterCall::CaRemove => "remove the cluster's keys".to_owned(),
-            MasterCall::CaReplace => "make a new certificate authority".to_owned(),
-            MasterCall::CaEnd => "end the old certificate authority".to_owned(),
-            MasterCall::LocalNodeSign { node, .. } => format!("sign local node {node}"),
-            MasterCall::LocalNodeLeave => "make the local node forget the cluster".to_owned(),
+            MasterCall::CaReplace => "create a new certificate authority".to_owned(),
+            MasterCall::CaEnd => "retire the old certificate authority".to_owned(),
+            MasterCall::LocalNodeSign { node, .. } => format!("sign certificate of local node {node}"),
+            MasterCall::LocalNodeLeave => "clear the local node's cluster membership".to_owned(),
             MasterCall::PendingSign { node, .. } => format!("sign certificate of {node}"),
             MasterCall::PendingWithdraw { node } => format!("withdraw certificate of {node}"),
             MasterCall::PendingDeliver { node, .. } => {
-                format!("wait for {node} to serve with its certificate")
+                format!("wait for {node} to start using its certificate")
             }
             MasterCall::CertificateRenew { node } => format!("renew certificate of {node}"),
             MasterCall::Fence { node, .. } => format!("fence {node}"),
             MasterCall::ClientSign { .. } => "sign client certificate".to_owned(),
             MasterCall::TakeAddress { address: Some(address) } => {
-                format!("take the master address {address}")
+                format!("activate the master address {address}")
             }
-            MasterCall::TakeAddress { address: None } => "give up the master address".to_owned(),
-            MasterCall::NodeLeave { node, .. } => format!("make {node} forget the cluster"),
+            MasterCall::TakeAddress { address: None } => "release the master address".to_owned(),
+            MasterCall::NodeLeave { node, .. } => format!("clear the cluster membership of {node}"),
             MasterCall::HandOver { to } => format!("make {to} the master"),
             MasterCall::CandidateAdd { node, address, .. } => {
                 format!("make {node} a master candidate at {address}")
@@ -328,4 +335,9 @@ impl MasterCall {
             }
         }
     }
+}
+
+/// Returns the disk that an image in an export holds: `sda` for `sda.raw`.
+fn disk_of_image(name: &str) -> &str {
+    name.split_once('.').map_or(name, |(disk, _)| disk)
 }

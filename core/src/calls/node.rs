@@ -102,8 +102,8 @@ impl NodeCall {
                 format!("create disk {disk} ({})", size(*size_mib))
             }
             NodeCall::DiskRemove { disk } => format!("remove disk {disk}"),
-            NodeCall::DiskAbsent { disk } => format!("make sure that disk {disk} is gone"),
-            NodeCall::DiskPresent { disk } => format!("make sure that disk {disk} is there"),
+            NodeCall::DiskAbsent { disk } => format!("verify that disk {disk} is absent"),
+            NodeCall::DiskPresent { disk } => format!("verify that disk {disk} exists"),
             NodeCall::GuestStart { guest, .. } => format!("start {}", guest.name),
             NodeCall::GuestResume { name, .. } => format!("resume {name}"),
             NodeCall::GuestStop { name, .. } => format!("stop {name}"),
@@ -112,7 +112,7 @@ impl NodeCall {
                 format!("install {} on {}", guest.os, guest.name)
             }
             NodeCall::OsCreate { guest, reinstall: true } => {
-                format!("install {} again on {}", guest.os, guest.name)
+                format!("reinstall {} on {}", guest.os, guest.name)
             }
             NodeCall::OsRename { guest, old_name } => {
                 format!("rename {old_name} to {} on its disks", guest.name)
@@ -122,7 +122,7 @@ impl NodeCall {
             NodeCall::ExportPublish { export, .. } => format!("publish export {export}"),
             NodeCall::ExportRemove { export } => format!("remove export {export}"),
             NodeCall::ExportCheck { export } => format!("check export {export}"),
-            NodeCall::DisksSnapshot { name, .. } => format!("copy the disks of {name} as they are now"),
+            NodeCall::DisksSnapshot { name, .. } => format!("snapshot the disks of {name}"),
             NodeCall::Mirror(call) => call.text(),
             NodeCall::Migration(call) => call.text(),
         }

@@ -31,7 +31,9 @@ pub(super) fn node_online<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&
 pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node_online(cluster, name)?;
     if found.hooks_only {
-        return Err(Refusal(format!("node {name} runs hooks only: it holds no instances, disks or exports")));
+        return Err(Refusal(format!(
+            "node {name} runs hooks only and cannot hold instances, disks or exports"
+        )));
     }
     Ok(found)
 }
@@ -40,7 +42,7 @@ pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Resu
 pub(super) fn node_not_drained<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node_with_disks(cluster, name)?;
     if found.drained {
-        return Err(Refusal(format!("node {name} is drained: it gets no new instances")));
+        return Err(Refusal(format!("node {name} is drained and accepts no new instances")));
     }
     Ok(found)
 }
@@ -67,7 +69,7 @@ pub(super) fn group<'a>(cluster: &'a Cluster, name: &GroupName) -> Result<&'a Gr
 /// Refuses a name that a group has.
 pub(super) fn group_name_free(cluster: &Cluster, name: &GroupName) -> Result<(), Refusal> {
     match cluster.group_named(name) {
-        Some(_) => Err(Refusal(format!("there is a group {name} already"))),
+        Some(_) => Err(Refusal(format!("group {name} already exists"))),
         None => Ok(()),
     }
 }
@@ -76,7 +78,7 @@ pub(super) fn group_name_free(cluster: &Cluster, name: &GroupName) -> Result<(),
 pub(super) fn allocatable(cluster: &Cluster, node: &Node) -> Result<(), Refusal> {
     match cluster.groups.get(&node.group) {
         Some(Group { name, alloc_policy: AllocPolicy::Unallocable, .. }) => Err(Refusal(format!(
-            "node {} is in group {name}, which is unallocable: it gets no new instances",
+            "node {} is in group {name}, which is unallocable and accepts no new instances",
             node.name
         ))),
         Some(Group { alloc_policy: AllocPolicy::Preferred | AllocPolicy::LastResort, .. }) | None => Ok(()),

@@ -51,7 +51,7 @@ pub(super) fn instance_reachable<'a>(
 ) -> Result<&'a Instance, Refusal> {
     let found = lookup::instance(cluster, name)?;
     lookup::node_with_disks(cluster, &found.primary)
-        .map_err(|why| Refusal(format!("the primary of {name} can't be worked with: {why}")))?;
+        .map_err(|why| Refusal(format!("the primary node of {name} is unavailable: {why}")))?;
     Ok(found)
 }
 
@@ -71,7 +71,7 @@ pub(super) fn shutdown_timeout_ms(requested_s: Option<u32>) -> u64 {
 pub(super) fn check_shutdown_timeout(requested_s: Option<u32>) -> Result<(), Refusal> {
     match requested_s {
         Some(seconds) if seconds > SHUTDOWN_TIMEOUT_S_MAX => Err(Refusal(format!(
-            "the time to shut down must be at most {SHUTDOWN_TIMEOUT_S_MAX} seconds, not {seconds}"
+            "the shutdown timeout must be at most {SHUTDOWN_TIMEOUT_S_MAX} seconds, not {seconds}"
         ))),
         Some(_) | None => Ok(()),
     }
@@ -173,7 +173,7 @@ pub(super) fn next_primary(
         (Reach::Primary, _) => {
             let template = instance.template.as_str();
             Err(Refusal(format!(
-                "{name} has the template {template}, and its disks are on {primary} alone: add a mirror first, or \
+                "the disks of {name} are not mirrored (template {template}) and exist only on {primary}: add a mirror first, or \
                  copy them elsewhere with gnt-instance move -n NODE"
             )))
         }
@@ -182,17 +182,17 @@ pub(super) fn next_primary(
                 .ok_or_else(|| Refusal(format!("{name} has no secondary node: add a mirror first")))?;
             match named {
                 Some(node) if *node != secondary => Err(Refusal(format!(
-                    "the copies of {name} are on {secondary}, not on {node}: gnt-instance replace-disks -n {node} \
-                     brings them there"
+                    "the replicas of {name} are on {secondary}, not on {node}: gnt-instance replace-disks -n {node} \
+                     moves them there"
                 ))),
                 Some(_) | None => Ok(secondary),
             }
         }
-        (Reach::AnyNode, None) => {
-            Err(Refusal(format!("{name} has no secondary node, and can go to any: name one with -n NODE")))
-        }
+        (Reach::AnyNode, None) => Err(Refusal(format!(
+            "{name} has no secondary node and can run on any node: specify one with -n NODE"
+        ))),
         (Reach::AnyNode, Some(node)) if node == primary => {
-            Err(Refusal(format!("{name} is on node {node} already")))
+            Err(Refusal(format!("{name} is already on node {node}")))
         }
         (Reach::AnyNode, Some(node)) => {
             lookup::allocatable(cluster, lookup::node_with_disks(cluster, node)?)?;
@@ -214,7 +214,8 @@ pub(super) fn may_take_over(
         return lookup::node_not_drained(cluster, node).map(|_| None);
     }
     let is_drained = lookup::node_with_disks(cluster, node)?.drained;
-    Ok(is_drained.then(|| format!("node {node} is drained, but gets {name} because {primary} is offline")))
+    Ok(is_drained
+        .then(|| format!("node {node} is drained, but receives {name} because {primary} is offline")))
 }
 
 /// Makes sure that the new primary sees the disks that an instance takes along uncopied: nothing is stopped in vain.

@@ -34,9 +34,9 @@ pub fn cluster_for<'a>(
         (Some(cluster), None) => Ok(cluster),
         (None, Some(new)) => Ok(new),
         (Some(cluster), Some(_)) => {
-            Err(Refusal(format!("this host is the master of cluster {} already", cluster.name)))
+            Err(Refusal(format!("this host is already the master of cluster {}", cluster.name)))
         }
-        (None, None) => Err(Refusal("there is no cluster here: run `gnt-cluster init`".to_owned())),
+        (None, None) => Err(Refusal("this host has no cluster: run `gnt-cluster init`".to_owned())),
     }
 }
 

@@ -102,7 +102,7 @@ impl Operation for BackupExport {
         hooks2: Some(HookRow::both(
             "instance-export",
             "OP_BACKUP_EXPORT",
-            "the master, the instance's primary node and the node that gets the export",
+            "the master, the instance's primary node and the node that receives the export",
         )),
     };
     type Checked = Checked;
@@ -260,7 +260,7 @@ mod tests {
         check(&cluster, "web11", "node2", "there is no instance web11; did you mean web1?");
         check(&cluster, "web1", "node9", "there is no node node9");
         check(&examples::offline("node3"), "web1", "node3", "node node3 is marked offline");
-        check(&examples::offline("node2"), "mail1", "node3", "the primary of mail1 can't be worked with");
+        check(&examples::offline("node2"), "mail1", "node3", "the primary node of mail1 is unavailable");
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl Operation for ClientCertificateSign {
     fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {
         if given.cluster.clients.contains_key(&self.name) {
             return Err(Refusal(format!(
-                "there is a client {} already: revoke its certificate first",
+                "client {} already exists: revoke its certificate first",
                 self.name
             )));
         }
@@ -89,6 +89,6 @@ mod tests {
     fn refusals() {
         let (cluster, context, op) = ClientCertificateSign::examples().remove(0);
         let op = ClientCertificateSign { name: ClientName::parse("ci").unwrap(), ..op };
-        examples::refused(&op, &cluster, &context, &cluster.master, "there is a client ci already");
+        examples::refused(&op, &cluster, &context, &cluster.master, "client ci already exists");
     }
 }

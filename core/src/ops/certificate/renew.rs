@@ -50,7 +50,7 @@ impl Operation for CertificatesRenew {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Vec<NodeName>, Refusal> {
         if self.new_ca && !self.nodes.is_empty() {
-            return Err(Refusal("--new-ca is for all nodes: name none".to_owned()));
+            return Err(Refusal("--new-ca applies to all nodes: omit the node names".to_owned()));
         }
         if self.nodes.is_empty() {
             let online = given.cluster.nodes.values().filter(|node| !node.offline);
@@ -74,14 +74,14 @@ impl Operation for CertificatesRenew {
         let offline: Vec<&str> = offline.map(|node| node.name.as_str()).collect();
         if !offline.is_empty() {
             plan.warnings.push(format!(
-                "not renewed, as marked offline: {names}; when back in use: gnt-cluster renew-certs {again}",
+                "skipped nodes that are marked offline: {names}; once they are online, run: gnt-cluster renew-certs {again}",
                 names = offline.join(", "),
                 again = offline.join(" ")
             ));
         }
         for node in names {
             // A node that was renewed uses its new certificate at once: it must be pinned, a cancel notwithstanding.
-            let advice = format!("when it answers: gnt-cluster renew-certs {node}");
+            let advice = format!("once it is reachable, run: gnt-cluster renew-certs {node}");
             plan = plan
                 .kept(Call::Master(MasterCall::CertificateRenew { node: node.clone() }), advice)
                 .edit(Edit::NodePin { node: node.clone(), fingerprint: None });
@@ -123,7 +123,7 @@ mod tests {
             "there is no node node4; did you mean node1?",
         );
         check(&examples::offline("node2"), &["node2"], false, "node node2 is marked offline");
-        check(&examples::cluster(), &["node2"], true, "--new-ca is for all nodes");
+        check(&examples::cluster(), &["node2"], true, "--new-ca applies to all nodes");
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
             .unwrap();
         assert_eq!(names, ["node1", "node3"].map(examples::node_name));
         let warnings = |op| examples::prepared(&op, &cluster, &context, &cluster.master).plan.warnings;
-        let text = "not renewed, as marked offline: node2; when back in use: gnt-cluster renew-certs node2";
+        let text = "skipped nodes that are marked offline: node2; once they are online, run: gnt-cluster renew-certs node2";
         assert_eq!(warnings(op), [text]);
         // Who names the others knows what he leaves out.
         assert!(warnings(CertificatesRenew { nodes: names, new_ca: false }).is_empty());

@@ -44,16 +44,19 @@ impl Operation for ClusterDestroy {
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         let cluster = given.cluster;
         if self.name != cluster.name {
-            return Err(Refusal(format!("this is the cluster {}, not {}", cluster.name, self.name)));
+            return Err(Refusal(format!("this cluster is named {}, not {}", cluster.name, self.name)));
         }
         let instances: Vec<&str> = cluster.instances.keys().map(crate::names::InstanceName::as_str).collect();
         if !instances.is_empty() {
-            return Err(Refusal(format!("the cluster has instances: {}", instances.join(", "))));
+            return Err(Refusal(format!("the cluster still has instances: {}", instances.join(", "))));
         }
         let others = cluster.nodes.keys().filter(|name| **name != cluster.master);
         let others: Vec<&str> = others.map(NodeName::as_str).collect();
         if !others.is_empty() {
-            return Err(Refusal(format!("the cluster has nodes beside its master: {}", others.join(", "))));
+            return Err(Refusal(format!(
+                "the cluster still has nodes other than the master: {}",
+                others.join(", ")
+            )));
         }
         remove::refuse_exports(cluster, &cluster.master)
     }
@@ -99,10 +102,10 @@ mod tests {
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         let mut cluster = examples::cluster();
-        check(&cluster, "prod", "this is the cluster dev, not prod");
-        check(&cluster, "dev", "the cluster has instances: db1, mail1, null1, web1");
+        check(&cluster, "prod", "this cluster is named dev, not prod");
+        check(&cluster, "dev", "the cluster still has instances: db1, mail1, null1, web1");
         cluster.instances = Default::default();
-        check(&cluster, "dev", "the cluster has nodes beside its master: node2, node3");
+        check(&cluster, "dev", "the cluster still has nodes other than the master: node2, node3");
         let mut cluster = examples::new_cluster();
         let export = examples::export("web1", "node1");
         cluster.exports.insert(export.uuid, export);

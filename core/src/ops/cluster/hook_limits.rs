@@ -50,7 +50,7 @@ fn check_range(name: &str, ms: Option<u64>, least_ms: u64, most_ms: u64) -> Resu
     match ms {
         Some(ms) if !(least_ms..=most_ms).contains(&ms) => {
             let (least, most) = (typed(least_ms), typed(most_ms));
-            Err(Refusal(format!("{name} is {}, and must be from {least} to {most}", typed(ms))))
+            Err(Refusal(format!("{name} is {}, but must be from {least} to {most}", typed(ms))))
         }
         Some(_) | None => Ok(()),
     }
@@ -80,7 +80,7 @@ pub(crate) fn check_max(policy: &HookPolicy) -> Result<(), Refusal> {
     let mut limits = cluster.into_iter().chain(policy.directories.iter().flat_map(of_directory));
     match limits.find_map(|(what, ms)| ms.filter(|ms| *ms > max_ms).map(|ms| (what, ms))) {
         Some((what, ms)) => Err(Refusal(format!(
-            "hook_timeout_max is {}, which is less than {what} ({}): change that too",
+            "hook_timeout_max is {}, which is less than {what} ({}): lower that limit too",
             typed(max_ms),
             typed(ms)
         ))),
@@ -135,7 +135,7 @@ fn check_directory(version: HooksVersion, name: &str) -> Result<(), Refusal> {
         UnusedDirectory::OtherVersion { .. } | UnusedDirectory::Unlike => None,
     });
     let hint = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-    Err(Refusal(format!("{name:?} is not a hook directory that anything uses{hint}")))
+    Err(Refusal(format!("{name:?} is not a hook directory used by any operation or event{hint}")))
 }
 
 /// Only a node that is asked before an operation can be waited for in vain.
@@ -144,7 +144,7 @@ fn check_unreachable(directory: &str, set: &DirectoryPolicy) -> Result<(), Refus
         && directory != HookPhase::Pre.directory(SYNC_PREFIX);
     match set.unreachable {
         Some(_) if !is_asked => Err(Refusal(format!(
-            "`unreachable` has no effect in {directory}: its scripts don't decide about an operation"
+            "`unreachable` has no effect in {directory}: its scripts cannot deny an operation"
         ))),
         Some(_) | None => Ok(()),
     }

@@ -59,11 +59,11 @@ impl Operation for ClusterInit {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let Some(cluster) = &given.context.new_cluster else {
-            return Err(Refusal(format!("there is a cluster already: {}", given.cluster.name)));
+            return Err(Refusal(format!("a cluster already exists: {}", given.cluster.name)));
         };
         if cluster.name != self.name {
             return Err(Refusal(format!(
-                "the new cluster was prepared as {}, not as {}: submit again",
+                "the new cluster was prepared as {}, not as {}: submit the job again",
                 cluster.name, self.name
             )));
         }
@@ -141,7 +141,7 @@ mod tests {
             &cluster,
             &examples::context(),
             &cluster.master,
-            "there is a cluster already: dev",
+            "a cluster already exists: dev",
         );
         let other = ClusterInit { name: ClusterName::parse("other").unwrap(), ..op.clone() };
         examples::refused(&other, &cluster, &context, &cluster.master, "prepared as dev, not as other");

@@ -79,7 +79,7 @@ impl Operation for MasterFailover {
         }
         let node = lookup::node_online(given.cluster, &self.new_master)?;
         if node.drained {
-            return Err(Refusal(format!("node {} is drained: it can't become master", node.name)));
+            return Err(Refusal(format!("node {} is drained and cannot become the master", node.name)));
         }
         if !node.master_candidate {
             return Err(Refusal(format!(
@@ -101,7 +101,9 @@ impl Operation for MasterFailover {
         let mut plan = Plan::new().last(Call::Master(MasterCall::HandOver { to: self.new_master.clone() }));
         if let Some(address) = given.cluster.master_address.clone() {
             // It takes the address by itself. This waits for that, so that the command can say whether it has it.
-            let advice = "it keeps trying, and gnt-cluster verify reports it until then".to_owned();
+            let advice =
+                "the new master keeps retrying, and gnt-cluster verify reports the problem until it succeeds"
+                    .to_owned();
             plan = plan.kept(Call::Master(MasterCall::TakeAddress { address: Some(address) }), advice);
         }
         master_edits(given.cluster, &self.new_master).into_iter().fold(plan, Plan::edit)

@@ -82,7 +82,7 @@ fn check_fence(command: &str) -> Result<Option<String>, Refusal> {
         return Ok(None);
     }
     if !command.starts_with('/') || command.len() > FENCE_BYTES_MAX || command.contains(['\0', '\n']) {
-        let words = "is not the absolute path of a program, of at most 1024 bytes";
+        let words = "must be the absolute path of a program, at most 1024 bytes long";
         return Err(Refusal(format!("the fence_command {command:?} {words}")));
     }
     Ok(Some(command.to_owned()))
@@ -114,7 +114,7 @@ impl ClusterModify {
             (Some(netdev), Some(ip)) => (netdev, ip),
             (Some(_), None) | (None, Some(_)) => {
                 return Err(Refusal(
-                    "the cluster has no master address yet: give both --master-netdev and --master-ip"
+                    "the cluster has no master address yet: specify both --master-netdev and --master-ip"
                         .to_owned(),
                 ));
             }
@@ -156,12 +156,12 @@ impl Operation for ClusterModify {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         if *self == ClusterModify::default() {
-            return Err(Refusal("nothing to change: give at least one parameter".to_owned()));
+            return Err(Refusal("nothing to change: specify at least one parameter".to_owned()));
         }
         if let Some(ms) = self.timeout_max_ms
             && !(TIMEOUT_MAX_MS_MIN..=TIMEOUT_MAX_MS_MAX).contains(&ms)
         {
-            return Err(Refusal(format!("hook_timeout_max is {}, and must be from 1s to 168h", typed(ms))));
+            return Err(Refusal(format!("hook_timeout_max is {}, but must be from 1s to 168h", typed(ms))));
         }
         let before = &given.cluster.hooks;
         let hooks = HookPolicy {
@@ -301,12 +301,12 @@ mod tests {
                 .map_err(|refusal| refusal.to_string())
         };
         let none = examples::cluster();
-        let both = "the cluster has no master address yet: give both --master-netdev and --master-ip";
+        let both = "the cluster has no master address yet: specify both --master-netdev and --master-ip";
         assert_eq!(change(&none, Some("eth0"), None), Err(both.to_owned()));
         assert_eq!(change(&none, None, Some("192.0.2.9")), Err(both.to_owned()));
         assert_eq!(change(&none, None, Some("none")), Ok(None));
         let of_node = none.nodes[&examples::node_name("node2")].primary_ip.to_string();
-        let taken = format!("node node2 has the address {of_node} already");
+        let taken = format!("node node2 already has the address {of_node}");
         assert_eq!(change(&none, Some("eth0"), Some(&of_node)), Err(taken));
         let address = MasterAddress { netdev: "eth0".to_owned(), ip: "192.0.2.9/24".parse().unwrap() };
         let some = Cluster { master_address: Some(address), ..none };

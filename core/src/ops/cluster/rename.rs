@@ -42,7 +42,7 @@ impl Operation for ClusterRename {
 
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         if self.new_name == given.cluster.name {
-            return Err(Refusal(format!("the cluster's name is {} already", self.new_name)));
+            return Err(Refusal(format!("the cluster is already named {}", self.new_name)));
         }
         Ok(())
     }
@@ -71,7 +71,7 @@ mod tests {
     fn refusals() {
         let cluster = examples::cluster();
         let op = ClusterRename { new_name: cluster.name.clone() };
-        let text = "the cluster's name is dev already";
+        let text = "the cluster is already named dev";
         examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
     }
 

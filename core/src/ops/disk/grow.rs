@@ -124,6 +124,6 @@ mod tests {
         check("web1", DiskName::Sda, 1, "instance web1 is up: shut it down first");
         check("db1", DiskName::Sdb, 1, "instance db1 has no disk sdb");
         check("db1", DiskName::Sda, 0, "a disk must grow by at least 1 MiB");
-        check("db1", DiskName::Sda, u64::MAX, "disk sda must have from 1M to 1024T");
+        check("db1", DiskName::Sda, u64::MAX, "the size of disk sda must be from 1M to 1024T");
     }
 }

@@ -51,7 +51,7 @@ fn check_nodes(
         nodes if nodes.len() != wanted => {
             let template = before.template.as_str();
             return Err(Refusal(format!(
-                "{} has the template {template}, and so {wanted} nodes: {} are named",
+                "wrong number of nodes for {} (template {template}): expected {wanted}, got {}",
                 op.instance,
                 nodes.len()
             )));
@@ -59,7 +59,7 @@ fn check_nodes(
         [primary, rest @ ..] => (primary.clone(), rest.first().cloned()),
     };
     if secondary.as_ref() == Some(&primary) {
-        return Err(Refusal(format!("node {primary} can't be both primary and secondary")));
+        return Err(Refusal(format!("node {primary} cannot be both primary and secondary")));
     }
     let stays = |node: &NodeName| *node == before.primary || before.secondaries().contains(node);
     for node in std::iter::once(&primary).chain(&secondary) {
@@ -84,7 +84,7 @@ fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<DiskNam
     }
     let chosen = if op.disks.is_empty() { all.clone() } else { op.disks.clone() };
     if !op.nodes.is_empty() && chosen != all {
-        return Err(Refusal("on other nodes all disks are created anew: leave out --disk".to_owned()));
+        return Err(Refusal("specifying nodes recreates all disks: omit --disk".to_owned()));
     }
     Ok(chosen)
 }
@@ -224,8 +224,14 @@ mod tests {
         check(&cluster, "web3", &[], &[], "there is no instance web3");
         check(&cluster, "web1", &[], &[], "instance web1 is up: shut it down first");
         check(&cluster, "db1", &[DiskName::Sdb], &[], "db1 has no disk sdb");
-        check(&cluster, "db1", &[], &["node2"], "db1 has the template mirror, and so 2 nodes: 1 are named");
-        check(&cluster, "db1", &[], &["node2", "node2"], "node node2 can't be both primary and secondary");
+        check(
+            &cluster,
+            "db1",
+            &[],
+            &["node2"],
+            "wrong number of nodes for db1 (template mirror): expected 2, got 1",
+        );
+        check(&cluster, "db1", &[], &["node2", "node2"], "node node2 cannot be both primary and secondary");
         check(&cluster, "db1", &[], &["node2", "node9"], "there is no node node9");
         check(&examples::offline("node3"), "db1", &[], &[], "node node3 is marked offline");
         check(&examples::drained("node2"), "db1", &[], &["node2", "node3"], "node node2 is drained");
@@ -233,7 +239,7 @@ mod tests {
             cluster.instances.get_mut(&examples::instance_name(name)).unwrap().up = false;
         }
         check(&cluster, "null1", &[], &[], "null1 has no disks");
-        check(&cluster, "web1", &[DiskName::Sda], &["node2"], "on other nodes all disks are created anew");
+        check(&cluster, "web1", &[DiskName::Sda], &["node2"], "specifying nodes recreates all disks");
     }
 
     #[test]
@@ -248,12 +254,12 @@ mod tests {
         let of = |expected: &[(&str, &str)]| -> Vec<(String, String)> {
             expected.iter().map(|(node, text)| ((*node).to_owned(), (*text).to_owned())).collect()
         };
-        let expected = [("node1", "make s"), ("node3", "make s"), ("node1", "create"), ("node3", "create")];
+        let expected = [("node1", "verify"), ("node3", "verify"), ("node1", "create"), ("node3", "create")];
         assert_eq!(steps(0), of(&expected));
         // A node that is marked offline is not asked.
         let expected = [
-            ("node3", "make s"),
-            ("node3", "make s"),
+            ("node3", "verify"),
+            ("node3", "verify"),
             ("node1", "create"),
             ("node3", "create"),
             ("node1", "create"),

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// What can be done where the copies miss writes.
-const ADVICE: &str = "the primary's own files are the better ones";
+const ADVICE: &str = "the primary's own disks are more up to date";
 
 /// Replaces an instance's copies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ fn new_copies(given: CheckInput<'_>, before: &Instance, node: &NodeName) -> File
 /// Every file of the primary is made anew from its copy, which holds everything; the guest is down.
 fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) -> Result<Files, Refusal> {
     if op.new_secondary.is_some() {
-        return Err(Refusal("name a new secondary node or the primary's disks, not both".to_owned()));
+        return Err(Refusal("specify a new secondary node or the primary's disks, not both".to_owned()));
     }
     plan_parts::refuse_up(before)?;
     let mut after = before.clone();
@@ -85,7 +85,7 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
     for disk in &mut after.disks {
         let from = disk.mirrors.iter().find(|mirror| mirror.state == CopyState::Consistent);
         let from = from.ok_or_else(|| {
-            Refusal(format!("disk {} of {} has no consistent copy", disk.name.as_str(), op.instance))
+            Refusal(format!("disk {} of {} has no consistent replica", disk.name.as_str(), op.instance))
         })?;
         lookup::node_with_disks(given.cluster, &from.node)?;
         let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
@@ -114,7 +114,7 @@ fn check_secondary(
     }
     if *new == instance.primary {
         return Err(Refusal(format!(
-            "node {new} is the primary of {}: the copies go elsewhere",
+            "node {new} is the primary of {}: its replicas must be on another node",
             instance.name
         )));
     }
@@ -165,7 +165,7 @@ impl Operation for DisksReplace {
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
         if !before.template.has_copies() {
             return Err(Refusal(format!(
-                "{} has the template {}: it has no copies to replace",
+                "the disks of {} are not mirrored (template {}), so it has no replicas",
                 self.instance,
                 before.template.as_str()
             )));
@@ -270,18 +270,18 @@ mod tests {
     fn refusals() {
         let cluster = examples::cluster();
         check(&cluster, "mail2", None, "there is no instance mail2");
-        check(&cluster, "web1", None, "web1 has the template file");
+        check(&cluster, "web1", None, "the disks of web1 are not mirrored (template file)");
         check(
             &examples::shared(true),
             "web1",
             None,
-            "web1 has the template sharedfile: it has no copies to replace",
+            "the disks of web1 are not mirrored (template sharedfile), so it has no replicas",
         );
         check(&cluster, "mail1", Some("node2"), "node node2 is the primary of mail1");
         check(&cluster, "mail1", Some("node9"), "there is no node node9");
         check(&examples::offline("node3"), "mail1", None, "node node3 is marked offline");
         check(&examples::drained("node1"), "mail1", Some("node1"), "node node1 is drained");
-        check(&examples::offline("node2"), "mail1", None, "the primary of mail1 can't be worked with");
+        check(&examples::offline("node2"), "mail1", None, "the primary node of mail1 is unavailable");
     }
 
     #[test]

@@ -80,6 +80,6 @@ mod tests {
     fn refusals() {
         let (cluster, context, op) = GroupAdd::examples().remove(1);
         let op = GroupAdd { name: examples::group_name("rack2"), ..op };
-        examples::refused(&op, &cluster, &context, &cluster.master, "there is a group rack2 already");
+        examples::refused(&op, &cluster, &context, &cluster.master, "group rack2 already exists");
     }
 }

@@ -25,8 +25,8 @@ fn check_networks(cluster: &Cluster, group: &Group, node: &NodeName) -> Result<(
         let Some(network) = cluster.network_of(instance) else { continue };
         if !network.groups.contains_key(&group.uuid) {
             return Err(Refusal(format!(
-                "node {node} has instance {}, whose network {} is not connected to group {}: \
-                 gnt-network connect {} {}",
+                "node {node} has instance {}, whose network {} is not connected to group {}; \
+                 to connect it: gnt-network connect {} {}",
                 instance.name, network.name, group.name, network.name, group.name
             )));
         }
@@ -65,7 +65,7 @@ impl Operation for GroupAssignNodes {
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
         let group = lookup::group(given.cluster, &self.group)?;
         if self.nodes.is_empty() {
-            return Err(Refusal("nothing to change: name at least one node".to_owned()));
+            return Err(Refusal("nothing to change: specify at least one node".to_owned()));
         }
         for name in &self.nodes {
             lookup::node(given.cluster, name)?;
@@ -100,7 +100,7 @@ mod tests {
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
         check("rack3", &["node3"], "there is no group rack3; did you mean rack2?");
-        check("rack2", &[], "nothing to change: name at least one node");
+        check("rack2", &[], "nothing to change: specify at least one node");
         check("rack2", &["node3", "node33"], "there is no node node33; did you mean node3?");
         check("spare", &["node2"], "node node2 has instance mail1, whose network lan is not connected");
         check("spare", &["node3"], "node node3 has instance mail1, whose network lan is not connected");

@@ -54,7 +54,7 @@ impl Operation for GroupModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = lookup::group(given.cluster, &self.name)?.clone();
         let Some(alloc_policy) = self.alloc_policy else {
-            return Err(Refusal("nothing to change: give an allocation policy".to_owned()));
+            return Err(Refusal("nothing to change: specify an allocation policy".to_owned()));
         };
         Ok(Checked { after: Group { alloc_policy, ..before.clone() }, before })
     }

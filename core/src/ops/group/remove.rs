@@ -47,10 +47,10 @@ impl Operation for GroupRemove {
         let nodes = lookup::node_names(given.cluster.nodes_in(group.uuid).map(|node| &node.name));
         if !nodes.is_empty() {
             let advice = "assign them to another group first";
-            return Err(Refusal(format!("group {name} has the nodes {nodes}: {advice}")));
+            return Err(Refusal(format!("group {name} still has the nodes {nodes}: {advice}")));
         }
         if given.cluster.groups.len() == 1 {
-            return Err(Refusal(format!("group {name} is the last one: a cluster has at least one")));
+            return Err(Refusal(format!("group {name} is the last group, and a cluster needs at least one")));
         }
         let connected =
             given.cluster.networks.values().filter(|network| network.groups.contains_key(&group.uuid));
@@ -87,13 +87,13 @@ mod tests {
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         let mut cluster = examples::networked();
-        check(&cluster, "rack2", "group rack2 has the nodes node3: assign them to another group first");
+        check(&cluster, "rack2", "group rack2 still has the nodes node3: assign them to another group first");
         check(&cluster, "spar", "there is no group spar; did you mean spare?");
         let (first, second) = (cluster.nodes[&cluster.master].group, examples::node_name("node3"));
         cluster.nodes.get_mut(&second).unwrap().group = first;
         check(&cluster, "rack2", "group rack2 is connected to networks: lan");
         let mut empty = examples::cluster();
         empty.nodes.clear();
-        check(&empty, "default", "group default is the last one");
+        check(&empty, "default", "group default is the last group");
     }
 }

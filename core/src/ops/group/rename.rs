@@ -48,7 +48,7 @@ impl Operation for GroupRename {
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
         let group = lookup::group(given.cluster, &self.name)?;
         if self.name == self.new_name {
-            return Err(Refusal(format!("group {} has this name already", self.name)));
+            return Err(Refusal(format!("group {} already has this name", self.name)));
         }
         lookup::group_name_free(given.cluster, &self.new_name)?;
         Ok(group.clone())
@@ -84,8 +84,8 @@ mod tests {
             let op = GroupRename { name, new_name };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
-        check("rack2", "rack2", "group rack2 has this name already");
-        check("rack2", "spare", "there is a group spare already");
+        check("rack2", "rack2", "group rack2 already has this name");
+        check("rack2", "spare", "group spare already exists");
         check("rakc2", "room7", "there is no group rakc2; did you mean rack2?");
     }
 }

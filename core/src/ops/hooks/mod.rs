@@ -24,7 +24,7 @@ use crate::{
 // The nodes whose scripts run, in words.
 pub(super) const MASTER: &str = "the master";
 pub(super) const ALL_NODES: &str = "all nodes";
-pub(super) const ALL_BUT_REMOVED: &str = "all nodes but the removed one";
+pub(super) const ALL_BUT_REMOVED: &str = "all nodes except the removed one";
 pub(super) const INSTANCE_NODES: &str = "the master, the instance's primary node and its secondary node";
 pub(super) const INSTANCE_NODES_AND_NEW: &str =
     "the master, the instance's primary and secondary node, and the new secondary";

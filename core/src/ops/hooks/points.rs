@@ -15,9 +15,9 @@ pub const GLOBAL_PREFIX: &str = "global";
 pub const SYNC_PREFIX: &str = "hooks-sync";
 /// What its scripts see beside the common variables: name without prefix, and meaning.
 pub const SYNC_VARIABLES: [(&str, &str); 3] = [
-    ("HOOK_SET_OLD", "the digest of the set in use on this node; empty where there is none"),
-    ("HOOK_SET_NEW", "the digest of the set that is to be used"),
-    ("HOOK_SET_PATH", "the directory in which the new set lies on this node"),
+    ("HOOK_SET_OLD", "the digest of the set in use on this node; empty if there is none"),
+    ("HOOK_SET_NEW", "the digest of the new set"),
+    ("HOOK_SET_PATH", "the directory that contains the new set on this node"),
 ];
 
 /// A host takes the master address, or gives it up: scripts run there before and after it, and are only logged. The codes are
@@ -32,15 +32,15 @@ pub struct AddressPoint {
 }
 
 pub const ADDRESS_TAKEN: AddressPoint =
-    AddressPoint { prefix: "master-ip-turnup", op_code: "OP_CLUSTER_IP_TURNUP", does: "takes" };
+    AddressPoint { prefix: "master-ip-turnup", op_code: "OP_CLUSTER_IP_TURNUP", does: "activates" };
 pub const ADDRESS_GIVEN_UP: AddressPoint =
-    AddressPoint { prefix: "master-ip-turndown", op_code: "OP_CLUSTER_IP_TURNDOWN", does: "gives up" };
+    AddressPoint { prefix: "master-ip-turndown", op_code: "OP_CLUSTER_IP_TURNDOWN", does: "releases" };
 
 /// What scripts of [`AddressPoint`]s see beside the common variables: name without prefix, and meaning.
 pub const ADDRESS_VARIABLES: [(&str, &str); 4] = [
     ("MASTER_NETDEV", "the network device that has the master address"),
     ("MASTER_IP", "the master address"),
-    ("MASTER_NETMASK", "the length of its network's prefix, such as 24"),
+    ("MASTER_NETMASK", "its prefix length, such as 24"),
     ("CLUSTER_IP_VERSION", "4 or 6"),
 ];
 
@@ -56,18 +56,19 @@ pub struct EventPoint {
 }
 
 const NODE_NAME: (&str, &str) = ("NODE_NAME", "the node");
-const FACTS_PATH: (&str, &str) = ("FACTS_PATH", "a file with what the node said, JSON, gone after the run");
+const FACTS_PATH: (&str, &str) =
+    ("FACTS_PATH", "a JSON file with the facts that the node reported, removed after the run");
 const OS_NAME: (&str, &str) = ("NODE_OS_NAME", "its host's operating system; may be empty");
 const OS_VERSION: (&str, &str) = ("NODE_OS_VERSION", "the system's version; may be empty");
 const OS_SP: (&str, &str) = ("NODE_OS_SP", "the system's service pack or patch level; may be empty");
-const OS_STRING: (&str, &str) = ("NODE_OS_STRING", "the system and its version in a line; may be empty");
-const IPS: (&str, &str) = ("NODE_IPS", "its host's addresses, a blank between; may be empty");
+const OS_STRING: (&str, &str) = ("NODE_OS_STRING", "the system and its version on one line; may be empty");
+const IPS: (&str, &str) = ("NODE_IPS", "its host's addresses, separated by spaces; may be empty");
 
 /// All events that run a directory.
 pub const EVENT_POINTS: [EventPoint; 4] = [
     EventPoint {
         prefix: "config-update",
-        when: "after a change of the configuration was committed; changes close together are one run",
+        when: "after a change of the configuration was committed; changes in quick succession share one run",
         own: &[("CONFIG_SERIAL", "the configuration's serial number")],
     },
     EventPoint {
@@ -88,10 +89,10 @@ pub const EVENT_POINTS: [EventPoint; 4] = [
         prefix: "node-enrol-failed",
         when: "when a node's request to join could not be processed",
         own: &[
-            ("NODE_NAME", "the name that it gave; may be empty"),
-            ("NODE_PIP", "the address that it came from"),
+            ("NODE_NAME", "the name that it requested; may be empty"),
+            ("NODE_PIP", "the source address of the request"),
             FACTS_PATH,
-            ("ERROR_MESSAGE_PATH", "a file with the reason, gone after the run"),
+            ("ERROR_MESSAGE_PATH", "a file with the reason, removed after the run"),
         ],
     },
     EventPoint {
@@ -105,12 +106,12 @@ pub const EVENT_POINTS: [EventPoint; 4] = [
 /// there after a success too. Global scripts, and those of a failed operation, see all of them; an operation's own post
 /// scripts those of a success, where the interface version tells them ([`HooksVersion::tells_of_job`]).
 pub const AFTER_VARIABLES: [(&str, &str, bool); 6] = [
-    ("JOB_STARTED", "when the job began, ISO 8601 in UTC", true),
-    ("JOB_ENDED", "when all that the operation does was done or undone", true),
-    ("POST_NODES_COUNT", "on how many nodes something was done", true),
-    ("POST_NODES_PATH", "a file with the names of these nodes, one a line, gone after the run", true),
+    ("JOB_STARTED", "when the job started, ISO 8601 in UTC", true),
+    ("JOB_ENDED", "when the operation's work was completed or undone", true),
+    ("POST_NODES_COUNT", "the number of nodes on which the operation acted", true),
+    ("POST_NODES_PATH", "a file with the names of these nodes, one per line, removed after the run", true),
     ("POST_STATUS", "success, error, canceled or disappeared", false),
-    ("ERROR_MESSAGE_PATH", "a file with the error's text, gone after the run", false),
+    ("ERROR_MESSAGE_PATH", "a file with the error message, removed after the run", false),
 ];
 
 /// The points of the master address that a version has, each with its phases.

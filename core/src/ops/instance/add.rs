@@ -84,7 +84,7 @@ fn check_hardware(op: &InstanceAdd, export: Option<&Export>) -> Result<(u64, u32
     bounds::vcpus(vcpus)?;
     let os = op.os.clone().or_else(|| export.map(|export| export.os.clone()));
     let os =
-        os.ok_or_else(|| Refusal("an OS definition must be named (`none` makes empty disks)".to_owned()))?;
+        os.ok_or_else(|| Refusal("an OS definition is required (`none` creates empty disks)".to_owned()))?;
     Ok((memory_mib, vcpus, os))
 }
 
@@ -110,7 +110,7 @@ fn check_disks(op: &InstanceAdd, export: Option<&Export>) -> Result<Vec<(DiskNam
     if !op.template.has_disks() {
         if sda_mib > 0 || sdb_mib > 0 {
             let template = op.template.as_str();
-            return Err(Refusal(format!("the template {template} has no disks: no sizes can be given")));
+            return Err(Refusal(format!("the disk template {template} has no disks: omit the disk sizes")));
         }
         return Ok(Vec::new());
     }
@@ -128,12 +128,12 @@ fn check_nodes(op: &InstanceAdd, cluster: &Cluster) -> Result<(), Refusal> {
     lookup::node_for_instances(cluster, &op.primary)?;
     let template = op.template.as_str();
     match (op.template.has_copies(), &op.secondary) {
-        (true, None) => Err(Refusal(format!("the template {template} needs a secondary node"))),
+        (true, None) => Err(Refusal(format!("the disk template {template} needs a secondary node"))),
         (true, Some(secondary)) if *secondary == op.primary => {
-            Err(Refusal(format!("node {secondary} can't be both primary and secondary")))
+            Err(Refusal(format!("node {secondary} cannot be both primary and secondary")))
         }
         (true, Some(secondary)) => lookup::node_for_instances(cluster, secondary).map(|_| ()),
-        (false, Some(_)) => Err(Refusal(format!("the template {template} has no secondary node"))),
+        (false, Some(_)) => Err(Refusal(format!("the disk template {template} has no secondary node"))),
         (false, None) => Ok(()),
     }
 }
@@ -146,7 +146,7 @@ pub(crate) fn check_nic(
     mac: &str,
 ) -> Result<NicAssignment, Refusal> {
     if op.ip_pool && op.ip.is_some() {
-        return Err(Refusal("give an address or take one from the pool, not both".to_owned()));
+        return Err(Refusal("specify an address or request one from the pool, not both".to_owned()));
     }
     let cluster = given.cluster;
     let network = network.map(|name| allocation::network(cluster, name)).transpose()?;
@@ -235,7 +235,7 @@ impl Operation for InstanceAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
         if cluster.instances.contains_key(&self.name) {
-            return Err(Refusal(format!("there is an instance {} already", self.name)));
+            return Err(Refusal(format!("instance {} already exists", self.name)));
         }
         check_nodes(self, cluster)?;
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
@@ -412,16 +412,16 @@ mod tests {
 
     #[test]
     fn refusals_of_names_and_nodes() {
-        check(|op| op.name = examples::instance_name("web1"), "there is an instance web1 already");
+        check(|op| op.name = examples::instance_name("web1"), "instance web1 already exists");
         check(
             |op| op.primary = examples::node_name("node22"),
             "there is no node node22; did you mean node2?",
         );
-        check(|op| op.secondary = None, "the template mirror needs a secondary node");
-        check(|op| op.secondary = Some(op.primary.clone()), "can't be both primary and secondary");
-        check(|op| op.template = DiskTemplate::File, "the template file has no secondary node");
-        check(|op| op.ip = Some(IpAddr::from([198, 51, 100, 1])), "instance web1 has the address");
-        check(|op| op.ip = Some(IpAddr::from([192, 0, 2, 2])), "node node2 has the address");
+        check(|op| op.secondary = None, "the disk template mirror needs a secondary node");
+        check(|op| op.secondary = Some(op.primary.clone()), "cannot be both primary and secondary");
+        check(|op| op.template = DiskTemplate::File, "the disk template file has no secondary node");
+        check(|op| op.ip = Some(IpAddr::from([198, 51, 100, 1])), "instance web1 already has the address");
+        check(|op| op.ip = Some(IpAddr::from([192, 0, 2, 2])), "node node2 already has the address");
         for (cluster, text) in [
             (examples::offline("node3"), "node node3 is marked offline"),
             (examples::drained("node3"), "node node3 is drained"),
@@ -453,16 +453,16 @@ mod tests {
     fn refusals_of_sizes() {
         check(|op| op.memory_mib = 0, "memory must be from 1M to 16T, not 0");
         check(|op| op.memory_mib = u64::MAX, "not 18446744073709551615M");
-        check(|op| op.vcpus = 1025, "from 1 to 1024 virtual processors, not 1025");
-        check(|op| op.disk_size_mib = 0, "disk sda must have from 1M to 1024T, not 0");
-        check(|op| op.swap_size_mib = u64::MAX, "disk sdb must have");
-        check(|op| op.os = None, "an OS definition must be named");
+        check(|op| op.vcpus = 1025, "from 1 to 1024 vCPUs, not 1025");
+        check(|op| op.disk_size_mib = 0, "the size of disk sda must be from 1M to 1024T, not 0");
+        check(|op| op.swap_size_mib = u64::MAX, "the size of disk sdb must be");
+        check(|op| op.os = None, "an OS definition is required");
         check(
             |op| {
                 op.template = DiskTemplate::Diskless;
                 op.secondary = None;
             },
-            "the template diskless has no disks",
+            "the disk template diskless has no disks",
         );
     }
 

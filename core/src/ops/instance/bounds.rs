@@ -31,9 +31,7 @@ pub(crate) fn memory(mib: u64) -> Result<(), Refusal> {
 /// Refuses a number of processors out of bounds.
 pub(crate) fn vcpus(count: u32) -> Result<(), Refusal> {
     if !(1..=VCPUS_MAX).contains(&count) {
-        return Err(Refusal(format!(
-            "an instance must have from 1 to {VCPUS_MAX} virtual processors, not {count}"
-        )));
+        return Err(Refusal(format!("an instance must have from 1 to {VCPUS_MAX} vCPUs, not {count}")));
     }
     Ok(())
 }
@@ -41,7 +39,7 @@ pub(crate) fn vcpus(count: u32) -> Result<(), Refusal> {
 /// Refuses a disk size out of bounds; `disk` names it in the refusal.
 pub(crate) fn disk(disk: &str, mib: u64) -> Result<(), Refusal> {
     if !(1..=DISK_MIB_MAX).contains(&mib) {
-        return Err(Refusal(format!("disk {disk} must have from 1M to 1024T, not {}", size(mib))));
+        return Err(Refusal(format!("the size of disk {disk} must be from 1M to 1024T, not {}", size(mib))));
     }
     Ok(())
 }

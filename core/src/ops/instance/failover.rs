@@ -19,11 +19,11 @@ use crate::{
 };
 
 /// What can be done where the copies miss writes.
-const ADVICE: &str = "wait until it is in sync again, or use it as it is with --ignore-consistency";
+const ADVICE: &str = "wait until it is in sync again, or use it anyway with --ignore-consistency";
 
 /// What can be done where nobody has served a copy all the time.
-const ADVICE_UNSERVED: &str = "the guest may have gone on without it; where it did not, as when all nodes lost their power \
-                               at once, or what it misses is given up, --ignore-consistency goes on from it";
+const ADVICE_UNSERVED: &str = "the guest may have kept running without it; if it did not, for example because all nodes \
+     lost power at once, or if you accept losing the missing writes, use --ignore-consistency";
 
 /// Fails an instance over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,11 +70,11 @@ fn check_disk(
     copies.sort_by_key(rank);
     let mut copies = copies.into_iter();
     let Some(taken) = copies.next() else {
-        return Err(Refusal(format!("disk {name} of {} has no copy: add a mirror first", instance.name)));
+        return Err(Refusal(format!("disk {name} of {} has no replica: add a mirror first", instance.name)));
     };
     if taken.state != CopyState::Consistent && !op.ignore_consistency {
         return Err(Refusal(format!(
-            "the copy of {name} on {} is {}: it misses writes (--ignore-consistency uses it as it is)",
+            "the replica of {name} on {} is {} and is missing writes (--ignore-consistency uses it anyway)",
             taken.node,
             taken.state.as_str()
         )));
@@ -270,12 +270,16 @@ mod tests {
     fn refusals() {
         let mut cluster = examples::cluster();
         check(&cluster, "mail2", "there is no instance mail2");
-        check(&cluster, "web1", "web1 has the template file, and its disks are on node1 alone");
-        check(&cluster, "mail1", "the copy of sda on node3 is stale");
+        check(&cluster, "web1", "the disks of web1 are not mirrored (template file) and exist only on node1");
+        check(&cluster, "mail1", "the replica of sda on node3 is stale");
         check(&examples::offline("node3"), "db1", "node node3 is marked offline");
         let mut unfenced = examples::fenced("mail1");
         unfenced.fence_command = None;
-        check(&unfenced, "mail1", "node node2 is marked offline, and its guests may still run: name a fence");
+        check(
+            &unfenced,
+            "mail1",
+            "node node2 is marked offline, and its guests may still be running: set a fence",
+        );
         let db1 = cluster.instances.get_mut(&examples::instance_name("db1")).unwrap();
         db1.disks[0].mirrors.clear();
         check(&cluster, "db1", "db1 has no secondary node");
@@ -299,16 +303,21 @@ mod tests {
             &cluster,
             "null1",
             None,
-            "null1 has no secondary node, and can go to any: name one with -n NODE",
+            "null1 has no secondary node and can run on any node: specify one with -n NODE",
         );
-        check(&cluster, "null1", Some("node1"), "null1 is on node node1 already");
+        check(&cluster, "null1", Some("node1"), "null1 is already on node node1");
         check(&cluster, "null1", Some("node9"), "there is no node node9");
         check(&examples::drained("node3"), "null1", Some("node3"), "node node3 is drained");
-        check(&cluster, "db1", Some("node2"), "the copies of db1 are on node3, not on node2");
+        check(&cluster, "db1", Some("node2"), "the replicas of db1 are on node3, not on node2");
         // Two guests on one disk would destroy it.
         let mut away = examples::shared(true);
         away.nodes.get_mut(&examples::node_name("node1")).unwrap().offline = true;
-        check(&away, "web1", Some("node3"), "node node1 is marked offline, and its guests may still run");
+        check(
+            &away,
+            "web1",
+            Some("node3"),
+            "node node1 is marked offline, and its guests may still be running",
+        );
     }
 
     #[test]
@@ -326,7 +335,7 @@ mod tests {
             prepared.plan.steps.iter().map(|step| step.call.text()).collect()
         };
         let cluster = examples::fenced("mail1");
-        let ask = "ask whether copies are still served to node2";
+        let ask = "check that replicas are still served to node2";
         assert_eq!(steps(&cluster, false), [ask, "fence node2", ask, "start mail1"]);
         assert_eq!(steps(&cluster, true), [ask, "start mail1"]);
         let mut down = cluster;
@@ -352,7 +361,7 @@ mod tests {
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().take(3).map(|step| step.call.text()).collect()
         };
-        let ask = "ask what the mirrors do";
+        let ask = "check mirror status";
         let mut cluster = examples::in_sync("mail1");
         assert_eq!(steps(&cluster, false), [ask, "stop mail1", ask]);
         assert_eq!(steps(&cluster, true)[0], "stop mail1");

@@ -40,7 +40,7 @@ fn turned(before: &Instance, target: &NodeName) -> Result<Instance, Refusal> {
     for disk in after.disks.iter_mut().filter(|_| before.template.has_copies()) {
         let [copy] = &mut disk.mirrors[..] else {
             return Err(Refusal(format!(
-                "disk {} of {} has {} copies: a migration needs one",
+                "disk {} of {} has {} replicas, but migration needs exactly one",
                 disk.name.as_str(),
                 before.name,
                 disk.mirrors.len()
@@ -48,7 +48,7 @@ fn turned(before: &Instance, target: &NodeName) -> Result<Instance, Refusal> {
         };
         if copy.state != CopyState::Consistent {
             return Err(Refusal(format!(
-                "the copy of {} on {} is {}: it must be in sync",
+                "the replica of {} on {} is {}: it must be in sync",
                 disk.name.as_str(),
                 copy.node,
                 copy.state.as_str()
@@ -93,10 +93,12 @@ impl Operation for InstanceMigrate {
         let before = plan_parts::instance_reachable(cluster, &self.instance)?.clone();
         if !cluster.hypervisor.kind.migrates_live() {
             let kind = cluster.hypervisor.kind.as_str();
-            return Err(Refusal(format!("guests of the {kind} hypervisor can't migrate: fail it over")));
+            return Err(Refusal(format!(
+                "guests of the {kind} hypervisor cannot be migrated: use failover instead"
+            )));
         }
         if !before.up {
-            return Err(Refusal(format!("instance {} is down: fail it over", self.instance)));
+            return Err(Refusal(format!("instance {} is down: use failover instead", self.instance)));
         }
         let target = plan_parts::next_primary(cluster, &before, self.node.as_ref())?;
         // The primary is online, so there is no warning.
@@ -187,20 +189,20 @@ mod tests {
         };
         let cluster = examples::in_sync("mail1");
         check(&cluster, "mail2", "there is no instance mail2");
-        check(&cluster, "db1", "instance db1 is down: fail it over");
-        check(&cluster, "web1", "web1 has the template file, and its disks are on node1 alone");
-        check(&examples::cluster(), "mail1", "guests of the fake hypervisor can't migrate");
+        check(&cluster, "db1", "instance db1 is down: use failover instead");
+        check(&cluster, "web1", "the disks of web1 are not mirrored (template file) and exist only on node1");
+        check(&examples::cluster(), "mail1", "guests of the fake hypervisor cannot be migrated");
         let away = |node: &str| {
             let mut cluster = examples::in_sync("mail1");
             cluster.nodes.get_mut(&examples::node_name(node)).unwrap().offline = true;
             cluster
         };
         check(&away("node3"), "mail1", "node node3 is marked offline");
-        check(&away("node2"), "mail1", "the primary of mail1 can't be worked with");
+        check(&away("node2"), "mail1", "the primary node of mail1 is unavailable");
         let mut stale = cluster;
         let mail = stale.instances.get_mut(&examples::instance_name("mail1")).unwrap();
         mail.disks[1].mirrors[0].state = CopyState::Stale;
-        check(&stale, "mail1", "the copy of sdb on node3 is stale: it must be in sync");
+        check(&stale, "mail1", "the replica of sdb on node3 is stale: it must be in sync");
     }
 
     #[test]

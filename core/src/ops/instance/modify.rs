@@ -66,7 +66,7 @@ impl InstanceModify {
                 Ok(NicAssignment { network: before.network, ip, mac })
             }
             (None, NicRequest::Address(_) | NicRequest::Pool, Some(network)) => Err(Refusal(format!(
-                "instance {} is in network {}: name it with the address (--network {})",
+                "instance {} is in network {}: specify the network with the address (--network {})",
                 self.instance, network.name, network.name
             ))),
             (None | Some(Change::Clear), wanted, _) => {
@@ -91,7 +91,7 @@ impl InstanceModify {
         }
         let ip = match (self.ip, before.ip) {
             (None, Some(ip)) => {
-                let advice = "give --ip ADDRESS, --ip pool or --ip none as well";
+                let advice = "also specify --ip ADDRESS, --ip pool or --ip none";
                 allocation::fits(network, ip).map_err(|why| Refusal(format!("{why}; {advice}")))?;
                 Some(ip)
             }
@@ -143,7 +143,7 @@ impl Operation for InstanceModify {
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let hardware = self.memory_mib.is_some() || self.vcpus.is_some();
         if !hardware && self.ip.is_none() && self.network.is_none() {
-            let words = "give memory, virtual processors, an address or a network";
+            let words = "specify memory, vCPUs, an address or a network";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
         let NicAssignment { network, ip, mac } = self.check_card(given, &before)?;
@@ -219,10 +219,10 @@ mod tests {
         check(|_| (), "nothing to change");
         check(|op| op.instance = examples::instance_name("mail11"), "there is no instance mail11");
         check(|op| op.memory_mib = Some(0), "memory must be from 1M to 16T, not 0");
-        check(|op| op.vcpus = Some(0), "virtual processors, not 0");
+        check(|op| op.vcpus = Some(0), "vCPUs, not 0");
         check(
             |op| op.ip = Some(IpChange::Set(IpAddr::from([198, 51, 100, 1]))),
-            "instance web1 has the address",
+            "instance web1 already has the address",
         );
     }
 
@@ -243,7 +243,7 @@ mod tests {
         check(networked("null1", "lam", None), "there is no network lam; did you mean la");
         check(
             networked("null1", "lab", None),
-            "network lab is not connected to group default, which node node1",
+            "network lab is not connected to group default, which contains node node1",
         );
         check(
             networked("null1", "lan", outside),
@@ -251,23 +251,23 @@ mod tests {
         );
         check(
             networked("null1", "lan", ip(254)),
-            "no instance may have the address 198.51.100.254 of network lan: it is the gateway",
+            "an instance cannot use the address 198.51.100.254 of network lan: it is the gateway",
         );
         check(
             networked("null1", "lan", ip(255)),
             "address 198.51.100.255 of network lan: it is the broadcast address",
         );
         check(networked("null1", "lan", ip(2)), "address 198.51.100.2 of network lan: it is reserved");
-        check(networked("null1", "lan", ip(1)), "instance web1 has the address 198.51.100.1 already");
+        check(networked("null1", "lan", ip(1)), "instance web1 already has the address 198.51.100.1");
         check(
             unnamed("web1", ip(9)),
-            "instance web1 is in network lan: name it with the address (--network lan)",
+            "instance web1 is in network lan: specify the network with the address (--network lan)",
         );
         check(unnamed("web1", Some(IpChange::Pool)), "instance web1 is in network lan");
-        check(unnamed("null1", ip(9)), "the address 198.51.100.9 is one of network lan: name it with");
+        check(unnamed("null1", ip(9)), "the address 198.51.100.9 belongs to network lan: specify");
         check(
             unnamed("null1", Some(IpChange::Pool)),
-            "an address from the pool is one of a network: name it",
+            "an address from the pool requires a network: specify one",
         );
     }
 

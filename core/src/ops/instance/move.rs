@@ -35,13 +35,14 @@ fn check_left(before: &Instance) -> Result<(), Refusal> {
     let (name, node) = (&before.name, &before.primary);
     if before.up {
         return Err(Refusal(format!(
-            "node {node} is marked offline, and {name} is up there: gnt-instance shutdown marks it down first"
+            "node {node} is marked offline, and {name} is up there: first mark it down with \
+             gnt-instance shutdown"
         )));
     }
     if before.template.reach() == Reach::Primary {
         return Err(Refusal(format!(
-            "node {node} is marked offline, and has the disks of {name}: gnt-instance recreate-disks -n NODE makes them \
-             anew elsewhere, empty"
+            "node {node} is marked offline and holds the disks of {name}: gnt-instance recreate-disks -n NODE \
+             creates new, empty disks on another node"
         )));
     }
     Ok(())
@@ -83,7 +84,8 @@ impl Operation for InstanceMove {
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         if before.template.has_copies() {
             return Err(Refusal(format!(
-                "{} has the template {}: replace its secondary by {} (replace-disks -n) and migrate it or fail it over",
+                "the disks of {} are mirrored (template {}): make {} its secondary node (replace-disks -n), \
+                 then migrate it or fail it over",
                 self.instance,
                 before.template.as_str(),
                 self.node
@@ -95,7 +97,7 @@ impl Operation for InstanceMove {
             plan_parts::instance_reachable(given.cluster, &self.instance)?;
         }
         if self.node == before.primary {
-            return Err(Refusal(format!("{} is on node {} already", self.instance, self.node)));
+            return Err(Refusal(format!("{} is already on node {}", self.instance, self.node)));
         }
         lookup::node_for_instances(given.cluster, &self.node)?;
         allocation::node_for(given.cluster, &before, &self.node)?;
@@ -180,15 +182,25 @@ mod tests {
         let cluster = examples::cluster();
         check(&cluster, "web3", "node2", "there is no instance web3");
         check(&cluster, "web1", "node9", "there is no node node9");
-        check(&cluster, "web1", "node1", "web1 is on node node1 already");
-        check(&cluster, "mail1", "node1", "mail1 has the template mirror: replace its secondary by node1");
+        check(&cluster, "web1", "node1", "web1 is already on node node1");
+        check(
+            &cluster,
+            "mail1",
+            "node1",
+            "the disks of mail1 are mirrored (template mirror): make node1 its secondary node",
+        );
         check(&examples::drained("node2"), "web1", "node2", "node node2 is drained");
         check(&examples::offline("node2"), "web1", "node2", "node node2 is marked offline");
         check(&examples::hooks_only("node2"), "web1", "node2", "node node2 runs hooks only");
         let mut left = examples::offline("node1");
-        check(&left, "web1", "node2", "and web1 is up there: gnt-instance shutdown marks it down");
+        check(&left, "web1", "node2", "and web1 is up there: first mark it down with gnt-instance shutdown");
         left.instances.get_mut(&examples::instance_name("web1")).unwrap().up = false;
-        check(&left, "web1", "node2", "and has the disks of web1: gnt-instance recreate-disks -n NODE makes");
+        check(
+            &left,
+            "web1",
+            "node2",
+            "and holds the disks of web1: gnt-instance recreate-disks -n NODE creates",
+        );
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl Operation for InstanceReboot {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         if !instance.up {
-            return Err(Refusal(format!("instance {} is down: start it", self.instance)));
+            return Err(Refusal(format!("instance {} is down: start it instead", self.instance)));
         }
         Ok(instance.clone())
     }
@@ -159,7 +159,7 @@ mod tests {
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         check(&examples::cluster(), "web3", "there is no instance web3");
-        check(&examples::cluster(), "db1", "instance db1 is down: start it");
+        check(&examples::cluster(), "db1", "instance db1 is down: start it instead");
         check(&examples::offline("node2"), "mail1", "node node2 is marked offline");
     }
 }

@@ -55,7 +55,7 @@ impl Operation for InstanceRename {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         plan_parts::refuse_up(instance)?;
         if given.cluster.instances.contains_key(&self.new_name) {
-            return Err(Refusal(format!("there is an instance {} already", self.new_name)));
+            return Err(Refusal(format!("instance {} already exists", self.new_name)));
         }
         Ok(Instance { name: self.new_name.clone(), ..instance.clone() })
     }
@@ -108,7 +108,7 @@ mod tests {
         };
         check("web3", "web4", "there is no instance web3");
         check("web1", "web2", "instance web1 is up: shut it down first");
-        check("db1", "web1", "there is an instance web1 already");
-        check("db1", "db1", "there is an instance db1 already");
+        check("db1", "web1", "instance web1 already exists");
+        check("db1", "db1", "instance db1 already exists");
     }
 }

@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn an_instance_of_an_offline_node_is_marked_down_once_its_guest_is_known_to_be_gone() {
         let cluster = examples::fenced("mail1");
-        let ask = "ask whether copies are still served to node2";
+        let ask = "check that replicas are still served to node2";
         for (fenced, steps) in [(false, &["fence node2", ask][..]), (true, &[ask])] {
             let instance = examples::instance_name("mail1");
             let op = InstanceShutdown { instance, timeout_s: None, fenced };
@@ -185,6 +185,6 @@ mod tests {
         check(&examples::cluster(), "web3", None, "there is no instance web3");
         check(&examples::cluster(), "web1", Some(86_401), "must be at most 86400 seconds, not 86401");
         let unfenced = Cluster { fence_command: None, ..examples::fenced("mail1") };
-        check(&unfenced, "mail1", None, "node node2 is marked offline, and its guests may still run");
+        check(&unfenced, "mail1", None, "node node2 is marked offline, and its guests may still be running");
     }
 }

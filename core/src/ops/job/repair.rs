@@ -120,7 +120,7 @@ impl Operation for JobRepair {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<(Vec<Call>, Vec<Call>), Refusal> {
-        let nothing = || Refusal(format!("job {} has left nothing undone", self.job));
+        let nothing = || Refusal(format!("job {} has nothing to repair", self.job));
         let repair =
             given.context.repair.as_ref().filter(|repair| repair.gave_up || !repair.calls.is_empty());
         let calls = repair.ok_or_else(nothing)?.calls.iter().cloned();
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_job_that_left_nothing_undone_is_refused() {
         let cluster = examples::cluster();
-        let text = "job 1 has left nothing undone";
+        let text = "job 1 has nothing to repair";
         examples::refused(&JobRepair { job: 1 }, &cluster, &examples::context(), &cluster.master, text);
     }
 }

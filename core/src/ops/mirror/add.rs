@@ -38,14 +38,14 @@ fn check_node(op: &MirrorAdd, cluster: &Cluster, instance: &Instance) -> Result<
     lookup::node_for_instances(cluster, &op.node)?;
     if op.node == instance.primary {
         return Err(Refusal(format!(
-            "node {} is the primary of {}: a copy goes elsewhere",
+            "node {} is the primary of {}: a replica must be on another node",
             op.node, op.instance
         )));
     }
     allocation::node_for(cluster, instance, &op.node)?;
     match plan_parts::secondary(instance) {
         Some(other) if other != op.node => Err(Refusal(format!(
-            "{} has the secondary {other} already: an instance has one at most",
+            "{} already has the secondary node {other}, and an instance can have only one",
             op.instance
         ))),
         Some(_) | None => Ok(()),
@@ -92,13 +92,13 @@ impl Operation for MirrorAdd {
         if before.template.reach() == Reach::AnyNode {
             let template = before.template.as_str();
             return Err(Refusal(format!(
-                "{} has the template {template}: all nodes see its disks, so it needs no copies",
+                "the disks of {} are on shared storage (template {template}), so it needs no replicas",
                 self.instance
             )));
         }
         if disk.mirrors.len() >= plan_parts::COPIES_MAX {
             return Err(Refusal(format!(
-                "disk {} of {} has {} copies, the most there may be: remove one first",
+                "disk {} of {} already has the maximum of {} replicas: remove one first",
                 self.disk.as_str(),
                 self.instance,
                 disk.mirrors.len()
@@ -157,12 +157,18 @@ mod tests {
         check(&cluster, "null1", DiskName::Sda, "node3", "null1 has no disk sda");
         check(&cluster, "db1", DiskName::Sdb, "node3", "db1 has no disk sdb");
         check(&cluster, "web1", DiskName::Sda, "node1", "node node1 is the primary of web1");
-        check(&cluster, "mail1", DiskName::Sda, "node1", "mail1 has the secondary node3 already");
-        let text = "web1 has the template sharedfile: all nodes see its disks";
+        check(&cluster, "mail1", DiskName::Sda, "node1", "mail1 already has the secondary node node3");
+        let text = "the disks of web1 are on shared storage (template sharedfile)";
         check(&examples::shared(true), "web1", DiskName::Sda, "node2", text);
         check(&cluster, "web1", DiskName::Sda, "node9", "there is no node node9");
         check(&examples::offline("node3"), "web1", DiskName::Sda, "node3", "node node3 is marked offline");
-        check(&examples::second_copy("mail1"), "mail1", DiskName::Sda, "node3", "has 2 copies");
+        check(
+            &examples::second_copy("mail1"),
+            "mail1",
+            DiskName::Sda,
+            "node3",
+            "already has the maximum of 2 replicas",
+        );
     }
 
     #[test]

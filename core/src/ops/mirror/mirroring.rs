@@ -143,7 +143,7 @@ pub(crate) fn plan_rely(
 }
 
 fn copy_check(instance: &Instance, on: &[Replica], witness: ReplicaSource, advice: &str) -> ReplicaCheck {
-    let words = |copy: &Replica| format!("the copy of {} on {}", copy.name.as_str(), copy.mirror.node);
+    let words = |copy: &Replica| format!("the replica of {} on {}", copy.name.as_str(), copy.mirror.node);
     ReplicaCheck {
         instance: instance.name.clone(),
         copies: on.iter().map(|copy| (copy.mirror.uuid, words(copy))).collect(),

@@ -73,7 +73,7 @@ impl Operation for MirrorRemove {
                 format!("it has {}", known.join(", "))
             };
             return Err(Refusal(format!(
-                "disk {name} of {} has no copy with the id {}: {known}",
+                "disk {name} of {} has no replica with ID {}: {known}",
                 self.instance, self.disk_id
             )));
         };
@@ -132,7 +132,7 @@ mod tests {
         };
         check("mail2", DiskName::Sda, 1, "there is no instance mail2");
         check("db1", DiskName::Sdb, 1, "db1 has no disk sdb");
-        check("mail1", DiskName::Sda, 2, "disk sda of mail1 has no copy with the id 2: it has 1 on node3");
-        check("web1", DiskName::Sda, 1, "disk sda of web1 has no copy with the id 1: it has none");
+        check("mail1", DiskName::Sda, 2, "disk sda of mail1 has no replica with ID 2: it has 1 on node3");
+        check("web1", DiskName::Sda, 1, "disk sda of web1 has no replica with ID 1: it has none");
     }
 }

@@ -49,11 +49,11 @@ impl ReplicaCheck {
                 Some(MirrorStatus::Broken | MirrorStatus::Syncing) | None
                     if self.witness == ReplicaSource::Server =>
                 {
-                    "may miss writes: what serves it to the old primary has ended"
+                    "may be out of sync: it is no longer served to the old primary"
                 }
-                Some(MirrorStatus::Broken) => "misses writes: its mirror broke off",
-                Some(MirrorStatus::Syncing) => "is being written over",
-                None if self.known => "has no mirror that its node knows of",
+                Some(MirrorStatus::Broken) => "is out of sync: its mirror failed",
+                Some(MirrorStatus::Syncing) => "is still being synchronized",
+                None if self.known => "has no mirror known to the primary node",
                 None => return None,
             };
             Some((*copy, format!("{name} {what}")))
@@ -93,9 +93,9 @@ mod tests {
         use MirrorStatus::{Broken, Ready, Syncing};
         assert_eq!(refused(true, &[(one, Ready), (two, Ready)]), None);
         assert_eq!(refused(false, &[(one, Ready)]), None);
-        let missing = "two has no mirror that its node knows of (wait)".to_owned();
+        let missing = "two has no mirror known to the primary node (wait)".to_owned();
         assert_eq!(refused(true, &[(one, Ready)]), Some((missing, vec![(two, Broken)])));
-        let both = "one is being written over; two misses writes: its mirror broke off (wait)".to_owned();
+        let both = "one is still being synchronized; two is out of sync: its mirror failed (wait)".to_owned();
         let states = vec![(one, Syncing), (two, Broken)];
         assert_eq!(refused(false, &states), Some((both, states)));
     }

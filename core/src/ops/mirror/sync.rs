@@ -51,16 +51,18 @@ impl Operation for MirrorsSync {
         let (name, hypervisor) = (&instance.name, given.cluster.hypervisor.kind.as_str());
         if !instance.template.has_copies() {
             let template = instance.template.as_str();
-            return Err(Refusal(format!("{name} has the template {template}, and so no copies")));
+            return Err(Refusal(format!(
+                "the disks of {name} are not mirrored (template {template}), so it has no replicas"
+            )));
         }
         if !given.cluster.copies_follow(instance) {
             return Err(Refusal(format!(
-                "the hypervisor {hypervisor} writes nothing to the disks of {name}, so its copies stay as they are"
+                "the hypervisor {hypervisor} writes nothing to the disks of {name}, so its replicas need no sync"
             )));
         }
         if !instance.up {
             return Err(Refusal(format!(
-                "{name} is shut down; its copies are brought in sync when it starts"
+                "{name} is shut down; its replicas are synchronized when it starts"
             )));
         }
         if let Some(node) = plan_parts::secondary(instance) {
@@ -113,8 +115,8 @@ mod tests {
         };
         let mut cluster = examples::in_sync("mail1");
         check(&cluster, "mail2", "there is no instance mail2");
-        check(&cluster, "web1", "web1 has the template file, and so no copies");
-        check(&cluster, "db1", "db1 is shut down; its copies are brought in sync when it starts");
+        check(&cluster, "web1", "the disks of web1 are not mirrored (template file), so it has no replicas");
+        check(&cluster, "db1", "db1 is shut down; its replicas are synchronized when it starts");
         cluster.hypervisor.kind = HypervisorKind::Fake;
         check(&cluster, "mail1", "the hypervisor fake writes nothing to the disks of mail1");
     }

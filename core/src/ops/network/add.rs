@@ -41,16 +41,16 @@ pub(crate) fn check_itself(network: &Network) -> Result<(), Refusal> {
     let host = |ip: Ipv4Addr| subnet.contains(ip) && ip != subnet.first() && ip != subnet.last();
     if let Some(gateway) = network.gateway.filter(|gateway| !host(*gateway)) {
         return Err(Refusal(format!(
-            "the gateway {gateway} is not the address of a host in network {name} ({subnet})"
+            "the gateway {gateway} is not a host address in network {name} ({subnet})"
         )));
     }
     match (network.gateway6, network.subnet6) {
         (Some(gateway), None) => {
-            return Err(Refusal(format!("network {name} has no IPv6 addresses for the gateway {gateway}")));
+            return Err(Refusal(format!("network {name} has no IPv6 subnet for the gateway {gateway}")));
         }
         (Some(gateway), Some(range)) if !range.contains(gateway) || range.first() == gateway => {
             return Err(Refusal(format!(
-                "the gateway {gateway} is not the address of a host in network {name} ({range})"
+                "the gateway {gateway} is not a host address in network {name} ({range})"
             )));
         }
         (Some(_), Some(_)) | (None, _) => {}
@@ -72,18 +72,12 @@ pub(crate) fn check_others(cluster: &Cluster, network: &Network) -> Result<(), R
     for other in cluster.networks.values().filter(|other| other.uuid != network.uuid) {
         if other.subnet.overlaps(network.subnet) {
             let (ours, theirs) = (network.subnet, other.subnet);
-            return Err(Refusal(format!(
-                "{ours} and {theirs} of network {} have addresses in common",
-                other.name
-            )));
+            return Err(Refusal(format!("{ours} and {theirs} of network {} overlap", other.name)));
         }
         if let (Some(ours), Some(theirs)) = (network.subnet6, other.subnet6)
             && ours.overlaps(theirs)
         {
-            return Err(Refusal(format!(
-                "{ours} and {theirs} of network {} have addresses in common",
-                other.name
-            )));
+            return Err(Refusal(format!("{ours} and {theirs} of network {} overlap", other.name)));
         }
     }
     Ok(())
@@ -94,7 +88,7 @@ pub(crate) fn check_gateways(cluster: &Cluster, network: &Network) -> Result<(),
     let gateways = [network.gateway.map(IpAddr::from), network.gateway6.map(IpAddr::from)];
     match gateways.into_iter().flatten().find_map(|ip| Some((ip, cluster.instances.with_ip(ip)?))) {
         Some((ip, Instance { name, .. })) => {
-            Err(Refusal(format!("instance {name} has the address {ip} already: it can't be the gateway's")))
+            Err(Refusal(format!("instance {name} already has the address {ip}, so it cannot be the gateway")))
         }
         None => Ok(()),
     }
@@ -176,25 +170,25 @@ mod tests {
             change(&mut op);
             examples::refused(&op, &cluster, &context, &cluster.master, text);
         };
-        check(&|op| op.name = examples::network_name("lan"), "there is a network lan already");
+        check(&|op| op.name = examples::network_name("lan"), "network lan already exists");
         check(
             &|op| op.subnet = examples::subnet("198.51.0.0/16"),
-            "the gateway 203.0.113.129 is not the address of a host in network dmz (198.51.0.0/16)",
+            "the gateway 203.0.113.129 is not a host address in network dmz (198.51.0.0/16)",
         );
         check(
             &|op| {
                 op.subnet = examples::subnet("198.51.0.0/16");
                 (op.gateway, op.reserved) = (None, Vec::new());
             },
-            "198.51.0.0/16 and 198.51.100.0/24 of network lan have addresses in common",
+            "198.51.0.0/16 and 198.51.100.0/24 of network lan overlap",
         );
         check(
             &|op| op.gateway = Some([203, 0, 113, 255].into()),
-            "the gateway 203.0.113.255 is not the address",
+            "the gateway 203.0.113.255 is not a host address",
         );
         check(
             &|op| op.gateway = Some([203, 0, 113, 128].into()),
-            "the gateway 203.0.113.128 is not the address",
+            "the gateway 203.0.113.128 is not a host address",
         );
         check(&|op| op.gateway6 = Some("2001:db8:3::1".parse().unwrap()), "the gateway 2001:db8:3::1 is no");
         let taken = |op: &mut NetworkAdd| op.gateway = Some([203, 0, 113, 140].into());
@@ -203,9 +197,9 @@ mod tests {
         let null = Instance { ip: Some([203, 0, 113, 140].into()), ..null };
         cluster.instances.insert(null.name.clone(), null);
         taken(&mut op);
-        let why = "instance null1 has the address 203.0.113.140 already: it can't be the gateway's";
+        let why = "instance null1 already has the address 203.0.113.140, so it cannot be the gateway";
         examples::refused(&op, &cluster, &context, &cluster.master, why);
-        check(&|op| op.subnet6 = None, "network dmz has no IPv6 addresses for the gateway 2001:db8:2::1");
+        check(&|op| op.subnet6 = None, "network dmz has no IPv6 subnet for the gateway 2001:db8:2::1");
         check(&|op| op.reserved.push([192, 0, 2, 1].into()), "the reserved address 192.0.2.1 is not in");
     }
 }

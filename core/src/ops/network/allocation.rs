@@ -21,7 +21,7 @@ pub(crate) fn network<'a>(cluster: &'a Cluster, name: &NetworkName) -> Result<&'
 /// Refuses a name that a network has.
 pub(crate) fn name_free(cluster: &Cluster, name: &NetworkName) -> Result<(), Refusal> {
     match cluster.network_named(name) {
-        Some(_) => Err(Refusal(format!("there is a network {name} already"))),
+        Some(_) => Err(Refusal(format!("network {name} already exists"))),
         None => Ok(()),
     }
 }
@@ -71,7 +71,8 @@ pub(crate) fn reaches(cluster: &Cluster, network: &Network, node: &NodeName) -> 
     }
     let group = group.map(|group| group.name.to_string()).unwrap_or_default();
     Err(Refusal(format!(
-        "network {} is not connected to group {group}, which node {node} is in: gnt-network connect {} {group}",
+        "network {} is not connected to group {group}, which contains node {node}; \
+         to connect it: gnt-network connect {} {group}",
         network.name, network.name
     )))
 }
@@ -95,7 +96,7 @@ pub(crate) fn address(
     match (wanted, network) {
         (NicRequest::None, _) => Ok(None),
         (NicRequest::Pool, None) => {
-            Err(Refusal("an address from the pool is one of a network: name it (--network)".to_owned()))
+            Err(Refusal("an address from the pool requires a network: specify one (--network)".to_owned()))
         }
         (NicRequest::Pool, Some(network)) => match cluster.free_addresses(network).next() {
             Some(ip) => Ok(Some(ip.into())),
@@ -112,7 +113,7 @@ pub(crate) fn address(
             addresses::instance_address_free(cluster, ip, own)?;
             match cluster.networks.values().find(|network| network.contains(ip)) {
                 Some(network) => Err(Refusal(format!(
-                    "the address {ip} is one of network {}: name it with the address (--network {})",
+                    "the address {ip} belongs to network {}: specify the network with the address (--network {})",
                     network.name, network.name
                 ))),
                 None => Ok(Some(ip)),
@@ -127,13 +128,13 @@ pub(crate) fn fits(network: &Network, ip: IpAddr) -> Result<(), Refusal> {
         let range = match (ip, network.subnet6) {
             (IpAddr::V4(_), _) => network.subnet.to_string(),
             (IpAddr::V6(_), Some(range)) => range.to_string(),
-            (IpAddr::V6(_), None) => "it has no IPv6 addresses".to_owned(),
+            (IpAddr::V6(_), None) => "it has no IPv6 subnet".to_owned(),
         };
         return Err(Refusal(format!("the address {ip} is not in network {} ({range})", network.name)));
     }
     match network.withheld(ip) {
         Some(why) => Err(Refusal(format!(
-            "no instance may have the address {ip} of network {}: it is {why}",
+            "an instance cannot use the address {ip} of network {}: it is {why}",
             network.name
         ))),
         None => Ok(()),
@@ -158,5 +159,5 @@ pub(crate) fn mac(
         let [_, a, b, c] = ((first + step) & 0xff_ffff).to_be_bytes();
         format!("{prefix}{a:02x}:{b:02x}:{c:02x}")
     });
-    all.find(is_free).ok_or_else(|| Refusal(format!("all MAC addresses that begin with {prefix} are taken")))
+    all.find(is_free).ok_or_else(|| Refusal(format!("all MAC addresses with the prefix {prefix} are in use")))
 }

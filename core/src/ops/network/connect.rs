@@ -82,12 +82,12 @@ impl Operation for NetworkConnect {
         let group = lookup::group(given.cluster, &self.group)?;
         if network.groups.contains_key(&group.uuid) {
             return Err(Refusal(format!(
-                "network {} is connected to group {} already",
+                "network {} is already connected to group {}",
                 self.network, self.group
             )));
         }
         if !hypervisor::is_interface(&self.link) {
-            return Err(Refusal(format!("the link {:?} is not the name of an interface", self.link)));
+            return Err(Refusal(format!("the link {:?} is not a valid interface name", self.link)));
         }
         Ok(Checked { network: network.clone(), group: group.clone() })
     }
@@ -126,10 +126,10 @@ mod tests {
             let op = NetworkConnect { network, group, link: link.to_owned(), ..op };
             examples::refused(&op, &cluster, &context, &cluster.master, text);
         };
-        check("lan", "rack2", "br0", "network lan is connected to group rack2 already");
+        check("lan", "rack2", "br0", "network lan is already connected to group rack2");
         check("lam", "rack2", "br0", "there is no network lam; did you mean la");
         check("lab", "rack3", "br0", "there is no group rack3; did you mean rack2?");
-        check("lab", "rack2", "br 0", "the link \"br 0\" is not the name of an interface");
-        check("lab", "rack2", "", "the link \"\" is not the name of an interface");
+        check("lab", "rack2", "br 0", "the link \"br 0\" is not a valid interface name");
+        check("lab", "rack2", "", "the link \"\" is not a valid interface name");
     }
 }

@@ -73,7 +73,7 @@ impl NetworkModify {
     fn check_reserved(&self, before: &Network) -> Result<(), Refusal> {
         let name = &before.name;
         if let Some(ip) = self.reserve.iter().find(|ip| before.reserved.contains(ip)) {
-            return Err(Refusal(format!("the address {ip} is reserved in network {name} already")));
+            return Err(Refusal(format!("the address {ip} is already reserved in network {name}")));
         }
         if let Some(ip) = self.release.iter().find(|ip| !before.reserved.contains(ip)) {
             return Err(Refusal(format!("the address {ip} is not reserved in network {name}")));
@@ -118,7 +118,7 @@ impl Operation for NetworkModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = allocation::network(given.cluster, &self.name)?.clone();
         if self.is_nothing() {
-            let words = "give a gateway, IPv6 addresses, a MAC prefix or reserved addresses";
+            let words = "specify a gateway, an IPv6 subnet, a MAC prefix or reserved addresses";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
         self.check_reserved(&before)?;
@@ -194,13 +194,13 @@ mod tests {
         let ip = |last: u8| Ipv4Addr::from([198, 51, 100, last]);
         check(&|_| (), "nothing to change");
         check(&|op| op.name = examples::network_name("lann"), "there is no network lann; did you mean lan?");
-        check(&|op| op.reserve = vec![ip(2)], "the address 198.51.100.2 is reserved in network lan already");
+        check(&|op| op.reserve = vec![ip(2)], "the address 198.51.100.2 is already reserved in network lan");
         check(&|op| op.release = vec![ip(3)], "the address 198.51.100.3 is not reserved in network lan");
         check(&|op| op.reserve = vec![ip(1)], "instance web1 has the address 198.51.100.1");
         check(&|op| op.gateway = Some(Change::Set(ip(1))), "instance web1 has the address 198.51.100.1");
         check(
             &|op| op.gateway = Some(Change::Set([192, 0, 2, 1].into())),
-            "the gateway 192.0.2.1 is not the address",
+            "the gateway 192.0.2.1 is not a host address",
         );
     }
 

@@ -48,7 +48,7 @@ impl Operation for NetworkRename {
     fn check(&self, given: CheckInput<'_>) -> Result<Network, Refusal> {
         let network = allocation::network(given.cluster, &self.name)?;
         if self.name == self.new_name {
-            return Err(Refusal(format!("network {} has this name already", self.name)));
+            return Err(Refusal(format!("network {} already has this name", self.name)));
         }
         allocation::name_free(given.cluster, &self.new_name)?;
         Ok(network.clone())
@@ -82,8 +82,8 @@ mod tests {
             let op = NetworkRename { name, new_name };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
-        check("lan", "lan", "network lan has this name already");
-        check("lan", "lab", "there is a network lab already");
+        check("lan", "lan", "network lan already has this name");
+        check("lan", "lab", "network lab already exists");
         check("lann", "dmz", "there is no network lann; did you mean lan?");
     }
 }

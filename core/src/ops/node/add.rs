@@ -38,14 +38,14 @@ impl NodeAdd {
         let known = given.cluster.nodes.get(&self.name);
         match (known, self.readd) {
             (Some(_), false) => Err(Refusal(format!(
-                "node {} is in the cluster already (--readd gives it a new certificate)",
+                "node {} is already in the cluster (--readd gives it a new certificate)",
                 self.name
             ))),
             (None, true) => {
                 Err(Refusal(format!("node {} is not in the cluster: add it without --readd", self.name)))
             }
             (Some(node), true) if node.name == given.cluster.master || node.name == *given.local => {
-                Err(Refusal(format!("node {} is the master, which can't be added again", self.name)))
+                Err(Refusal(format!("node {} is the master and cannot be re-added", self.name)))
             }
             (Some(node), true) => Ok(node.uuid),
             (None, false) => Ok(plan_parts::fresh_uuid(given, plan_parts::OBJECT)),
@@ -57,7 +57,7 @@ impl NodeAdd {
         let (name, known) = (&self.name, cluster.nodes.get(&self.name));
         match (known, &self.group) {
             (Some(_), Some(group)) => Err(Refusal(format!(
-                "node {name} keeps its group when it is added again: gnt-group assign-nodes {group} {name} moves it"
+                "node {name} keeps its group when it is re-added: gnt-group assign-nodes {group} {name} moves it"
             ))),
             (Some(node), None) => Ok(node.group),
             (None, Some(group)) => Ok(lookup::group(cluster, group)?.uuid),
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn refusals() {
-        check("node2", false, None, true, "node node2 is in the cluster already");
+        check("node2", false, None, true, "node node2 is already in the cluster");
         check("node4", true, None, true, "node node4 is not in the cluster");
         check("node1", true, None, true, "node node1 is the master");
         check(
@@ -278,15 +278,15 @@ mod tests {
             false,
             "no host is pending under the name node4: run `muster-noded join` there",
         );
-        check("node4", false, Some([192, 0, 2, 2]), true, "node node2 has the address 192.0.2.2 already");
+        check("node4", false, Some([192, 0, 2, 2]), true, "node node2 already has the address 192.0.2.2");
         check(
             "node4",
             false,
             Some([198, 51, 100, 1]),
             true,
-            "instance web1 has the address 198.51.100.1 already",
+            "instance web1 already has the address 198.51.100.1",
         );
-        check("node4", false, Some([0, 0, 0, 0]), true, "0.0.0.0 is not the address of a host");
+        check("node4", false, Some([0, 0, 0, 0]), true, "0.0.0.0 is not a host address");
     }
 
     #[test]
@@ -301,7 +301,7 @@ mod tests {
         let unknown = Some(examples::group_name("spart"));
         check(NodeAdd { group: unknown, ..op.clone() }, "there is no group spart; did you mean spare?");
         let again = NodeAdd { name: examples::node_name("node3"), readd: true, ..op.clone() };
-        check(again, "keeps its group when it is added again: gnt-group assign-nodes spare node3 moves it");
+        check(again, "keeps its group when it is re-added: gnt-group assign-nodes spare node3 moves it");
         let prepared = examples::prepared(&op, &cluster, &context, &cluster.master);
         let [Edit::NodePut { node }] = &prepared.plan.edits[..] else { panic!("{:?}", prepared.plan.edits) };
         assert_eq!(cluster.groups[&node.group].name.as_str(), "spare");

@@ -65,9 +65,9 @@ impl NodeEvacuate {
         primary: &NodeName,
     ) -> Result<NodeName, Refusal> {
         match &self.new_secondary {
-            Some(node) if node == primary => {
-                Err(Refusal(format!("node {node} is its primary, or will be: its copies go elsewhere")))
-            }
+            Some(node) if node == primary => Err(Refusal(format!(
+                "node {node} is or will be the primary node: the replicas must be on another node"
+            ))),
             Some(node) => Ok(node.clone()),
             None => load.place(cluster, instance, &self.name, primary),
         }
@@ -110,11 +110,12 @@ impl Operation for NodeEvacuate {
         if let Some(node) = &self.new_secondary {
             if self.which == EvacuationScope::Primaries {
                 return Err(Refusal(
-                    "primaries go to their secondaries: no other node can be named".to_owned(),
+                    "primary instances move to their secondary nodes: a new secondary cannot be specified"
+                        .to_owned(),
                 ));
             }
             if *node == self.name {
-                return Err(Refusal(format!("node {node} is the one that is evacuated")));
+                return Err(Refusal(format!("node {node} is the node being evacuated")));
             }
             lookup::node_for_instances(cluster, node)?;
         }
@@ -198,15 +199,19 @@ mod tests {
             (EvacuationScope::All, EvacuationScope::Primaries, EvacuationScope::Secondaries);
         check(&cluster, evacuate("node9", all, None), "there is no node node9");
         check(&cluster, evacuate("node3", all, Some("node9")), "there is no node node9");
-        check(&cluster, evacuate("node3", all, Some("node3")), "node node3 is the one that is evacuated");
-        check(&cluster, evacuate("node2", primaries, Some("node1")), "primaries go to their secondaries");
-        check(&cluster, evacuate("node1", primaries, None), "web1: it has the template file");
-        check(&cluster, evacuate("node2", all, None), "mail1: the copy of sda on node3 is stale");
-        let taken = "db1: node node1 is its primary, or will be";
+        check(&cluster, evacuate("node3", all, Some("node3")), "node node3 is the node being evacuated");
+        check(
+            &cluster,
+            evacuate("node2", primaries, Some("node1")),
+            "primary instances move to their secondary nodes",
+        );
+        check(&cluster, evacuate("node1", primaries, None), "web1: disks are not mirrored (template file)");
+        check(&cluster, evacuate("node2", all, None), "mail1: the replica of sda on node3 is stale");
+        let taken = "db1: node node1 is or will be the primary node";
         check(&cluster, evacuate("node3", secondaries, Some("node1")), taken);
         let drained = examples::drained("node1");
         check(&drained, evacuate("node3", secondaries, Some("node1")), "node node1 is drained");
-        let nowhere = "mail1: no other node of the group of node2 may get its copies";
+        let nowhere = "mail1: no other node in the group of node2 can take the replicas";
         check(&drained, evacuate("node3", secondaries, None), nowhere);
         let unfenced = Cluster { fence_command: None, ..examples::fenced("mail1") };
         check(&unfenced, evacuate("node2", primaries, None), "mail1: node node2 is marked offline");
@@ -218,7 +223,7 @@ mod tests {
         let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
         assert!(!plan.follow_ups.is_empty());
         let stays =
-            |name: &str| plan.warnings.iter().any(|it| it.starts_with(&format!("stays on node1: {name}:")));
+            |name: &str| plan.warnings.iter().any(|it| it.starts_with(&format!("left on node1: {name}:")));
         assert!(stays("web1") && !stays("null1"), "{:?}", plan.warnings);
         let strict = NodeEvacuate { ignore_unmovable: false, ..op.clone() };
         let hint = " (--ignore-unmovable moves the others)";
@@ -227,6 +232,26 @@ mod tests {
         let web = examples::instance_name("web1");
         cluster.instances = [(web.clone(), cluster.instances[&web].clone())].into_iter().collect();
         examples::refused(&op, &cluster, &context, &cluster.master, "not all instances can leave node1: ");
+    }
+
+    #[test]
+    fn refusals_are_grouped_by_cause() {
+        let mut cluster = examples::cluster();
+        let web = cluster.instances[&examples::instance_name("web1")].clone();
+        let copy = |name: &str, uuid: u128| Instance {
+            name: examples::instance_name(name),
+            uuid: uuid::Uuid::from_u128(uuid),
+            ..web.clone()
+        };
+        let no_secondary =
+            Instance { template: crate::disk_template::DiskTemplate::Mirror, ..copy("web3", 903) };
+        let instances = [copy("web1", 901), copy("web2", 902), no_secondary];
+        cluster.instances = instances.into_iter().map(|instance| (instance.name.clone(), instance)).collect();
+        let op = evacuate("node1", EvacuationScope::Primaries, None);
+        let text = "not all instances can leave node1:\n  \
+                    web1, web2: disks are not mirrored (template file): use gnt-instance move -n NODE\n  \
+                    web3: web3 has no secondary node";
+        examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
     }
 
     #[test]

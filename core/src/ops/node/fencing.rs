@@ -39,8 +39,8 @@ pub(crate) fn check_old_primary(
     match &cluster.fence_command {
         Some(command) => Ok(OldPrimary::Fence { address: node.primary_ip, command: command.clone() }),
         None => Err(Refusal(format!(
-            "node {} is marked offline, and its guests may still run: name a fence command (gnt-cluster modify \
-             --fence-command), or make sure that it is off and say --fenced",
+            "node {} is marked offline, and its guests may still be running: set a fence command (gnt-cluster modify \
+             --fence-command), or make sure that the node is powered off and pass --fenced",
             instance.primary
         ))),
     }
@@ -60,8 +60,8 @@ pub fn steps_for_guests(node: &str, there: &[&str], has_fence_command: bool) -> 
     let fenced = if has_fence_command { "" } else { "--fenced " };
     (!there.is_empty()).then(|| {
         format!(
-            "it is the primary node of {}{more}. If its host is down for long, make sure that it stays off, and start them elsewhere: \
-             gnt-node modify --offline yes {node}; gnt-node evacuate -p {fenced}{node}",
+            "it is the primary node of {}{more}. If its host will be down for long, make sure that it stays off, \
+             and start its instances elsewhere: gnt-node modify --offline yes {node}; gnt-node evacuate -p {fenced}{node}",
             named.join(", ")
         )
     })

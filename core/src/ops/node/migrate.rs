@@ -103,9 +103,9 @@ mod tests {
         check(&cluster, "node9", "there is no node node9");
         check(&examples::offline("node2"), "node2", "node node2 is marked offline");
         // All that can't leave are named.
-        let text = "not all instances can leave node1: web1: it has the template file: gnt-instance move -n NODE moves it";
+        let text = "not all instances can leave node1: web1: disks are not mirrored (template file): use gnt-instance move -n NODE";
         check(&cluster, "node1", text);
-        check(&cluster, "node2", "mail1: the copy of sda on node3 is stale");
+        check(&cluster, "node2", "mail1: the replica of sda on node3 is stale");
     }
 
     #[test]

@@ -36,11 +36,13 @@ fn check_marks(op: &NodeModify, given: CheckInput<'_>, node: &Node) -> Result<(b
     let name = &node.name;
     let is_master = *name == given.cluster.master || name == given.local;
     if is_master && (op.offline == Some(true) || op.drained == Some(true)) {
-        return Err(Refusal(format!("node {name} is the master: it can be neither offline nor drained")));
+        return Err(Refusal(format!("node {name} is the master and cannot be offline or drained")));
     }
     let offline = op.offline.unwrap_or(node.offline);
     if offline && op.drained == Some(true) {
-        return Err(Refusal(format!("node {name} would be both offline and drained: offline is enough")));
+        return Err(Refusal(format!(
+            "node {name} cannot be both offline and drained: marking it offline is sufficient"
+        )));
     }
     // Offline says all that drained says.
     let drained = !offline && op.drained.unwrap_or(node.drained);
@@ -54,7 +56,7 @@ fn check_candidate(before: &Node, after: &Node) -> Result<(), Refusal> {
         return Ok(());
     }
     if !before.master_candidate {
-        return Err(Refusal(format!("node {name} is marked offline: it can't become a master candidate")));
+        return Err(Refusal(format!("node {name} is marked offline and cannot become a master candidate")));
     }
     if before.primary_ip != after.primary_ip {
         return Err(Refusal(format!(
@@ -108,11 +110,14 @@ impl Operation for NodeModify {
         let marks = [offline, drained, master_candidate];
         if marks.iter().all(|mark| mark.is_none()) && primary_ip.is_none() && secondary_ip.is_none() {
             return Err(Refusal(
-                "nothing to change: give offline, drained, master candidate or an address".to_owned(),
+                "nothing to change: specify offline, drained, master candidate or an address".to_owned(),
             ));
         }
         if self.name == given.cluster.master && *master_candidate == Some(false) {
-            return Err(Refusal(format!("node {} is the master, and so a master candidate", self.name)));
+            return Err(Refusal(format!(
+                "node {} is the master and must remain a master candidate",
+                self.name
+            )));
         }
         let (offline, drained) = check_marks(self, given, node)?;
         for ip in [primary_ip, secondary_ip].into_iter().flatten() {
@@ -204,18 +209,30 @@ mod tests {
         let cluster = examples::cluster();
         let taken = Some(IpAddr::from([192, 0, 2, 3]));
         check(&cluster, modify("node2"), "nothing to change");
-        check(&cluster, NodeModify { offline: Some(true), ..modify("node1") }, "neither offline nor drained");
-        check(&cluster, NodeModify { drained: Some(true), ..modify("node1") }, "neither offline nor drained");
+        check(
+            &cluster,
+            NodeModify { offline: Some(true), ..modify("node1") },
+            "cannot be offline or drained",
+        );
+        check(
+            &cluster,
+            NodeModify { drained: Some(true), ..modify("node1") },
+            "cannot be offline or drained",
+        );
         check(&cluster, NodeModify { drained: Some(true), ..modify("nodes") }, "there is no node nodes");
-        check(&cluster, NodeModify { secondary_ip: taken, ..modify("node2") }, "node node3 has the address");
+        check(
+            &cluster,
+            NodeModify { secondary_ip: taken, ..modify("node2") },
+            "node node3 already has the address",
+        );
         let both = NodeModify { offline: Some(true), drained: Some(true), ..modify("node2") };
         check(&cluster, both, "both offline and drained");
         let drained = NodeModify { drained: Some(true), ..modify("node2") };
         check(&examples::offline("node2"), drained, "both offline and drained");
         let candidate = NodeModify { master_candidate: Some(true), ..modify("node2") };
-        check(&examples::offline("node2"), candidate.clone(), "offline: it can't become a master candidate");
+        check(&examples::offline("node2"), candidate.clone(), "offline and cannot become a master candidate");
         let both = NodeModify { offline: Some(true), ..candidate };
-        check(&cluster, both, "offline: it can't become a master candidate");
+        check(&cluster, both, "offline and cannot become a master candidate");
         let mut away = examples::candidate("node2");
         away.nodes.get_mut(&examples::node_name("node2")).unwrap().offline = true;
         let address = NodeModify { primary_ip: Some(IpAddr::from([192, 0, 2, 52])), ..modify("node2") };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::{
     disk_template::Reach,
     model::{Cluster, Instance},
-    names::NodeName,
+    names::{InstanceName, NodeName},
     ops::{
         CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation, Plan, Refusal,
         lookup, network::allocation, plan_parts,
@@ -28,7 +28,8 @@ pub(crate) struct FailoverOptions {
 #[derive(Debug, Default)]
 pub(crate) struct Relocation {
     jobs: Vec<FollowUp>,
-    refused: Vec<String>,
+    /// Each cause of refusal, with the instances to which it applies.
+    refused: BTreeMap<String, Vec<InstanceName>>,
 }
 
 impl Relocation {
@@ -47,7 +48,7 @@ impl Relocation {
                 Some(self.jobs.len() - 1)
             }
             Err(why) => {
-                self.refused.push(format!("{}: {why}", instance.name));
+                self.refuse(instance, why);
                 None
             }
         }
@@ -79,8 +80,23 @@ impl Relocation {
         });
         match job {
             Ok(job) => self.jobs.push(job),
-            Err(why) => self.refused.push(format!("{}: {why}", instance.name)),
+            Err(why) => self.refuse(instance, why),
         }
+    }
+
+    fn refuse(&mut self, instance: &Instance, why: Refusal) {
+        self.refused.entry(why.0).or_default().push(instance.name.clone());
+    }
+
+    /// Returns one line for each cause of refusal: `web1, web2: CAUSE`.
+    fn causes(&self) -> Vec<String> {
+        let line = |(why, instances): (&String, &Vec<InstanceName>)| {
+            let names: Vec<&str> = instances.iter().map(InstanceName::as_str).collect();
+            format!("{}: {why}", names.join(", "))
+        };
+        let mut lines: Vec<String> = self.refused.iter().map(line).collect();
+        lines.sort();
+        lines
     }
 
     /// All jobs. If something speaks against one of them nothing is begun, unless whoever asks lets those stay that can't
@@ -90,19 +106,22 @@ impl Relocation {
         node: &NodeName,
         ignore_unmovable: bool,
     ) -> Result<RelocationRequest, Refusal> {
+        let causes = self.causes();
         let nothing_leaves = self.jobs.is_empty() && !self.refused.is_empty();
         if nothing_leaves || (!self.refused.is_empty() && !ignore_unmovable) {
             let hint = if nothing_leaves { "" } else { " (--ignore-unmovable moves the others)" };
-            let refused = self.refused.join("; ");
-            return Err(Refusal(format!("not all instances can leave {node}: {refused}{hint}")));
+            return Err(Refusal(match &causes[..] {
+                [cause] => format!("not all instances can leave {node}: {cause}{hint}"),
+                several => format!("not all instances can leave {node}{hint}:\n  {}", several.join("\n  ")),
+            }));
         }
         if self.jobs.len() > FOLLOW_UPS_MAX {
             let jobs = self.jobs.len();
             return Err(Refusal(format!(
-                "that would be {jobs} jobs; at most {FOLLOW_UPS_MAX} are made at once"
+                "{jobs} jobs would be needed, but at most {FOLLOW_UPS_MAX} can be submitted at once"
             )));
         }
-        let warnings = self.refused.iter().map(|why| format!("stays on {node}: {why}")).collect();
+        let warnings = causes.iter().map(|cause| format!("left on {node}: {cause}")).collect();
         Ok(RelocationRequest { jobs: self.jobs, warnings })
     }
 }
@@ -135,13 +154,13 @@ fn leave_job(
         Reach::AnyNode => Some(load.place(given.cluster, instance, &instance.primary, &instance.primary)?),
         Reach::Primary if is_away => {
             return Err(Refusal(format!(
-                "it has the template {template}: once gnt-instance shutdown has marked it down, recreate-disks -n NODE \
-                 creates new, empty disks elsewhere"
+                "disks are not mirrored (template {template}): run gnt-instance shutdown, then \
+                 gnt-instance recreate-disks -n NODE to create new, empty disks on another node"
             )));
         }
         Reach::Primary => {
             return Err(Refusal(format!(
-                "it has the template {template}: gnt-instance move -n NODE moves it"
+                "disks are not mirrored (template {template}): use gnt-instance move -n NODE"
             )));
         }
     };
@@ -191,11 +210,11 @@ impl Load {
             self.0.iter().filter(|(name, _)| is_candidate(name)).min_by_key(|(name, load)| (**load, *name));
         let node = least.map(|(name, _)| name.clone()).ok_or_else(|| {
             let (what, hint) = match instance.template.has_copies() {
-                true => ("its copies", "; to do without them: gnt-instance remove-mirror"),
-                false => ("it", ""),
+                true => ("the replicas", "; to remove them instead: gnt-instance remove-mirror"),
+                false => ("the instance", ""),
             };
             Refusal(format!(
-                "no other node of the group of {primary} may get {what} (online, not drained){hint}"
+                "no other node in the group of {primary} can take {what} (it must be online and not drained){hint}"
             ))
         })?;
         *self.0.entry(node.clone()).or_default() += instance.memory_mib;

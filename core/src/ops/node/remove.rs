@@ -34,7 +34,7 @@ fn forget(mut plan: Plan, cluster: &Cluster, node: &NodeName) -> Plan {
     if !exported.is_empty() {
         let names = exported.join(", ");
         plan.warnings.push(format!(
-            "node {node} is offline: its exports of {names} will be forgotten, and their files stay on it"
+            "node {node} is offline: its exports of {names} will be forgotten, and their files will remain on it"
         ));
     }
     for export in cluster.exports.values().filter(|export| export.node == *node) {
@@ -44,7 +44,7 @@ fn forget(mut plan: Plan, cluster: &Cluster, node: &NodeName) -> Plan {
     let left: Vec<CleanupId> = left.map(|(id, _)| *id).collect();
     if !left.is_empty() {
         plan.warnings.push(format!(
-            "node {node} has not cleaned up yet (calls to do: {}): disks and guests of removed instances may stay on it",
+            "node {node} has not finished cleaning up (pending calls: {}): disks and guests of removed instances may remain on it",
             left.len()
         ));
     }
@@ -64,7 +64,7 @@ impl Operation for NodeRemove {
             "node-remove",
             "OP_NODE_REMOVE",
             hooks::ALL_BUT_REMOVED,
-            "all nodes, the removed one included where it can be reached",
+            "all nodes, including the removed one if it is reachable",
         )),
     };
     type Checked = Node;
@@ -97,7 +97,7 @@ impl Operation for NodeRemove {
         let secondaries = names(given.cluster.secondaries_on(name));
         if !secondaries.is_empty() {
             return Err(Refusal(format!(
-                "node {name} is the secondary of instances: {secondaries}; move their copies first: \
+                "node {name} is the secondary of instances: {secondaries}; move their replicas first: \
                  gnt-node evacuate -s {name}"
             )));
         }
@@ -223,6 +223,9 @@ mod tests {
             prepared.plan.edits.iter().filter(|edit| matches!(edit, Edit::CleanupRemove { .. })).collect();
         assert_eq!(removed, [&Edit::CleanupRemove { id: gone }]);
         let [warning] = &prepared.plan.warnings[..] else { panic!("one warning") };
-        assert!(warning.starts_with("node node3 has not cleaned up yet (calls to do: 1)"), "{warning}");
+        assert!(
+            warning.starts_with("node node3 has not finished cleaning up (pending calls: 1)"),
+            "{warning}"
+        );
     }
 }

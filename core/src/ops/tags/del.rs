@@ -47,7 +47,7 @@ impl Operation for TagsDel {
     fn check(&self, given: CheckInput<'_>) -> Result<Tagged, Refusal> {
         let (tagged, before) = set::object(given.cluster, &self.object)?;
         if self.tags.is_empty() {
-            return Err(Refusal("nothing to change: give at least one tag".to_owned()));
+            return Err(Refusal("nothing to change: specify at least one tag".to_owned()));
         }
         let Some(missing) = self.tags.iter().find(|tag| !before.contains(tag)) else { return Ok(tagged) };
         let near = match nearest(missing.as_str(), before.iter().map(Tag::as_str)) {
@@ -82,7 +82,7 @@ mod tests {
             let op = TagsDel { object, tags: examples::tags(tags) };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
-        check(TagObject::Cluster, &[], "nothing to change: give at least one tag");
+        check(TagObject::Cluster, &[], "nothing to change: specify at least one tag");
         check(TagObject::Cluster, &["old", "olf"], "the cluster has no tag olf; did you mean old?");
         let web = TagObject::Instance(examples::instance_name("web1"));
         check(web, &["something-else"], "instance web1 has no tag something-else");

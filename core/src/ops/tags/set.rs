@@ -88,11 +88,11 @@ impl Operation for TagsSet {
     fn check(&self, given: CheckInput<'_>) -> Result<Tagged, Refusal> {
         let (tagged, before) = object(given.cluster, &self.object)?;
         if self.tags.is_empty() {
-            return Err(Refusal("nothing to change: give at least one tag".to_owned()));
+            return Err(Refusal("nothing to change: specify at least one tag".to_owned()));
         }
         match before.with(&self.tags) {
             Ok(_) => Ok(tagged),
-            Err(why) => Err(Refusal(format!("{} can't have these tags: {why}", words(&self.object)))),
+            Err(why) => Err(Refusal(format!("{} cannot have these tags: {why}", words(&self.object)))),
         }
     }
 
@@ -127,12 +127,12 @@ mod tests {
             );
         };
         let prod = || examples::tags(&["prod"]);
-        check(TagObject::Cluster, Tags::default(), "nothing to change: give at least one tag");
+        check(TagObject::Cluster, Tags::default(), "nothing to change: specify at least one tag");
         check(TagObject::Node(examples::node_name("node4")), prod(), "there is no node node4; did you mean");
         check(TagObject::Instance(examples::instance_name("web2")), prod(), "there is no instance web2");
         check(TagObject::Group(examples::group_name("rack3")), prod(), "there is no group rack3");
         check(TagObject::Network(examples::network_name("lax")), prod(), "there is no network lax");
         let many = (0..=TAGS_MAX).map(|number| Tag::parse(&number.to_string()).unwrap()).collect();
-        check(TagObject::Cluster, many, "the cluster can't have these tags: it would have 4098 tags");
+        check(TagObject::Cluster, many, "the cluster cannot have these tags: it would have 4098 tags");
     }
 }
