@@ -1,4 +1,4 @@
-//! Calls about copies that follow their disks, and about guests that move while they run.
+//! Node calls for disk mirroring and live migration.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use crate::{
     names::{InstanceName, NodeName},
 };
 
-/// What a mirror does at a moment.
+/// The current status of a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MirrorStatus {
@@ -23,7 +23,7 @@ pub enum MirrorStatus {
     Broken,
 }
 
-/// How a copy is brought in sync.
+/// The method by which a replica is synchronized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sync {
@@ -35,7 +35,7 @@ pub enum Sync {
     Full,
 }
 
-/// A disk's file and the copy that is to follow it.
+/// A disk's file and the replica to which it is mirrored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorLink {
     /// Names the file on the primary.
@@ -143,7 +143,8 @@ impl MirrorCall {
     }
 }
 
-/// What a guest's process was started with. The configuration may have changed since, for its next start.
+/// The parameters with which a guest's process was started. The configuration may have changed since, for its next
+/// start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
     /// Memory in MiB.
@@ -155,7 +156,7 @@ pub struct Machine {
     pub nic: Option<NicMode>,
 }
 
-/// A call about a guest that moves while it runs.
+/// A call about live migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "migration")]
 pub enum MigrationCall {

@@ -1,4 +1,4 @@
-//! What the engine asks of nodes and of the master itself: plain values, carried out elsewhere.
+//! Calls that the engine makes to nodes and to the master itself. They are plain values and are executed elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ mod node;
 pub use mirror::{Machine, MigrationCall, MirrorCall, MirrorLink, MirrorStatus, Sync};
 pub use node::NodeCall;
 
-/// The jobs that have something to do, as a master's greeting tells them: a node ends the runs of all others.
+/// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AliveJobs {
     pub all: BTreeSet<u64>,
@@ -54,7 +54,7 @@ pub struct Guest {
     pub generation: u64,
 }
 
-/// Where an image is read or written.
+/// The location at which a disk image is read or written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "image")]
 pub enum Image {
@@ -161,7 +161,7 @@ pub enum Call {
     Master(MasterCall),
 }
 
-/// What a call gives back.
+/// The output of a call.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Output {
     pub path: Option<String>,
@@ -195,7 +195,7 @@ pub enum CallAnswer {
     NotReached(String),
 }
 
-/// Something to destroy after a commit.
+/// A call that destroys something after a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cleanup {
     pub call: Call,

@@ -1,4 +1,4 @@
-//! What the engine asks of nodes.
+//! Calls that the engine makes to node daemons.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

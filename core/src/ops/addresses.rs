@@ -1,4 +1,4 @@
-//! Addresses of nodes and instances: usable ones, each used once.
+//! Checks that the IP address of a node or an instance is usable and unique.
 
 use std::net::IpAddr;
 

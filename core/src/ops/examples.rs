@@ -1,4 +1,5 @@
-//! Example clusters: every operation's `examples` start from these, and so do the laws that run on all of them.
+//! Example clusters. They are the basis of every operation's `examples`, and so of the property tests (laws) that run
+//! on all of them.
 
 use std::{collections::BTreeMap, net::IpAddr};
 

@@ -1,5 +1,5 @@
-//! Short names, as people type them: `web` for `web.example.org`. They are written out before an operation becomes a job, so
-//! that its locks, its record and its scripts have the full name.
+//! Expansion of short names: `web` for `web.example.org`. Names are expanded before an operation becomes a job, so that
+//! its locks, its record and its hooks see the full name.
 
 use uuid::Uuid;
 
@@ -11,7 +11,7 @@ use crate::{
     tags::TagObject,
 };
 
-/// A name in an operation's record that stands for something that is there already.
+/// A name in an operation's record that refers to an existing object.
 #[derive(Debug)]
 pub enum KnownName<'a> {
     Instance(&'a mut InstanceName),

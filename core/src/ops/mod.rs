@@ -1,21 +1,28 @@
-//! The table of operations: one file, one row, one message each.
+//! The table of operations. Each operation has one file, one row in `operations!` and one protobuf message.
 //!
-//! An operation has nine places. Begin with the first three; who asks for the others stands behind them.
+//! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
+//! checks), `guest` (the guest specification), `plan` and `plan_parts` (steps and edits) and `hooks` (hook nodes and
+//! variables). `prepare` checks and plans an operation for the engine.
 //!
-//! 1. `core/src/ops/<noun>/<verb>.rs`: what it locks, checks and plans, what its scripts see, and examples.
-//! 2. `core/src/ops/<noun>/mod.rs`: its `mod` line.
-//! 3. Here, its row in `operations!`. The laws run on its examples from then on.
-//! 4. `proto/src/convert/operation.rs`: its fields in the table (compiler).
-//! 5. `proto/proto/muster/v1/operation.proto`: its message (compiler).
-//! 6. There, its field in `Operation` (compiler).
-//! 7. `cli/src/args/<noun>.rs`: its verb (test `every_operation_has_its_verb`).
-//! 8. `cli/src/commands/<noun>.rs`: from the verb to the operation (compiler).
-//! 9. `core/src/ops/tests/hook_table_v2.rs`: what its scripts must see, written by hand from what Ganeti does (test
-//!    `every_operation_with_hooks_does_what_its_rows_here_say`). One without hooks is listed in `hook_table_v2_rows.rs` instead.
+//! # Adding an operation
 //!
-//! `docs/hooks/reference.md` is written from the table; the test that compares them says how. Only an operation whose scripts see a
-//! variable that no other has needs more: `core/src/reference/v2.rs` says what the variable is, and `tests/it/hooks_two_way.rs`
-//! shows it to a real script (a test asks for each).
+//! Do the first three steps. The compiler or the named test then fails until each of the others is done.
+//!
+//! 1. In `core/src/ops/<noun>/<verb>.rs`, implement [`Operation`]: its [`Row`], locks, check, plan, hooks and examples.
+//! 2. Add the `mod` line to `core/src/ops/<noun>/mod.rs`.
+//! 3. List it in `operations!` below. The property tests (laws) then run on its examples.
+//! 4. List its fields in the table in `proto/src/convert/operation.rs` (compiler).
+//! 5. Define its message in `proto/proto/muster/v1/operation.proto` (compiler).
+//! 6. Add that message to `Operation` in the same file (compiler).
+//! 7. Add its verb to `cli/src/args/<noun>.rs` (test `every_operation_has_its_verb`).
+//! 8. Convert the verb to the operation in `cli/src/commands/<noun>.rs` (compiler).
+//! 9. Write down the variables that its hooks must see in `core/src/ops/tests/hook_table_v2.rs`, taking them from
+//!    Ganeti's behaviour rather than from this code (test `every_operation_with_hooks_does_what_its_rows_here_say`).
+//!    List an operation without hooks in `hook_table_v2_rows.rs` instead.
+//!
+//! `docs/hooks/reference.md` is generated from the table; the test that compares them prints how to regenerate it. If the
+//! operation introduces a hook variable, also describe the variable in `core/src/reference/v2.rs` and pass it to a real
+//! script in `tests/it/hooks_two_way.rs`. A test enforces each.
 
 use std::net::IpAddr;
 
@@ -64,7 +71,7 @@ pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 
-/// The kind of thing that an operation is about (`GANETI_OBJECT_TYPE`).
+/// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObjectKind {
     Instance,
@@ -87,7 +94,7 @@ impl ObjectKind {
     }
 }
 
-/// Who may submit an operation.
+/// The privilege required to submit an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Submitter {
     /// Operators and admins.
@@ -97,7 +104,7 @@ pub enum Submitter {
     Local,
 }
 
-/// The constant part of a row.
+/// The constant properties of an operation: its row in the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Row {
     /// `GANETI_OP_ID`; never made from a Rust name.
@@ -180,7 +187,7 @@ fn target_or_cluster(target: &str) -> &str {
     if target.is_empty() { "the cluster" } else { target }
 }
 
-/// Why an operation is not begun.
+/// The reason why an operation cannot start. Clients print it after `cannot ACTION TARGET: `.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Refusal(pub String);
@@ -191,7 +198,7 @@ impl From<EnvError> for Refusal {
     }
 }
 
-/// A host that asked to join.
+/// A host that has requested to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingNode {
     /// What its daemon advertises, else the source address.
@@ -201,7 +208,7 @@ pub struct PendingNode {
     pub hooks_only: bool,
 }
 
-/// Values drawn by the driver at submit and recorded with the job, so that the engine draws none.
+/// Values that the driver generates at submission and records with the job, so that the engine generates none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SubmitContext {
     /// As many as any operation needs.
@@ -222,7 +229,7 @@ pub struct SubmitContext {
 /// How many uuids [`SubmitContext`] holds.
 pub const SUBMIT_UUIDS: usize = 6;
 
-/// What check and plan may look at.
+/// The inputs available to an operation's check and plan.
 #[derive(Debug, Clone, Copy)]
 pub struct CheckInput<'a> {
     /// The configuration, locks held.
@@ -235,7 +242,7 @@ pub struct CheckInput<'a> {
     pub undone: &'a [Call],
 }
 
-/// One operation. Where something has a default, tests of the table name the row that forgot it.
+/// An operation. If it relies on a default method that it should override, the table's tests name its row.
 pub trait Operation: Sized {
     /// The constant part of its row.
     const ROW: Row;

@@ -1,4 +1,4 @@
-//! What an operation will do: steps with their undo, then edits, then cleanups.
+//! The plan of an operation: steps with their undo calls, then configuration edits, then cleanups.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::{
     names::NodeName,
 };
 
-/// What may follow a step that does not succeed.
+/// The kind of a step, which determines what happens if it fails.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum StepKind {
@@ -61,7 +61,7 @@ impl Step {
     }
 }
 
-/// An operation's way: steps, then one commit of edits, then cleanups.
+/// An operation's plan: steps, then one commit of edits, then cleanups.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// In order; the next starts when the one before is done.
@@ -78,7 +78,7 @@ pub struct Plan {
     pub warnings: Vec<String>,
 }
 
-/// An operation that a job asks for, for the same user and reason.
+/// An operation that a job submits, with the same user and reason.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FollowUp {
     pub op: Op,
@@ -172,7 +172,7 @@ impl Plan {
     }
 }
 
-/// The nodes whose scripts are asked and told (`docs/hooks/rules.md`, table of operations).
+/// The nodes that run the pre and post hooks (`docs/hooks/rules.md`, table of operations).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookNodes {
     /// Asked before.
@@ -188,7 +188,8 @@ impl HookNodes {
     }
 }
 
-/// Everything computed once, after locks and checks, and kept with the job (hook rule E4).
+/// A prepared operation: everything that is computed once, after locks and checks, and stored with the job (hook rule
+/// E4).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Prepared {
     /// The directory prefix, or `None` for an operation without hooks.

@@ -1,4 +1,5 @@
-//! Parts of plans: guest and disk calls, what a running guest means for its copies, which fresh uuid is for what.
+//! Building blocks of plans: guest and disk calls, the effect of a running guest on its replicas, and the assignment of
+//! generated UUIDs.
 
 use uuid::Uuid;
 

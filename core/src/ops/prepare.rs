@@ -9,7 +9,7 @@ use crate::{
     names::NodeName,
 };
 
-/// What of the job scripts see.
+/// The properties of a job that hook scripts see.
 #[derive(Debug, Clone, Copy)]
 pub struct JobFacts<'a> {
     /// `GANETI_JOB_ID`.

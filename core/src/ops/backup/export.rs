@@ -1,4 +1,4 @@
-//! OP_BACKUP_EXPORT: saves an instance's disks on a node, in place of its older export there.
+//! OP_BACKUP_EXPORT: exports an instance's disks to a node, replacing its previous export there.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

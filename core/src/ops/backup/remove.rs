@@ -1,4 +1,4 @@
-//! OP_BACKUP_REMOVE: an instance's export on a node goes, and its files after it.
+//! OP_BACKUP_REMOVE: removes an instance's export on a node from the configuration, then deletes its files.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! OP_CLIENT_CERTIFICATE_REVOKE: a remote client is out at once.
+//! OP_CLIENT_CERTIFICATE_REVOKE: revokes a remote client's certificate with immediate effect.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! OP_CLIENT_CERTIFICATE_SIGN: a remote client gets a certificate with a role.
+//! OP_CLIENT_CERTIFICATE_SIGN: issues a certificate with a role to a remote client.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ use crate::{
     ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts},
 };
 
-/// Signs a client's request.
+/// The operation that signs a client's certificate request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientCertificateSign {
     pub name: ClientName,

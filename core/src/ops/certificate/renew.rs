@@ -1,5 +1,5 @@
-//! OP_CERTIFICATES_RENEW: new keys and certificates for nodes, by a new CA if that is asked for; a node out of reach is left for
-//! the next run.
+//! OP_CERTIFICATES_RENEW: renews the keys and certificates of nodes, optionally under a new CA. An unreachable node is
+//! left for the next run.
 
 use serde::{Deserialize, Serialize};
 

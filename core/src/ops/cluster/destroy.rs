@@ -1,4 +1,4 @@
-//! OP_CLUSTER_DESTROY: an empty cluster of one node ceases to be.
+//! OP_CLUSTER_DESTROY: destroys an empty single-node cluster.
 
 use serde::{Deserialize, Serialize};
 

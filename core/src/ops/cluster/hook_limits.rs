@@ -1,4 +1,4 @@
-//! Changes of the hook parameters that bound time, and of what differs in single directories.
+//! Changes to the hook time limits and to per-directory hook policies.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ pub struct DirectoryChange {
     pub set: DirectoryPolicy,
 }
 
-/// A change of limits; what is absent stays.
+/// A change of hook time limits. Absent fields are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookLimitsChange {
     /// `hook_warn_limit` in milliseconds.

@@ -1,4 +1,4 @@
-//! OP_INIT_CLUSTER: makes the cluster, with the local node as its master.
+//! OP_INIT_CLUSTER: creates the cluster, with the local node as its master.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Makes a cluster of the local node alone.
+/// The operation that creates a cluster consisting of the local node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInit {
     /// The new cluster's name.
@@ -29,7 +29,7 @@ pub struct ClusterInit {
     pub master_address: Option<MasterAddress>,
 }
 
-/// What check proved: the cluster that was drawn at submit, and its one node.
+/// The result of the check: the cluster that was generated at submission, and its only node.
 #[derive(Debug)]
 pub struct Checked {
     cluster: Box<Cluster>,

@@ -1,4 +1,4 @@
-//! OP_MASTER_FAILOVER: another node becomes the master. The old master begins it, the new one ends it.
+//! OP_MASTER_FAILOVER: makes another node the master. The old master starts the job and the new one finishes it.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Makes a master candidate the master.
+/// The operation that makes a master candidate the master.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterFailover {
     pub new_master: NodeName,

@@ -1,4 +1,4 @@
-//! OP_CLUSTER_MODIFY: other hook parameters, cluster-wide.
+//! OP_CLUSTER_MODIFY: changes cluster-wide parameters, such as the hook policy, fence command and master address.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ const TIMEOUT_MAX_MS_MIN: u64 = 1_000;
 /// The largest: seven days. A script that may run for longer would hold its job's locks as good as for ever.
 const TIMEOUT_MAX_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
-/// What becomes of `hook_on_error`.
+/// A change of `hook_on_error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnErrorChange {
@@ -32,7 +32,7 @@ pub enum OnErrorChange {
     Default,
 }
 
-/// Changes hook parameters; what is absent stays.
+/// The operation that changes cluster parameters. Absent fields are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterModify {
     /// `hooks_version`.

@@ -1,4 +1,4 @@
-//! OP_CLUSTER_RENAME: another name for the cluster, which is a label: certificates and records go by its uuid.
+//! OP_CLUSTER_RENAME: renames the cluster. The name is only a label: certificates and records use the cluster's UUID.
 
 use serde::{Deserialize, Serialize};
 

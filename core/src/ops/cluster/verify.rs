@@ -1,5 +1,5 @@
-//! OP_CLUSTER_VERIFY: the site's own part of a verification. It changes nothing; its scripts come after, on all nodes, and
-//! what they say is its result (hook rule R7).
+//! OP_CLUSTER_VERIFY: runs the site's own verification checks. It changes nothing. Its post hooks run on all nodes, and
+//! their output is its result (hook rule R7).
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// Runs the site's checks.
+/// The operation that runs the site's checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterVerify {}
 

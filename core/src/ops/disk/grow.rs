@@ -1,4 +1,4 @@
-//! OP_INSTANCE_GROW_DISK: makes a disk larger, on all nodes that have a copy.
+//! OP_INSTANCE_GROW_DISK: grows a disk and all its replicas.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Grows a disk of an instance that is down.
+/// The operation that grows a disk of a stopped instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskGrow {
     pub instance: InstanceName,

@@ -1,5 +1,5 @@
-//! OP_INSTANCE_RECREATE_DISKS: new, empty files in the place of disks that were lost. One that is still there is never touched:
-//! its node refuses.
+//! OP_INSTANCE_RECREATE_DISKS: replaces lost disks with new, empty ones. A disk that still exists is never touched: its
+//! node refuses the call.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// Makes lost disks anew.
+/// The operation that recreates lost disks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DisksRecreate {
     pub instance: InstanceName,

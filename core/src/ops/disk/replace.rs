@@ -1,5 +1,5 @@
-//! OP_INSTANCE_REPLACE_DISKS: new copies of all mirrored disks, on another node or on the same, or new files on the primary;
-//! the old ones go after the new ones hold everything.
+//! OP_INSTANCE_REPLACE_DISKS: rebuilds the replicas of all mirrored disks, on the same node or another one, or rebuilds
+//! the disks on the primary. The old files are removed once the new ones are complete.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -23,7 +23,7 @@ use crate::{
 /// What can be done where the copies miss writes.
 const ADVICE: &str = "the primary's own disks are more up to date";
 
-/// Replaces an instance's copies.
+/// The operation that replaces an instance's replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DisksReplace {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_GROUP_ADD: makes a group of nodes, still without any.
+//! OP_GROUP_ADD: creates an empty node group.
 
 use serde::{Deserialize, Serialize};
 

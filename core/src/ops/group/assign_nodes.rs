@@ -1,4 +1,4 @@
-//! OP_GROUP_ASSIGN_NODES: nodes go to another group.
+//! OP_GROUP_ASSIGN_NODES: moves nodes to another group.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::{
     ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
-/// Puts nodes into a group.
+/// The operation that assigns nodes to a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupAssignNodes {
     pub group: GroupName,

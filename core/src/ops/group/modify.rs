@@ -1,4 +1,4 @@
-//! OP_GROUP_MODIFY: whether a group's nodes get new instances.
+//! OP_GROUP_MODIFY: changes a group's allocation policy, which decides whether its nodes accept new instances.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Changes a group; what is absent stays.
+/// The operation that modifies a group. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupModify {
     pub name: GroupName,

@@ -1,4 +1,4 @@
-//! OP_GROUP_REMOVE: a group without nodes is gone; the last one stays.
+//! OP_GROUP_REMOVE: removes an empty group, unless it is the last one.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! OP_GROUP_RENAME: a group has another name; its nodes and networks name it by its uuid and need no change.
+//! OP_GROUP_RENAME: renames a group. Its nodes and networks refer to it by UUID and do not change.
 
 use serde::{Deserialize, Serialize};
 

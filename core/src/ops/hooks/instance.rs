@@ -1,8 +1,8 @@
-//! Variables of an instance, named as Ganeti 3 names them: its manual and its code differ in places, and both spellings
-//! are set where they do.
+//! Hook variables of an instance, named as in Ganeti 3. Where Ganeti's manual and code differ, both spellings are set.
 //!
-//! Scripts know a disk and a network card by its uuid, so that is the same as long as the instance is there, wherever it runs.
-//! The model has none: it is made of the instance's uuid and a name, `sda` or `nic0`, as `uuidgen --sha1` makes one.
+//! Scripts identify a disk or a NIC by its UUID, so the UUID is stable for the life of the instance, wherever it runs.
+//! The model does not store it: it is derived from the instance's UUID and a name, `sda` or `nic0`, as by `uuidgen
+//! --sha1`.
 
 use uuid::Uuid;
 

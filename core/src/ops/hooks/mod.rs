@@ -1,8 +1,8 @@
-//! What an operation has of hooks: its directories, whose scripts run, and the variables of what it is about.
+//! The hooks of an operation: its directories, the nodes that run scripts, and the variables of its object.
 //!
-//! In version 2 the variables of an object are made in one place by one function, before the operation (`GANETI_NAME`) and once more
-//! of the object as the plan's edits leave it (`GANETI_POST_NAME`). A new kind of object is a variant of [`HookObject`]
-//! and a file beside this one; the compiler asks for the rest.
+//! In version 2, one function builds the variables of an object twice: before the operation (`GANETI_NAME`) and after
+//! the plan's edits (`GANETI_POST_NAME`). To add a kind of object, add a variant to [`HookObject`] and a file in this
+//! directory; the compiler reports what else is missing.
 
 pub(super) mod directories;
 mod instance;
@@ -32,7 +32,7 @@ pub(super) const MOVED: &str = "the master, the old and the new primary node";
 pub(super) const GROUP: &str = "the group's nodes";
 pub(super) const MASTER_AND_GROUP: &str = "the master and the group's nodes";
 
-/// What an operation has of one interface version.
+/// The hooks of an operation in one version of the interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HookRow {
     /// `node-add` means `node-add-pre.d` and `node-add-post.d`.
@@ -76,7 +76,7 @@ impl HookRow {
     }
 }
 
-/// What an operation is about, as it is before (what an addition makes: as it will be).
+/// The object of an operation, in its state before the operation; for an addition, as it will be created.
 #[derive(Debug, Clone, PartialEq)]
 pub enum HookObject {
     /// The cluster, which has no variables beside the common ones.
@@ -87,7 +87,7 @@ pub enum HookObject {
     Network(Box<Network>),
 }
 
-/// Whose scripts run, and what they see beside the common variables.
+/// The nodes that run an operation's scripts, and the variables that they see in addition to the common ones.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Hooks {
     /// Both node sets; that of a phase without hooks counts for nothing.

@@ -1,4 +1,4 @@
-//! Variables of a network: of an operation on it, and of an instance's network card in it.
+//! Hook variables of a network, for operations on the network and for the NIC of an instance in it.
 
 use crate::{hooks::Env, networks::Network};
 

@@ -1,4 +1,4 @@
-//! Variables of a node.
+//! Hook variables of a node.
 
 use crate::{hooks::Env, model::Node};
 

@@ -1,5 +1,5 @@
-//! Hook points beside an operation's own directories: the global ones of every operation, those of a failed one, and
-//! those of events that are no operation, such as another host taking the master address.
+//! Hook points other than an operation's own directories: the global hooks of every operation, the hooks of a failed
+//! operation, and the hooks of events that are not operations, such as a host activating the master address.
 
 use crate::{
     hooks::{Env, HookPhase, HooksVersion},
@@ -20,8 +20,8 @@ pub const SYNC_VARIABLES: [(&str, &str); 3] = [
     ("HOOK_SET_PATH", "the directory that contains the new set on this node"),
 ];
 
-/// A host takes the master address, or gives it up: scripts run there before and after it, and are only logged. The codes are
-/// those that Ganeti exports.
+/// The hook point at which a host activates or releases the master address. Scripts run on that host before and after,
+/// and their results are only logged. The operation codes are those that Ganeti exports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AddressPoint {
     /// `master-ip-turnup` means `master-ip-turnup-pre.d` and `master-ip-turnup-post.d`.
@@ -44,7 +44,8 @@ pub const ADDRESS_VARIABLES: [(&str, &str); 4] = [
     ("CLUSTER_IP_VERSION", "4 or 6"),
 ];
 
-/// An event that is no operation: its scripts run on the master and are only logged.
+/// The hook point of an event that is not an operation. Its scripts run on the master, and their results are only
+/// logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EventPoint {
     /// `config-update` means `config-update-post.d`.

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_ADD: makes an instance with empty disks, or from an export.
+//! OP_INSTANCE_ADD: creates an instance with empty disks or from an export.
 
 use std::net::IpAddr;
 
@@ -27,7 +27,7 @@ use crate::{
     text,
 };
 
-/// Adds an instance. In an import, what is 0 or absent is taken from the export.
+/// The operation that creates an instance. In an import, values that are 0 or absent are taken from the export.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceAdd {
     /// The new instance's name.
@@ -62,7 +62,7 @@ pub struct InstanceAdd {
     pub source: Option<ImportSource>,
 }
 
-/// What check proved: the instance as it will be (not started yet), and the export of an import.
+/// The result of the check: the new instance (not yet started) and, for an import, the export.
 #[derive(Debug)]
 pub struct Checked {
     instance: Instance,

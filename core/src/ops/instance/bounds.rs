@@ -1,5 +1,5 @@
-//! Bounds of what an instance may be given, far above what hosts have: they keep sums from overflowing and typing
-//! errors from passing.
+//! Bounds on the resources of an instance. They are far above what hosts have, and serve to prevent overflow in sums
+//! and to catch typos.
 
 use crate::ops::Refusal;
 

@@ -1,5 +1,5 @@
-//! OP_INSTANCE_FAILOVER: an instance is stopped, and goes on from its copies on the secondary node, with which its primary
-//! changes places; or on any node, where all see its disks.
+//! OP_INSTANCE_FAILOVER: stops an instance and restarts it from its replicas on the secondary node, which swaps roles
+//! with the primary. An instance on shared storage can fail over to any node.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ const ADVICE: &str = "wait until it is in sync again, or use it anyway with --ig
 const ADVICE_UNSERVED: &str = "the guest may have kept running without it; if it did not, for example because all nodes \
      lost power at once, or if you accept losing the missing writes, use --ignore-consistency";
 
-/// Fails an instance over.
+/// The operation that fails over an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceFailover {
     pub instance: InstanceName,

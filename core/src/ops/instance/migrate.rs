@@ -1,5 +1,5 @@
-//! OP_INSTANCE_MIGRATE: a running instance goes on, without a stop, on its secondary node, with which its primary changes
-//! places; or on any node, where all see its disks.
+//! OP_INSTANCE_MIGRATE: live-migrates a running instance to its secondary node, which swaps roles with the primary. An
+//! instance on shared storage can migrate to any node.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_MODIFY: other memory, processors or address; the guest has them from its next start.
+//! OP_INSTANCE_MODIFY: changes an instance's memory, vCPUs, address or network, effective from the guest's next start.
 
 use std::net::IpAddr;
 
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// What becomes of an instance's address.
+/// A change of an instance's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IpChange {
@@ -29,7 +29,7 @@ pub enum IpChange {
     Pool,
 }
 
-/// Changes an instance; what is absent stays.
+/// The operation that modifies an instance. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceModify {
     pub instance: InstanceName,

@@ -1,5 +1,5 @@
-//! OP_INSTANCE_MOVE: an instance without copies goes to another node; it is down while its disks are copied there. Those that
-//! all nodes see stay where they are.
+//! OP_INSTANCE_MOVE: moves an unmirrored instance to another node. It is down while its disks are copied. Disks on
+//! shared storage stay where they are.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_REBOOT: a guest starts anew, within its machine or with a new one.
+//! OP_INSTANCE_REBOOT: reboots a guest, either within its virtual machine or by starting a new one.
 
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,7 @@ impl RebootKind {
     }
 }
 
-/// Reboots an instance that is up.
+/// The operation that reboots a running instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceReboot {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_REINSTALL: installs an OS definition on an instance's disks again; what they held is gone.
+//! OP_INSTANCE_REINSTALL: reinstalls an OS definition on an instance's disks, destroying their contents.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Reinstalls an instance that is down.
+/// The operation that reinstalls a stopped instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceReinstall {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_REMOVE: an instance goes, and its disks after it.
+//! OP_INSTANCE_REMOVE: removes an instance from the configuration, then deletes its disks.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Removes an instance with its disks.
+/// The operation that removes an instance and its disks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceRemove {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_RENAME: another name for an instance; everything on nodes is named by its uuid and stays.
+//! OP_INSTANCE_RENAME: renames an instance. Everything on the nodes is named by its UUID and does not change.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Renames an instance that is down.
+/// The operation that renames a stopped instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceRename {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_INSTANCE_SHUTDOWN: shuts an instance's guest down, by force after a limit.
+//! OP_INSTANCE_SHUTDOWN: shuts down an instance's guest, forcibly after a timeout.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ use crate::{
 /// The longest limit of a clean shutdown: a day.
 pub const TIMEOUT_S_MAX: u32 = 24 * 3600;
 
-/// Shuts an instance down.
+/// The operation that shuts down an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceShutdown {
     pub instance: InstanceName,

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// Starts an instance; one that is wanted up already is started where it is down.
+/// The operation that starts an instance. One that is already marked up is started if its guest is not running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceStart {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_JOB_REPAIR: does what an ended job's undo should have done, where that is still wanted.
+//! OP_JOB_REPAIR: retries the failed undo steps of a finished job, if they are still needed.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -11,13 +11,13 @@ use crate::{
     ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples},
 };
 
-/// Repeats the undos of a job that failed.
+/// The operation that retries the undo calls of a failed job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRepair {
     pub job: u64,
 }
 
-/// What the driver knows of the job when its repair is submitted.
+/// The driver's information about a job at the time its repair is submitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repair {
     /// The locks that the job had.

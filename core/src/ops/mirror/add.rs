@@ -1,4 +1,4 @@
-//! OP_INSTANCE_ADD_MDDRBD: one disk of an instance gets one more copy on the secondary node.
+//! OP_INSTANCE_ADD_MDDRBD: adds a replica of one disk on the instance's secondary node.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Adds a copy of a disk.
+/// The operation that adds a replica of a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorAdd {
     pub instance: InstanceName,

@@ -1,9 +1,9 @@
-//! Parts of plans for instances whose copies follow their disks: what is served, mirrored, copied, and what a copy is
-//! afterwards.
+//! Plan steps for instances with mirrored disks: serving, mirroring and copying replicas, and recording their resulting
+//! state.
 //!
-//! A copy of a guest that computes is consistent only while a mirror is ready. So a guest is started paused, its
-//! consistent copies are made to follow, and then it goes on; a copy that can't follow is stale from then on, and is brought
-//! in sync later (OP_INSTANCE_MIRRORS_SYNC).
+//! The replica of a running guest is consistent only while its mirror is ready. A guest is therefore started paused,
+//! mirroring to its consistent replicas is set up, and then it is resumed. A replica that cannot be mirrored becomes
+//! stale and is resynchronized later (OP_INSTANCE_MIRRORS_SYNC).
 
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -17,7 +17,7 @@ use crate::{
     ops::{Plan, ReplicaCheck, ReplicaSource, guest, lookup, plan_parts},
 };
 
-/// A disk's copy, with all that calls must say of it.
+/// A disk's replica, with everything that calls need to identify it.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     pub(crate) name: DiskName,
@@ -179,7 +179,7 @@ fn served(instance: &Instance, copies: &[Replica]) -> Option<Call> {
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
 }
 
-/// How a guest is started.
+/// Options for starting a guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StartOptions {
     /// `--force`.

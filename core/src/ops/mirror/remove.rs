@@ -1,6 +1,7 @@
-//! OP_INSTANCE_REMOVE_MDDRBD: one copy of a disk goes, and its file after it.
+//! OP_INSTANCE_REMOVE_MDDRBD: removes one replica of a disk from the configuration, then deletes its file.
 //!
-//! The template stays `mirror` also without the last copy: a mirror is often removed to be added again elsewhere.
+//! The template stays `mirror` even after the last replica is removed, because a mirror is often removed in order to be
+//! added elsewhere.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ use crate::{
     },
 };
 
-/// Removes a copy of a disk.
+/// The operation that removes a replica of a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorRemove {
     pub instance: InstanceName,

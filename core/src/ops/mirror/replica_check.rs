@@ -1,8 +1,10 @@
-//! Copies that a job relies on: the primary is asked what their mirrors do before the job goes on.
+//! Checks of the replicas that a job relies on: the job queries the primary for their mirror status before it
+//! continues.
 //!
-//! The configuration learns of a mirror that broke off only after its node has told the master, a moment later, or not at
-//! all while one of the two is down. Whoever is about to boot from a copy can't wait for that. Where the primary can't be
-//! asked, the node that has the copies says at least whether it has served them all the time.
+//! The configuration records a broken mirror only after its node has reported it to the master. That takes a moment,
+//! and does not happen while either is down. A job that is about to boot from a replica cannot wait for it. If the
+//! primary cannot be queried, the node that holds the replicas at least reports whether it has served them without
+//! interruption.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,7 @@ use crate::{
     names::InstanceName,
 };
 
-/// Who is asked about copies.
+/// The node that is queried for the status of replicas.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaSource {
@@ -26,7 +28,7 @@ pub enum ReplicaSource {
     Server,
 }
 
-/// Copies that must hold what their disks hold, or held when their guest ended.
+/// A check that replicas are in sync with their disks, or were when their guest stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaCheck {
     pub instance: InstanceName,

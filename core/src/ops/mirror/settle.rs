@@ -1,5 +1,5 @@
-//! OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what an instance's mirrors do. The master asks for it by itself when
-//! a node says something else than the configuration.
+//! OP_INSTANCE_MIRRORS_SETTLE: updates the configuration to match the status of an instance's mirrors. The master
+//! submits it automatically when a node's report differs from the configuration.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Settles the states of an instance's copies.
+/// The operation that records the actual states of an instance's replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorsSettle {
     pub instance: InstanceName,

@@ -1,5 +1,5 @@
-//! OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again, beside the guest. The master asks for it by
-//! itself; the job ends when copying has begun, and OP_INSTANCE_MIRRORS_SETTLE says when a copy holds everything.
+//! OP_INSTANCE_MIRRORS_SYNC: resynchronizes stale replicas while the guest runs. The master submits it automatically.
+//! The job finishes once copying has started, and OP_INSTANCE_MIRRORS_SETTLE records when a replica is complete.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Brings an instance's copies in sync.
+/// The operation that resynchronizes an instance's replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorsSync {
     pub instance: InstanceName,

@@ -1,4 +1,4 @@
-//! OP_NETWORK_ADD: makes a network, still without groups.
+//! OP_NETWORK_ADD: creates a network, not yet connected to any group.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,4 @@
-//! What an instance's network means: look-ups, where it can be, which address and MAC address it gets.
+//! Network lookups, checks of which nodes a network reaches, and allocation of IP and MAC addresses to instances.
 
 use std::net::IpAddr;
 
@@ -26,7 +26,7 @@ pub(crate) fn name_free(cluster: &Cluster, name: &NetworkName) -> Result<(), Ref
     }
 }
 
-/// What of an instance its network decides.
+/// The properties of an instance that depend on its network.
 #[derive(Debug)]
 pub(crate) struct NicAssignment {
     pub(crate) network: Option<Uuid>,
@@ -34,7 +34,7 @@ pub(crate) struct NicAssignment {
     pub(crate) mac: String,
 }
 
-/// Where an instance's address comes from.
+/// The source of an instance's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NicRequest {
     None,

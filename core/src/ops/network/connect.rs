@@ -1,4 +1,4 @@
-//! OP_NETWORK_CONNECT: instances on a group's nodes can be in a network.
+//! OP_NETWORK_CONNECT: connects a network to a group, so that instances on the group's nodes can use it.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// Connects a network to a group.
+/// The operation that connects a network to a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkConnect {
     pub network: NetworkName,

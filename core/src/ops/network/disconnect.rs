@@ -1,4 +1,4 @@
-//! OP_NETWORK_DISCONNECT: instances on a group's nodes can be in a network no more; none is.
+//! OP_NETWORK_DISCONNECT: disconnects a network from a group whose instances do not use it.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// Disconnects a network from a group.
+/// The operation that disconnects a network from a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkDisconnect {
     pub network: NetworkName,

@@ -1,4 +1,4 @@
-//! OP_NETWORK_MODIFY: other routers, IPv6 addresses, MAC addresses' beginning or reserved addresses of a network.
+//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix or reserved addresses.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// What becomes of something that a network may have.
+/// A change of an optional value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change<T> {
@@ -38,7 +38,7 @@ impl<T: Clone> Change<T> {
     }
 }
 
-/// Changes a network; what is absent stays.
+/// The operation that modifies a network. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkModify {
     pub name: NetworkName,

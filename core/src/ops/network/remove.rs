@@ -1,4 +1,4 @@
-//! OP_NETWORK_REMOVE: a network that nothing uses is gone.
+//! OP_NETWORK_REMOVE: removes an unused network.
 
 use serde::{Deserialize, Serialize};
 

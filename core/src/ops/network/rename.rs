@@ -1,4 +1,4 @@
-//! OP_NETWORK_RENAME: a network has another name; its instances and groups are connected to its uuid and need no change.
+//! OP_NETWORK_RENAME: renames a network. Its instances and groups refer to it by UUID and do not change.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! OP_ADD_NODE: a pending host becomes a node, or takes the place of one that is in the cluster already.
+//! OP_ADD_NODE: adds a pending host as a new node, or re-adds it in place of an existing one.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Signs a pending host's certificate and adds it.
+/// The operation that signs a pending host's certificate and adds it as a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAdd {
     /// The pending host's name.

@@ -1,4 +1,5 @@
-//! OP_NODE_EVACUATE: instances leave a node, as its primary, its secondary or both, a job or two each.
+//! OP_NODE_EVACUATE: moves a node's primary instances, secondary instances or both elsewhere, with one or two jobs per
+//! instance.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ use crate::{
     ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
 };
 
-/// Which instances leave a node.
+/// The set of instances that an evacuation moves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EvacuationScope {

@@ -1,4 +1,5 @@
-//! How it is made sure that a guest does not run on its primary any more, where that node is to be left or can't be asked.
+//! Fencing: ensures that a guest no longer runs on its primary node, when it leaves that node or the node cannot be
+//! contacted.
 
 use std::net::IpAddr;
 
@@ -12,7 +13,7 @@ use crate::{
 /// Instances that a message names.
 const NAMED_MAX: usize = 5;
 
-/// What makes sure of it.
+/// The means of ensuring that the guest no longer runs on its old primary node.
 #[derive(Debug)]
 pub(crate) enum OldPrimary {
     /// Its node stops it.

@@ -1,4 +1,4 @@
-//! OP_NODE_MIGRATE: all instances leave their primary node, a job each.
+//! OP_NODE_MIGRATE: moves all primary instances off a node, with one job per instance.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Migrates what a node is the primary of.
+/// The operation that migrates a node's primary instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeMigrate {
     pub name: NodeName,

@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Changes a node; what is absent stays.
+/// The operation that modifies a node. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeModify {
     pub name: NodeName,

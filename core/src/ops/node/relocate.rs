@@ -1,4 +1,5 @@
-//! Instances that leave a node: which jobs take them where. The jobs are ordinary ones, each checked once more when it starts.
+//! Planning of the jobs that move instances off a node. They are ordinary jobs, and each is checked again when it
+//! starts.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use crate::{
 /// Most jobs that one job asks for.
 const FOLLOW_UPS_MAX: usize = 1_000;
 
-/// What an operator says of all failovers.
+/// The operator's options for all failovers of a relocation.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct FailoverOptions {
     /// Goes on from copies that miss writes.
@@ -24,7 +25,7 @@ pub(crate) struct FailoverOptions {
     pub(crate) fenced: bool,
 }
 
-/// Jobs as they are collected, and what speaks against some.
+/// The jobs collected so far, and the reasons why some instances cannot be moved.
 #[derive(Debug, Default)]
 pub(crate) struct Relocation {
     jobs: Vec<FollowUp>,
@@ -126,7 +127,7 @@ impl Relocation {
     }
 }
 
-/// What is asked for, and what is told of the rest.
+/// The jobs to submit, and warnings about the instances that stay.
 #[derive(Debug)]
 pub struct RelocationRequest {
     jobs: Vec<FollowUp>,
@@ -176,7 +177,7 @@ fn leave_job(
     Ok(Op::InstanceFailover(op))
 }
 
-/// How much memory the instances of each node are configured to have, copies counted as if they ran there.
+/// The configured memory of each node's instances, counting secondary instances as if they ran there.
 #[derive(Debug)]
 pub(crate) struct Load(BTreeMap<NodeName, u64>);
 

@@ -1,5 +1,5 @@
-//! OP_REMOVE_NODE: a node without instances and exports leaves the cluster. With one that is offline its exports are forgotten:
-//! nobody could remove them there.
+//! OP_REMOVE_NODE: removes a node that has no instances and no exports. The exports of an offline node are dropped from
+//! the configuration, because they cannot be deleted there.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! OP_TAGS_DEL: takes tags from the cluster, a node, an instance, a group or a network.
+//! OP_TAGS_DEL: removes tags from the cluster, a node, an instance, a group or a network.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ use crate::{
     tags::{Tag, TagObject, Tagged, Tags},
 };
 
-/// Takes tags away; each must be there.
+/// The operation that removes tags, each of which must exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TagsDel {
     pub object: TagObject,

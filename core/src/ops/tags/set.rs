@@ -13,7 +13,7 @@ use crate::{
     tags::{TagObject, Tagged, Tags},
 };
 
-/// Adds tags; those that are there already stay.
+/// The operation that adds tags. Existing tags are kept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TagsSet {
     pub object: TagObject,
