@@ -3,7 +3,7 @@
 use muster_client::{Master, answer};
 use muster_core::names::NodeName;
 use muster_proto::v1::{
-    DiffHookSetsRequest, ListHookCasesRequest, RehearseBegin, SentFile, SyncHookSetRequest,
+    DiffHookSetsRequest, HookSetNode, ListHookCasesRequest, RehearseBegin, SentFile, SyncHookSetRequest,
     sync_hook_set_event::Event,
 };
 use serde_json::json;
@@ -14,7 +14,8 @@ use crate::{
     args::{ConnectionFlags, ListFlags, Since, SyncFlags},
     exit::Failure,
     output::{
-        fields::select, hook_sets as render, note, print, print_json, rehearse::Output, text::visible_line,
+        fields::select, grouping::by_cause, hook_sets as render, note, print, print_json, rehearse::Output,
+        text::visible_line,
     },
 };
 
@@ -30,9 +31,14 @@ pub(super) async fn sync(connection: &ConnectionFlags, flags: SyncFlags) -> Resu
         SyncHookSetRequest { nodes: super::texts(nodes), full, on_change, digest, only_read: false };
     let mut events = master.hook_sets().sync_hook_set(request).await?.into_inner();
     let mut report = json!({ "digest": null, "entries": 0, "bytes": 0, "nodes": [] });
+    let mut reported = Vec::new();
     loop {
-        let event = events.message().await?;
-        let Some(event) = event.map(|event| event.event) else {
+        let event = events.message().await.map(|message| message.map(|message| message.event));
+        // Problems are held back until the round is over, so that they can be grouped.
+        if !matches!(event, Ok(Some(Some(Event::Node(_) | Event::Going(_) | Event::File(_)) | None))) {
+            print_problems(&std::mem::take(&mut reported), json.json)?;
+        }
+        let Some(event) = event? else {
             return Err(Failure::Unreachable("the master ended the sync without a result".to_owned()));
         };
         match event {
@@ -48,13 +54,12 @@ pub(super) async fn sync(connection: &ConnectionFlags, flags: SyncFlags) -> Resu
                 }
             }
             Some(Event::Node(node)) => {
-                for warning in &node.warnings {
-                    note(&format!("warning: {}: {}", node.node, visible_line(warning)));
-                }
                 match (json.json, report["nodes"].as_array_mut()) {
                     (true, Some(nodes)) => nodes.push(render::node_json(&node)),
+                    (false, _) if render::has_failed(&node) => {}
                     (true, None) | (false, _) => print(&render::node_text(&node))?,
                 }
+                reported.push(node);
             }
             Some(Event::Done(done)) => {
                 if json.json {
@@ -68,6 +73,17 @@ pub(super) async fn sync(connection: &ConnectionFlags, flags: SyncFlags) -> Resu
             Some(Event::Going(_) | Event::File(_)) | None => {}
         }
     }
+}
+
+/// Prints the nodes' warnings and, in text output, the nodes that were not updated: one line for each cause.
+fn print_problems(nodes: &[HookSetNode], as_json: bool) -> Result<(), Failure> {
+    let warnings = nodes
+        .iter()
+        .flat_map(|node| node.warnings.iter().map(move |warning| (node.node.clone(), visible_line(warning))));
+    for line in by_cause(warnings) {
+        note(&format!("warning: {line}"));
+    }
+    if as_json { Ok(()) } else { print(&render::failures_text(nodes)) }
 }
 
 /// Tries what would be distributed on earlier jobs; the digest of that set, unless it would decide otherwise than the one in use.

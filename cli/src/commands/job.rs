@@ -16,6 +16,7 @@ use crate::{
         denial::place_text,
         denial::{end_text, succeeded},
         fields::select,
+        grouping::{by_cause, by_key, masked},
         job_info,
         jobs::{DEFAULT, FIELDS, job_json},
         note, one_or_array, print, print_json,
@@ -97,19 +98,22 @@ async fn info(
 async fn cancel(connection: &ConnectionFlags, ids: &[u64], kill: bool, as_json: bool) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     let mut done = Vec::new();
-    let mut failure = None;
+    let mut failures = Vec::new();
     for id in ids {
         match answer(master.jobs().cancel_job(CancelJobRequest { id: *id, kill })).await {
             Ok(answer) => done.push((*id, answer.message)),
-            Err(status) => {
-                // The others are canceled all the same.
-                if let Some(earlier) =
-                    failure.replace(Failure::from(status)).and_then(|earlier| earlier.text())
-                {
-                    note(&earlier);
-                }
-            }
+            // The others are canceled all the same.
+            Err(status) => failures.push((*id, Failure::from(status))),
         }
+    }
+    // The last failure gives the exit code. Unless it is a refusal, the caller prints it.
+    let failure = match failures.last().map(|(_, failure)| failure.code()) {
+        None => None,
+        Some(1) => Some(Failure::Told),
+        Some(_) => failures.pop().map(|(_, failure)| failure),
+    };
+    for line in job_problems(failures.iter().map(|(id, failure)| (*id, failure.to_string()))) {
+        note(&format!("error: {line}"));
     }
     let printed = if as_json {
         let values = done.iter().map(|(id, message)| json!({ "id": id, "message": message })).collect();
@@ -125,9 +129,10 @@ async fn repair(master: &Master, id: u64, flags: &OperationFlags) -> Result<(), 
     let done = operation::run(master, JobRepair { job: id }, flags).await;
     if let Err(Failure::Told) = done {
         let job = answer(master.jobs().get_job(GetJobRequest { id })).await?;
-        for undo in job.failed_undos.iter().filter(|undo| !undo.repaired) {
-            let what = place_text(&undo.step, &undo.node);
-            note(&format!("left of job {id}: {}: {}", visible_line(&what), visible_line(&undo.error)));
+        let left = job.failed_undos.iter().filter(|undo| !undo.repaired);
+        let problems = left.map(|undo| (place_text(&undo.step, &undo.node), undo.error.clone()));
+        for line in by_cause(problems) {
+            note(&format!("job {id}: still not undone: {}", visible_line(&line)));
         }
     }
     done
@@ -137,9 +142,9 @@ async fn repair(master: &Master, id: u64, flags: &OperationFlags) -> Result<(), 
 async fn archive(master: &Master, request: ArchiveJobsRequest, as_json: bool) -> Result<(), Failure> {
     let named = !request.ids.is_empty();
     let archived = answer(master.jobs().archive_jobs(request)).await?;
-    for kept in &archived.kept {
+    for line in job_problems(archived.kept.iter().map(|kept| (kept.id, kept.reason.clone()))) {
         let level = if named { "error" } else { "warning" };
-        note(&format!("{level}: {}", visible_line(&kept.reason)));
+        note(&format!("{level}: {}", visible_line(&line)));
     }
     let printed = if as_json {
         let kept = archived.kept.iter().map(|kept| json!({ "id": kept.id, "reason": kept.reason }));
@@ -150,6 +155,19 @@ async fn archive(master: &Master, request: ArchiveJobsRequest, as_json: bool) ->
         print(&archive_summary(&archived.archived))
     };
     if named && !archived.kept.is_empty() { Err(Failure::Told) } else { printed }
+}
+
+/// Groups messages that differ only in the ID of their job.
+fn job_problems(problems: impl Iterator<Item = (u64, String)>) -> Vec<String> {
+    let keyed = problems.map(|(id, text)| (masked(&text, &format!("job {id}"), "job <id>"), (id, text)));
+    let line = |(cause, jobs): (String, Vec<(u64, String)>)| match jobs.as_slice() {
+        [(_, text)] => text.clone(),
+        several => {
+            let ids: Vec<String> = several.iter().map(|(id, _)| id.to_string()).collect();
+            format!("jobs {}: {cause}", ids.join(", "))
+        }
+    };
+    by_key(keyed).into_iter().map(line).collect()
 }
 
 /// How many jobs were archived, and which.
@@ -201,6 +219,13 @@ fn note_end(job: &Job) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn jobs_with_the_same_problem_share_a_line() {
+        let problems = [(8, "job 8 is running"), (9, "job 9 is blocked"), (80, "job 80 is running")];
+        let lines = job_problems(problems.into_iter().map(|(id, text)| (id, text.to_owned())));
+        assert_eq!(lines, ["jobs 8, 80: job <id> is running", "job 9 is blocked"]);
+    }
 
     #[test]
     fn the_archived_are_summed_up() {

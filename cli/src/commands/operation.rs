@@ -15,7 +15,7 @@ use crate::{
     args::{ConnectionFlags, OperationFlags},
     exit::Failure,
     follow::{away, follow},
-    output::{denial, jobs, note, one_or_array, print, print_json, progress::Detail},
+    output::{denial, grouping::by_key, jobs, note, one_or_array, print, print_json, progress::Detail},
 };
 
 /// The operations that one command submits together.
@@ -112,13 +112,14 @@ pub(super) async fn run(
 async fn run_all(master: &Master, operations: Vec<Operation>, flags: &OperationFlags) -> Result<(), Failure> {
     let several = operations.len() > 1;
     let mut failure = None;
-    let mut ids = Vec::new();
+    let (mut ids, mut rejections) = (Vec::new(), Vec::new());
     for operation in operations {
         match submit(master, operation, flags).await {
             Ok(id) => ids.push(id),
-            Err(error) => keep(&mut failure, error, several),
+            Err(error) => rejections.extend(keep(&mut failure, error, several)),
         }
     }
+    with_counts(rejections).iter().for_each(|line| note(line));
     if flags.submit {
         let printed = print_ids(&ids, flags.json);
         return failure.map_or(printed, Err);
@@ -127,31 +128,39 @@ async fn run_all(master: &Master, operations: Vec<Operation>, flags: &OperationF
     let mut ended = Vec::new();
     let (mut several, mut ids) = (several, VecDeque::from(ids));
     while let Some(id) = ids.pop_front() {
-        let heading = several.then(|| format!("job {id}:"));
-        match follow_under(heading, master, id, detail).await {
+        match follow_labeled(several, master, id, detail).await {
             Ok(job) => {
                 // What a job asks for is a part of what was asked for.
                 several |= !job.child_jobs.is_empty();
                 ids.extend(&job.child_jobs);
                 ended.push(job);
             }
-            Err(error) => keep(&mut failure, error, several),
+            Err(error) => keep(&mut failure, error, several).iter().for_each(|line| note(line)),
         }
     }
     let told = tell_ends(&ended, several, flags);
     failure.map_or(told, Err)
 }
 
-/// Keeps the first failure for the exit code; one of several is told at once, as others follow.
-fn keep(first: &mut Option<Failure>, failure: Failure, several: bool) {
-    if several && let Some(text) = failure.text() {
-        note(&text);
-    }
+/// Collapses identical errors into one line with their number.
+fn with_counts(errors: Vec<String>) -> Vec<String> {
+    let groups = by_key(errors.into_iter().map(|error| (error, ())));
+    let line = |(error, repeats): (String, Vec<()>)| match repeats.len() {
+        1 => error,
+        count => format!("{error} ({count} operations)"),
+    };
+    groups.into_iter().map(line).collect()
+}
+
+/// Keeps the first failure for the exit code. If there are several operations, returns its text for the caller to print.
+fn keep(first: &mut Option<Failure>, failure: Failure, several: bool) -> Option<String> {
+    let text = failure.text().filter(|_| several);
     match (&first, several) {
         (Some(_), _) => {}
         (None, false) => *first = Some(failure),
         (None, true) => *first = Some(if failure.code() == 1 { Failure::Told } else { failure }),
     }
+    text
 }
 
 /// Submits an operation; the id of its job, which is durable.
@@ -175,22 +184,23 @@ pub(super) async fn submit(
 
 /// Follows a job, its progress on stderr; at Ctrl-C the command ends and the job goes on.
 pub(super) async fn follow_or_leave(master: &Master, id: u64, detail: Detail) -> Result<Job, Failure> {
-    follow_under(None, master, id, detail).await
+    follow_labeled(false, master, id, detail).await
 }
 
-/// The same with a heading, where there is anything to tell.
-async fn follow_under(
-    mut heading: Option<String>,
-    master: &Master,
-    id: u64,
-    detail: Detail,
-) -> Result<Job, Failure> {
+/// Adds the job ID to a progress line, after its severity, unless the line already starts with the ID.
+fn labeled(id: u64, line: &str) -> String {
+    let label = format!("job {id}: ");
+    let severity =
+        ["warning: ", "error: "].into_iter().find(|severity| line.starts_with(*severity)).unwrap_or("");
+    let rest = &line[severity.len()..];
+    if rest.starts_with(&label) { line.to_owned() } else { format!("{severity}{label}{rest}") }
+}
+
+/// Follows a job like [`follow_or_leave`]. If it is one of several, each progress line names it.
+async fn follow_labeled(several: bool, master: &Master, id: u64, detail: Detail) -> Result<Job, Failure> {
     tokio::select! {
         job = follow(master, id, detail, |line| {
-            if let Some(heading) = heading.take() {
-                note(&heading);
-            }
-            note(line);
+            note(&if several { labeled(id, line) } else { line.to_owned() });
             Ok(())
         }) => job,
         Ok(()) = tokio::signal::ctrl_c() => Err(Failure::Refused(format!(
@@ -201,17 +211,11 @@ async fn follow_under(
 
 /// Tells how jobs ended: the reason of each failure on stderr, results on stdout.
 pub(super) fn tell_ends(jobs: &[Job], several: bool, flags: &OperationFlags) -> Result<(), Failure> {
-    let mut failed = false;
-    for job in jobs {
-        let text = denial::end_text(job);
-        if !text.is_empty() {
-            if jobs.iter().any(|other| other.child_jobs.contains(&job.id)) {
-                note(&format!("error: {} did not succeed:", job.summary));
-            }
-            note(text.trim_end());
-        }
-        failed |= !denial::succeeded(job);
+    let text = denial::end_texts(jobs);
+    if !text.is_empty() {
+        note(text.trim_end());
     }
+    let failed = !jobs.iter().all(denial::succeeded);
     let printed = if flags.json {
         let named = if several { jobs.len().max(2) } else { 1 };
         print_json(&one_or_array(jobs.iter().map(jobs::job_json).collect(), named))
@@ -231,6 +235,19 @@ fn print_ids(ids: &[u64], as_json: bool) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn identical_errors_are_counted() {
+        let errors = ["error: drained", "error: other", "error: drained"].map(str::to_owned);
+        assert_eq!(with_counts(errors.to_vec()), ["error: drained (2 operations)", "error: other"]);
+    }
+
+    #[test]
+    fn progress_lines_name_their_job_once() {
+        assert_eq!(labeled(8, "canceling"), "job 8: canceling");
+        assert_eq!(labeled(8, "warning: slow"), "warning: job 8: slow");
+        assert_eq!(labeled(8, "job 8: waiting for job 7"), "job 8: waiting for job 7");
+    }
 
     #[test]
     fn the_first_failure_gives_the_exit_code() {

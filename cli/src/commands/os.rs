@@ -7,7 +7,7 @@ use muster_proto::v1::{ListNodeOsesRequest, NodeOses};
 use crate::{
     args::{ConnectionFlags, OsVerb},
     exit::Failure,
-    output::{fields::select, note, one_or_array, oses as render, print, print_json},
+    output::{fields::select, grouping::by_cause, note, one_or_array, oses as render, print, print_json},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: OsVerb) -> Result<(), Failure> {
@@ -43,10 +43,9 @@ async fn ask(connection: &ConnectionFlags) -> Result<Vec<NodeOses>, Failure> {
     let master = Master::connect(connection).await?;
     let request = ListNodeOsesRequest { nodes: Vec::new() };
     let nodes = answer(master.queries().list_node_oses(request)).await?.nodes;
-    for node in &nodes {
-        if let Some(why) = &node.not_reached {
-            note(&format!("warning: {}: {why}", node.node));
-        }
+    for line in by_cause(nodes.iter().filter_map(|node| Some((node.node.clone(), node.not_reached.clone()?))))
+    {
+        note(&format!("warning: {line}"));
     }
     Ok(nodes)
 }

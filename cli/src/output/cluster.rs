@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::{
     fields::{Field, Value, field, whole_object, whole_text},
+    grouping::{by_key, distinct},
     hook_policy,
     scripts::script_json,
     text::{counted, duration, rfc3339, visible_line},
@@ -181,7 +182,13 @@ pub(crate) fn verify_text(check: &VerifyResponse) -> String {
     let errors = check.findings.iter().filter(|finding| finding.error).count();
     let warnings = check.findings.len() - errors;
     let count = |count: usize, noun| counted(u64::try_from(count).unwrap_or(u64::MAX), noun);
-    let findings: String = check.findings.iter().map(finding_line).collect();
+    let groups = by_key(
+        check
+            .findings
+            .iter()
+            .map(|finding| ((finding.error, &finding.object_type, &finding.code, &finding.text), finding)),
+    );
+    let findings: String = groups.iter().map(|(_, group)| finding_line(group)).collect();
     let advice: String =
         check.advice.iter().map(|text| format!("advice: {}\n", visible_line(text))).collect();
     format!(
@@ -193,14 +200,17 @@ pub(crate) fn verify_text(check: &VerifyResponse) -> String {
     )
 }
 
-/// A line; what a script wrote follows in lines of its own.
-fn finding_line(finding: &VerifyFinding) -> String {
+/// Formats findings that differ only in their object as one line. A script's output follows on lines of its own.
+fn finding_line(group: &[&VerifyFinding]) -> String {
+    let Some(finding) = group.first() else { return String::new() };
+    let objects = distinct(group.iter().map(|finding| finding.object.as_str()));
+    let plural = if objects.len() == 1 { "" } else { "s" };
     let text: Vec<String> = finding.text.lines().map(visible_line).collect();
     format!(
-        "{}: {} {}: {}: {}\n",
+        "{}: {}{plural} {}: {}: {}\n",
         if finding.error { "error" } else { "warning" },
         finding.object_type,
-        visible_line(&finding.object),
+        visible_line(&objects.join(", ")),
         finding.code,
         text.join("\n"),
     )
@@ -229,6 +239,28 @@ pub(crate) fn verify_json(check: &VerifyResponse) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn findings_with_the_same_cause_share_a_line() {
+        let finding = |object: &str, text: &str| VerifyFinding {
+            error: true,
+            object_type: "node".into(),
+            object: object.into(),
+            code: "ENODEREACH".into(),
+            text: text.into(),
+            script: None,
+        };
+        let findings =
+            vec![finding("node1", "timeout"), finding("node2", "refused"), finding("node3", "timeout")];
+        let check = VerifyResponse { findings, nodes_checked: 3, ..VerifyResponse::default() };
+        let expected = "\
+error: nodes node1, node3: ENODEREACH: timeout
+error: node node2: ENODEREACH: refused
+checked 3 nodes and 0 instances: 3 errors, 0 warnings
+";
+        assert_eq!(verify_text(&check), expected);
+        assert_eq!(verify_json(&check)["findings"].as_array().unwrap().len(), 3);
+    }
 
     #[test]
     fn findings_are_told_and_summed_up() {

@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::{
     fields::{Field, Value, field},
+    grouping::by_cause,
     text::{counted, visible_line},
 };
 
@@ -25,11 +26,29 @@ pub(crate) fn read_text(read: &HookSetRead) -> String {
     )
 }
 
-/// A node's end.
+/// Returns whether a sync did not update a node.
+pub(crate) fn has_failed(node: &HookSetNode) -> bool {
+    node.refused.is_some() || node.not_reached.is_some()
+}
+
+/// Lists the nodes that a sync did not update, one line for each cause.
+pub(crate) fn failures_text(nodes: &[HookSetNode]) -> String {
+    let failed = nodes.iter().filter(|node| has_failed(node));
+    by_cause(failed.map(|node| (node.node.clone(), outcome(node))))
+        .iter()
+        .map(|line| format!("{line}\n"))
+        .collect()
+}
+
+/// Formats the result of a sync on one node.
 pub(crate) fn node_text(node: &HookSetNode) -> String {
+    format!("{}: {}\n", node.node, outcome(node))
+}
+
+fn outcome(node: &HookSetNode) -> String {
     let sent =
         format!("sent {}, {}", counted(u64::from(node.files_sent), "file"), counted(node.bytes_sent, "byte"));
-    let what = match (&node.refused, &node.not_reached, node.switched) {
+    match (&node.refused, &node.not_reached, node.switched) {
         (Some(why), _, _) => {
             format!("rejected the hook set and keeps the previous one ({sent}): {}", visible_line(why))
         }
@@ -38,8 +57,7 @@ pub(crate) fn node_text(node: &HookSetNode) -> String {
         }
         (None, None, true) => format!("updated ({sent})"),
         (None, None, false) => "already up to date".to_owned(),
-    };
-    format!("{}: {what}\n", node.node)
+    }
 }
 
 /// The same for programs.
@@ -101,6 +119,20 @@ fn detail(node: &NodeHookSet) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nodes_that_failed_for_the_same_cause_share_a_line() {
+        let node = |name: &str, why: Option<&str>| HookSetNode {
+            node: name.to_owned(),
+            not_reached: why.map(str::to_owned),
+            ..HookSetNode::default()
+        };
+        let nodes = [node("node1", Some("timeout")), node("node2", None), node("node3", Some("timeout"))];
+        assert_eq!(
+            failures_text(&nodes),
+            "node1, node3: unreachable, will be synced when it is back: timeout\n"
+        );
+    }
 
     #[test]
     fn a_line_for_each_node_says_what_travelled() {

@@ -4,7 +4,7 @@ use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus};
 use serde_json::{Value as Json, json};
 
 use super::{
-    fields::{Field, Value, alias, field, whole_object, whole_text},
+    fields::{Field, Value, alias, field, some_text, whole_object},
     text,
 };
 
@@ -130,7 +130,12 @@ fn mirror_word(mirror: &MirrorInfo) -> Option<&'static str> {
 
 /// Everything of an instance for people.
 pub(crate) fn instance_text(instance: &InstanceInfo) -> String {
-    let mut text = format!("Instance {}\n{}", instance.name, whole_text(FIELDS, instance));
+    // The field `age` is that of the node's report, but here it would read as the instance's own.
+    let mut text =
+        format!("Instance {}\n{}", instance.name, some_text(FIELDS, instance, |name| name != "age"));
+    if let Some(ms) = instance.state_age_ms {
+        text += &format!("  {:<14} {} ago\n", "last report:", text::duration(ms));
+    }
     for disk in &instance.disks {
         text += &format!("  disk {}, {}, uuid {}\n", disk.name, text::size(disk.size_mib), disk.uuid);
         for mirror in &disk.mirrors {
@@ -212,6 +217,7 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
     replica, DISK_ID 1, on node2, consistent (syncing, 34 %), uuid m1
 "
         ));
+        assert!(text.contains("  last report:   1.5 s ago\n") && !text.contains(" age:"), "{text}");
         let value = instance_json(&instances()[0]);
         assert_eq!(value["disks"][0]["mirrors"][1]["disk_id"], json!(1));
         assert_eq!((&value["sda_size"], &value["sdb_size"]), (&json!(10_240), &Json::Null));

@@ -30,7 +30,7 @@ pub(crate) mod upgrade;
 
 use std::io::{self, Write};
 
-pub(crate) use muster_client::words::{self, denial, text};
+pub(crate) use muster_client::words::{self, denial, grouping, text};
 use serde_json::Value;
 
 use crate::exit::Failure;

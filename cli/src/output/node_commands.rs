@@ -6,7 +6,10 @@ use muster_proto::v1::{
 };
 use serde_json::{Value as Json, json};
 
-use super::text::{counted, visible, visible_line};
+use super::{
+    grouping::by_cause,
+    text::{counted, visible, visible_line},
+};
 
 /// Stands above each node's output.
 const RULE: &str = "------------------------------------------------";
@@ -104,14 +107,14 @@ pub(crate) fn json(results: &[NodeCommandResult]) -> Json {
 
 /// Which nodes got a file, for people.
 pub(crate) fn copied_text(path: &str, results: &[CopyFileResult]) -> String {
-    let line = |result: &CopyFileResult| {
-        let what = match &result.failure {
-            None => "copied".to_owned(),
-            Some(why) => format!("not copied: {}", visible_line(why)),
-        };
-        format!("{}: {}: {what}\n", result.node, visible_line(path))
-    };
-    results.iter().map(line).collect()
+    let path = visible_line(path);
+    let copied = results.iter().filter(|result| result.failure.is_none());
+    let failures = results.iter().filter_map(|result| {
+        let why = visible_line(result.failure.as_deref()?);
+        Some((result.node.clone(), format!("{path}: not copied: {why}")))
+    });
+    let lines = copied.map(|result| format!("{}: {path}: copied", result.node)).chain(by_cause(failures));
+    lines.map(|line| line + "\n").collect()
 }
 
 /// The same as JSON.
@@ -140,6 +143,16 @@ mod tests {
                 result: Some(Answer::Failure("silent".to_owned())),
             },
         ]
+    }
+
+    #[test]
+    fn copy_failures_are_grouped_by_cause() {
+        let result = |node: &str, failure: Option<&str>| CopyFileResult {
+            node: node.to_owned(),
+            failure: failure.map(str::to_owned),
+        };
+        let results = [result("node1", Some("full")), result("node2", None), result("node3", Some("full"))];
+        assert_eq!(copied_text("/a", &results), "node2: /a: copied\nnode1, node3: /a: not copied: full\n");
     }
 
     #[test]

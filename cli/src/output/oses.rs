@@ -47,8 +47,17 @@ pub(crate) const PLACE_FIELDS: &[Field<NodeDefinition>] = &[
     }),
     field("kind", "Kind", |place: &NodeDefinition| Value::text(&place.kind)),
     field("path", "Path", |place: &NodeDefinition| Value::text(&place.path)),
-    field("detail", "Detail", |place: &NodeDefinition| Value::text(&place.detail)),
+    field("detail", "Detail", |place: &NodeDefinition| detail(&place.detail)),
 ];
+
+/// Joins the lines of a program's output for a table cell, which would otherwise show `\n`. JSON keeps the original.
+fn detail(text: &str) -> Value {
+    if text.contains('\n') { Value::Parts(one_line(text), json!(text)) } else { Value::text(text) }
+}
+
+fn one_line(text: &str) -> String {
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("; ")
+}
 
 /// What a node has under a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -163,7 +172,7 @@ pub(crate) fn os_text(os: &Definition) -> String {
     let mut text = format!("OS {}\n{}", visible_line(&os.name), whole_text(FIELDS, os));
     for place in &os.places {
         let parts = [&place.path, &place.detail].into_iter().filter(|part| !part.is_empty());
-        let more: String = parts.map(|part| format!(", {}", visible_line(part))).collect();
+        let more: String = parts.map(|part| format!(", {}", visible_line(&one_line(part)))).collect();
         text += &format!("  on {}: {}{more}\n", visible_line(&place.node), place.state.word());
     }
     text
@@ -195,6 +204,13 @@ mod tests {
             node("node2", vec![os("deb", None)], None),
             node("node3", Vec::new(), Some("connection refused")),
         ]
+    }
+
+    #[test]
+    fn multi_line_details_are_joined_in_text_only() {
+        let value = detail("no image\n\n  see README\n");
+        assert_eq!(value.for_scripts(), "no image; see README");
+        assert_eq!(value.json(), json!("no image\n\n  see README\n"));
     }
 
     #[test]

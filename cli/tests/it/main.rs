@@ -69,7 +69,16 @@ fn denial(id: u64) -> Vec<Event> {
         objections: vec![Objection { node: "node2".to_owned(), script: Some(script), reason: None }],
     };
     let title = "start of web1".to_owned();
-    let job = Job { id, title, status: JobStatus::Error.into(), error: Some(error), ..Job::default() };
+    let (op_id, summary) = ("OP_INSTANCE_START".to_owned(), "INSTANCE_START(web1)".to_owned());
+    let job = Job {
+        id,
+        title,
+        op_id,
+        summary,
+        status: JobStatus::Error.into(),
+        error: Some(error),
+        ..Job::default()
+    };
     vec![hooks(HookPhase::Pre), Event::Done(job)]
 }
 
@@ -130,7 +139,7 @@ fn r1_a_denial_is_exit_code_1_and_shows_the_scripts_words() {
     assert_eq!((code, out.as_str()), (1, ""));
     let expected = "\
 pre hooks: 5 scripts on 3 nodes, 41 ms
-error: job 1: start of web1 was denied by hooks on node2; nothing was changed
+error: job 1: cannot start web1: denied by hooks on node2; nothing was changed
   node2: 10-check: exit code 3, after 0 ms
     stderr | not today
 ";
@@ -210,6 +219,8 @@ fn several_instances_are_several_jobs_and_one_failure_stops_no_other() {
     let master = Master::start(folder.path(), script);
     let (code, out, err) = run(master.socket(), "instance shutdown web1 web2 --json");
     assert_eq!(code, 1, "{err}");
+    assert!(err.starts_with("job 1: pre hooks: "), "{err}");
+    assert!(err.contains("\nwarning: job 2: node node3 could not be reached\n"), "{err}");
     let jobs: Value = serde_json::from_str(&out).unwrap();
     assert_eq!((&jobs[0]["status"], &jobs[1]["status"]), (&json!("error"), &json!("success")));
 }

@@ -1,9 +1,11 @@
 //! Messages for a finished job: none for a success, the reason for a failure, and for a denial every objection with the
 //! script's output.
 
-use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobError, JobStatus, Objection, ScriptResult};
+use muster_core::ops::{ROWS, Row};
+use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobStatus, Objection, ScriptResult};
 
 use super::{
+    grouping::{by_cause, by_key, distinct, masked},
     scripts::outcome_text,
     text::{captured_raw, duration, is_cut, visible, visible_line},
 };
@@ -11,6 +13,8 @@ use super::{
 /// Most lines of one output stream that are shown here, half of them from its end, where scripts say why; `gnt-job info
 /// --verbose` has more.
 const LINES_MAX: usize = 200;
+/// Stands for each job's own target in a message that several jobs share.
+const TARGET: &str = "<name>";
 
 /// Whether the job did what was asked.
 pub fn succeeded(job: &Job) -> bool {
@@ -28,63 +32,145 @@ pub fn succeeded(job: &Job) -> bool {
 
 /// The text for stderr at a job's end; empty for a success.
 pub fn end_text(job: &Job) -> String {
-    let mut text = String::new();
-    if !succeeded(job) {
-        text += &format!("error: job {}: {} {}", job.id, visible_line(&job.title), how_text(job));
-    }
-    for undo in job.failed_undos.iter().filter(|undo| !undo.repaired) {
-        text += &format!(
-            "error: could not undo: {}: {}; gnt-job repair {} tries again\n",
-            place_text(&undo.step, &undo.node),
-            visible(&undo.error),
-            job.id
-        );
-    }
-    text
+    end_texts(std::slice::from_ref(job))
 }
 
-/// The same without the title, as a description of the job has it already: `denied by hooks on node2; ...`.
+/// Returns the text for stderr after several jobs have finished. Jobs that failed for the same cause share one message.
+pub fn end_texts(jobs: &[Job]) -> String {
+    let failed = jobs.iter().filter(|job| !succeeded(job));
+    let groups = by_key(failed.map(|job| (cause_key(job), job)));
+    let failures = groups.iter().map(|(_, group)| failure_text(group));
+    failures.chain(jobs.iter().map(undo_text)).collect()
+}
+
+/// Returns how a job ended without naming its operation: `denied by hooks on node2; ...`.
 pub fn end_without_title(job: &Job) -> String {
-    let how = how_text(job);
-    how.strip_prefix("was ").unwrap_or(&how).to_owned()
+    let (verdict, cause) = verdict_and_cause(job);
+    verdict.with_cause(&cause)
 }
 
-/// How a job ended that did not do what was asked, after its title: `was denied by hooks on node2; ...`.
-fn how_text(job: &Job) -> String {
-    match &job.error {
-        Some(error) => error_text(job, error),
-        None if job.killed => killed_text(job),
-        None => "was canceled\n".to_owned(),
+/// The way in which a job did not succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Refused,
+    Denied,
+    Failed,
+    /// Canceled, killed or interrupted; the cause starts with that word.
+    Stopped,
+}
+
+impl Verdict {
+    fn with_cause(self, cause: &str) -> String {
+        match self {
+            Verdict::Refused => format!("refused: {cause}"),
+            Verdict::Failed => format!("failed: {cause}"),
+            Verdict::Denied | Verdict::Stopped => cause.to_owned(),
+        }
     }
 }
 
-/// What a kill left of a job.
+/// Looks up a job's operation and target; `None` for an operation that only a newer master knows.
+fn operation(job: &Job) -> Option<(&'static Row, &str)> {
+    let row = ROWS.iter().find(|row| row.op_id == job.op_id)?;
+    // The summary has the form `INSTANCE_START(web1)`.
+    let (_, rest) = job.summary.split_once('(')?;
+    Some((row, rest.strip_suffix(')')?))
+}
+
+/// Returns a key that is equal for jobs whose failures differ only in their target and their scripts' run times.
+fn cause_key(job: &Job) -> (Option<u64>, &str, Verdict, String) {
+    let (verdict, cause) = verdict_and_cause(&with_run_times(job, |_| 0));
+    match operation(job) {
+        Some((_, target)) => (None, job.op_id.as_str(), verdict, masked(&cause, target, TARGET)),
+        None => (Some(job.id), job.op_id.as_str(), verdict, cause),
+    }
+}
+
+/// Copies a job, setting the run time of each objecting script from the objection's index.
+fn with_run_times(job: &Job, run_time_ms: impl Fn(usize) -> u64) -> Job {
+    let mut job = job.clone();
+    for (index, objection) in job.error.iter_mut().flat_map(|error| &mut error.objections).enumerate() {
+        if let Some(script) = &mut objection.script {
+            script.duration_ms = run_time_ms(index);
+        }
+    }
+    job
+}
+
+fn run_time_ms(job: &Job, index: usize) -> Option<u64> {
+    Some(job.error.as_ref()?.objections.get(index)?.script.as_ref()?.duration_ms)
+}
+
+/// Formats the message for jobs with the same [`cause_key`]. Each script is shown with its longest run time.
+fn failure_text(jobs: &[&Job]) -> String {
+    let Some(first) = jobs.first() else { return String::new() };
+    let longest = |index: usize| jobs.iter().filter_map(|job| run_time_ms(job, index)).max().unwrap_or(0);
+    let (verdict, mut cause) = verdict_and_cause(&with_run_times(first, longest));
+    let ids: Vec<String> = jobs.iter().map(|job| job.id.to_string()).collect();
+    let noun = if jobs.len() == 1 { "job" } else { "jobs" };
+    let prefix = format!("error: {noun} {}", ids.join(", "));
+    let Some((row, target)) = operation(first) else {
+        let was = if verdict == Verdict::Failed { "" } else { "was " };
+        return format!("{prefix}: {} {was}{}", visible_line(&first.title), verdict.with_cause(&cause));
+    };
+    let targets = distinct(jobs.iter().filter_map(|job| operation(job)).map(|(_, target)| target));
+    if targets.len() > 1 {
+        cause = masked(&cause, target, TARGET);
+    }
+    let action = visible_line(&row.action_on(&targets.join(", ")));
+    match verdict {
+        Verdict::Refused | Verdict::Denied => format!("{prefix}: cannot {action}: {cause}"),
+        Verdict::Failed => format!("{prefix}: failed to {action}: {cause}"),
+        Verdict::Stopped => format!("{prefix}: the attempt to {action} was {cause}"),
+    }
+}
+
+/// Formats a job's unrepaired undo failures, one line for each cause.
+fn undo_text(job: &Job) -> String {
+    let left = job.failed_undos.iter().filter(|undo| !undo.repaired);
+    let problems = left.map(|undo| {
+        (format!("\"{}\"", visible_line(&place_text(&undo.step, &undo.node))), visible(&undo.error))
+    });
+    let id = job.id;
+    by_cause(problems)
+        .iter()
+        .map(|line| format!("error: job {id}: could not undo {line}; to retry, run `gnt-job repair {id}`\n"))
+        .collect()
+}
+
+/// Classifies a job that did not succeed. The cause ends with a newline and includes all objections.
+fn verdict_and_cause(job: &Job) -> (Verdict, String) {
+    let Some(error) = &job.error else {
+        return (Verdict::Stopped, if job.killed { killed_text(job) } else { "canceled\n".to_owned() });
+    };
+    let message = visible(&error.message);
+    let (verdict, mut cause) = match error.kind() {
+        ErrorKind::Refused => (Verdict::Refused, format!("{message}\n")),
+        ErrorKind::Denied => (Verdict::Denied, format!("{message}; nothing was changed\n")),
+        ErrorKind::Failed if job.status() == JobStatus::Canceled => {
+            (Verdict::Stopped, format!("canceled: {message}\n"))
+        }
+        ErrorKind::Failed | ErrorKind::Unspecified => (Verdict::Failed, format!("{message}\n")),
+        ErrorKind::Interrupted => (Verdict::Stopped, format!("interrupted: {message}\n")),
+    };
+    for objection in &error.objections {
+        cause += &objection_text(objection);
+    }
+    (verdict, cause)
+}
+
+/// Describes the state in which a kill left a job.
 fn killed_text(job: &Job) -> String {
     let id = job.id;
     let stays = if job.committed { "; its changes remain in effect" } else { "" };
-    let Some(call) = &job.blocked else { return format!("was killed{stays}\n") };
-    let place = if call.node.is_empty() { "it" } else { &call.node };
+    let Some(call) = &job.blocked else { return format!("killed{stays}\n") };
+    let node = if call.node.is_empty() { "the node" } else { &call.node };
     format!(
-        "was killed, and is blocked: no node confirmed the end of: {}; it holds {} until {place} answers or \
-         `gnt-job repair {id}` gives it up\n",
+        "killed, and the job is blocked: no node confirmed that \"{}\" has stopped; the job holds {} until {node} responds \
+         or `gnt-job repair {id}` releases the locks\n",
         visible_line(&blocked_text(call)),
         call.locks.join(", "),
     )
-}
-
-fn error_text(job: &Job, error: &JobError) -> String {
-    let message = visible(&error.message);
-    let mut text = match error.kind() {
-        ErrorKind::Refused => format!("was refused: {message}\n"),
-        ErrorKind::Denied => format!("was {message}; nothing was changed\n"),
-        ErrorKind::Failed if job.status() == JobStatus::Canceled => format!("was canceled: {message}\n"),
-        ErrorKind::Failed | ErrorKind::Unspecified => format!("failed: {message}\n"),
-        ErrorKind::Interrupted => format!("was interrupted: {message}\n"),
-    };
-    for objection in &error.objections {
-        text += &objection_text(objection);
-    }
-    text
 }
 
 /// One objection: node, script, outcome, time, and what it wrote.
@@ -159,7 +245,7 @@ pub fn place_text(step: &str, node: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use muster_proto::v1::{FailedUndo, script_outcome::Kind};
+    use muster_proto::v1::{FailedUndo, JobError, script_outcome::Kind};
 
     use super::{
         super::examples::{denied, script},
@@ -171,7 +257,7 @@ mod tests {
         assert_eq!(
             end_text(&denied()),
             "\
-error: job 17: start of web1 was denied by hooks on node1, node2; nothing was changed
+error: job 17: cannot start web1: denied by hooks on node1, node2; nothing was changed
   node1: 10-check: exit code 3, after 41 ms
     stdout | asked
     stdout | for web1
@@ -200,6 +286,75 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
             text.ends_with("| line 1000\n    full stdout on node1: /var/lib/muster/node/runs/1.out\n"),
             "{text}"
         );
+    }
+
+    fn failed_start(id: u64, name: &str, kind: ErrorKind, message: &str) -> Job {
+        let error = JobError { kind: kind.into(), message: message.to_owned(), objections: Vec::new() };
+        Job { id, summary: format!("INSTANCE_START({name})"), error: Some(error), ..denied() }
+    }
+
+    #[test]
+    fn a_failure_names_the_action() {
+        for (kind, expected) in [
+            (ErrorKind::Refused, "cannot start web1: why"),
+            (ErrorKind::Failed, "failed to start web1: why"),
+            (ErrorKind::Interrupted, "the attempt to start web1 was interrupted: why"),
+        ] {
+            assert_eq!(
+                end_text(&failed_start(5, "web1", kind, "why")),
+                format!("error: job 5: {expected}\n")
+            );
+        }
+        let canceled = Job { status: JobStatus::Canceled.into(), error: None, ..denied() };
+        assert_eq!(end_text(&canceled), "error: job 17: the attempt to start web1 was canceled\n");
+        assert_eq!(end_without_title(&canceled), "canceled\n");
+    }
+
+    #[test]
+    fn jobs_with_the_same_cause_share_a_line() {
+        let jobs = [
+            failed_start(4, "web1", ErrorKind::Refused, "web1 is already running"),
+            failed_start(5, "db1", ErrorKind::Refused, "db1 has no disks"),
+            failed_start(6, "web2", ErrorKind::Refused, "web2 is already running"),
+            failed_start(7, "web3", ErrorKind::Failed, "web3 is already running"),
+            Job { id: 8, status: JobStatus::Success.into(), ..Job::default() },
+        ];
+        let expected = "\
+error: jobs 4, 6: cannot start web1, web2: <name> is already running
+error: job 5: cannot start db1: db1 has no disks
+error: job 7: failed to start web3: web3 is already running
+";
+        assert_eq!(end_texts(&jobs), expected);
+    }
+
+    #[test]
+    fn equal_denials_are_grouped_with_the_longest_run_time() {
+        let denial = |id: u64, name: &str, ms: u64| {
+            let script = Some(script("10-check", Kind::FailedCode(3), b"no\n", b""));
+            let mut job = failed_start(id, name, ErrorKind::Denied, "denied by hooks on node1");
+            job.error.as_mut().unwrap().objections.push(Objection {
+                node: "node1".to_owned(),
+                script,
+                reason: None,
+            });
+            with_run_times(&job, |_| ms)
+        };
+        let expected = "\
+error: jobs 4, 5: cannot start web1, web2: denied by hooks on node1; nothing was changed
+  node1: 10-check: exit code 3, after 30 ms
+    stdout | no
+";
+        assert_eq!(end_texts(&[denial(4, "web1", 20), denial(5, "web2", 30)]), expected);
+    }
+
+    #[test]
+    fn unknown_operations_use_their_title_and_are_not_grouped() {
+        let unknown = |id: u64| Job {
+            op_id: "OP_FUTURE".to_owned(),
+            ..failed_start(id, "web1", ErrorKind::Failed, "why")
+        };
+        let expected = "error: job 4: start of web1 failed: why\nerror: job 5: start of web1 failed: why\n";
+        assert_eq!(end_texts(&[unknown(4), unknown(5)]), expected);
     }
 
     #[test]
@@ -240,7 +395,7 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
         };
         assert_eq!(
             end_text(&job),
-            "error: could not undo: create sda on node2: disk full; gnt-job repair 5 tries again\n"
+            "error: job 5: could not undo \"create sda on node2\": disk full; to retry, run `gnt-job repair 5`\n"
         );
     }
 
@@ -262,8 +417,8 @@ error: job 17: start of web1 was denied by hooks on node1, node2; nothing was ch
         let blocked = Job { blocked: Some(call), ..killed };
         assert_eq!(
             end_text(&blocked),
-            "error: job 5: start of web1 was killed, and is blocked: no node confirmed the end of: stop guest web1 on node2; it holds \
-             instance:web1, node:node2 until node2 answers or `gnt-job repair 5` gives it up\n"
+            "error: job 5: start of web1 was killed, and the job is blocked: no node confirmed that \"stop guest web1 on node2\" \
+             has stopped; the job holds instance:web1, node:node2 until node2 responds or `gnt-job repair 5` releases the locks\n"
         );
     }
 }

@@ -32,6 +32,8 @@ pub fn denied() -> Job {
     large.notes = vec!["a child was left behind".to_owned()];
     Job {
         id: 17,
+        op_id: "OP_INSTANCE_START".to_owned(),
+        summary: "INSTANCE_START(web1)".to_owned(),
         title: "start of web1".to_owned(),
         status: JobStatus::Error.into(),
         error: Some(JobError {

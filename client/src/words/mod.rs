@@ -2,6 +2,7 @@
 
 pub mod denial;
 pub mod examples;
+pub mod grouping;
 pub mod scripts;
 pub mod text;
 
