@@ -262,7 +262,7 @@ error: job 17: cannot start web1: denied by hooks on node1, node2; nothing was c
     stdout | asked
     stdout | for web1
     stderr | not \\u{1b}[1mallowed
-  node2: 20-limit: over its time limit of 1 s, ended, after 41 ms
+  node2: 20-limit: timed out after 1 s, killed, after 41 ms
     (no output)
   node2: 30-large: killed by signal 9, after 41 ms
     note: a child was left behind
