@@ -1,8 +1,16 @@
 //! Tests of the cluster's keys, and a keeper for the tests of other modules.
 
-use muster_core::ops::examples;
+use std::sync::Arc;
 
-use super::*;
+use muster_core::{
+    model::Cluster,
+    names::{ClientName, NodeName},
+    ops::examples,
+};
+use uuid::Uuid;
+
+use super::{ClusterKeys, KeyManager, OldCaUsers};
+use crate::store::{Batch, RecordWriter, WriteError};
 
 /// 2026-11-29.
 const NOW_MS: u64 = 1_795_910_400_000;
