@@ -3,7 +3,7 @@
 use muster_core::lint::Finding;
 use muster_proto::v1;
 
-use super::Findings;
+use super::findings::Findings;
 use crate::nodes::inactive_scripts::InactiveScripts;
 
 /// Why an entry of a hook directory does not run, and what to do, unless it is plain that it is not meant to.

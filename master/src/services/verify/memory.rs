@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_core::{model::Cluster, names::NodeName, text::size};
 
-use super::Findings;
+use super::findings::Findings;
 use crate::leader::cluster_handle::ClusterHandle;
 
 /// The memory of each node that says how much it has, in MiB.

@@ -8,7 +8,10 @@ use muster_core::{
 use muster_proto::v1;
 use uuid::Uuid;
 
-use super::{Findings, busy::Busy, listed};
+use super::{
+    busy::Busy,
+    findings::{Findings, listed},
+};
 use crate::{
     leader::mirrors::{ObservedMirror, mirror_of},
     services::query::RunningGuests,

@@ -4,7 +4,7 @@ use muster_core::model::Cluster;
 use muster_host::{VERSION, is_older_release};
 use muster_proto::{convert::releases::daemon_releases, v1};
 
-use super::Findings;
+use super::findings::Findings;
 use crate::leader::state::LeaderState;
 
 /// A copy of the configuration that lacks more changes than this does not keep up.

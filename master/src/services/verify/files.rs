@@ -1,0 +1,84 @@
+//! Checks for missing and orphaned disk files and exports on a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use muster_core::{
+    disk_template::Reach,
+    model::{Cluster, Instance, Node},
+    names::InstanceName,
+};
+use muster_proto::v1;
+
+use super::{
+    busy::Busy,
+    findings::{Findings, listed},
+};
+
+/// Files wanted on a node against those that are there.
+pub(super) fn file_findings(
+    cluster: &Cluster,
+    node: &Node,
+    state: &v1::NodeState,
+    busy: &Busy,
+    findings: &mut Findings,
+) {
+    let mut wanted: BTreeMap<String, String> = BTreeMap::new();
+    // What all nodes see none reports as its own.
+    let is_kept = |instance: &&Instance| instance.template.reach() != Reach::AnyNode;
+    for instance in cluster.instances.values().filter(is_kept) {
+        for disk in &instance.disks {
+            if instance.primary == node.name {
+                wanted.insert(disk.uuid.to_string(), format!("{} of {}", disk.name.as_str(), instance.name));
+            }
+            for mirror in disk.mirrors.iter().filter(|mirror| mirror.node == node.name) {
+                let text = format!("mirror {} of {} of {}", mirror.id, disk.name.as_str(), instance.name);
+                wanted.insert(mirror.uuid.to_string(), text);
+            }
+        }
+    }
+    let there: BTreeSet<&str> = state.disks.iter().map(|disk| disk.uuid.as_str()).collect();
+    let missing = wanted.iter().filter(|(uuid, _)| !there.contains(uuid.as_str()) && !busy.has_file(uuid));
+    if let Some(text) = listed("missing disk files", missing.map(|(_, what)| what)) {
+        findings.error("node", &node.name, "ENODEDISK", text);
+    }
+    let exports = cluster.exports.values().filter(|export| export.node == node.name);
+    let exports: BTreeMap<String, &InstanceName> =
+        exports.map(|export| (export.uuid.to_string(), &export.instance)).collect();
+    let missing = exports.iter().filter(|(uuid, _)| !state.exports.contains(uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("missing exports", missing.map(|(_, instance)| instance)) {
+        findings.error("node", &node.name, "ENODEEXPORT", text);
+    }
+    // What nobody knows has no other name than its file's.
+    let orphans = there.iter().filter(|uuid| !wanted.contains_key(**uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("disk files that belong to no instance", orphans) {
+        findings.error("node", &node.name, "ENODEORPHAN", text);
+    }
+    let orphans = state.exports.iter().filter(|uuid| !exports.contains_key(*uuid) && !busy.has_file(uuid));
+    if let Some(text) = listed("unknown exports", orphans) {
+        findings.error("node", &node.name, "ENODEORPHAN", text);
+    }
+    if let Some(text) = listed("files that do not belong to this cluster", &state.unknown_files) {
+        findings.warning("node", &node.name, "ENODEORPHAN", text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_core::ops::examples;
+
+    use super::*;
+
+    #[test]
+    fn what_is_missing_on_a_node_has_its_name() {
+        let mut cluster = examples::cluster();
+        let export = cluster.exports.values().next().unwrap().clone();
+        let node = cluster.nodes.remove(&export.node).unwrap();
+        let mut findings = Findings::default();
+        file_findings(&cluster, &node, &v1::NodeState::default(), &Busy::default(), &mut findings);
+        let found = findings.lines();
+        let text = format!("{} ENODEEXPORT: missing exports: {}", node.name, export.instance);
+        assert!(found.contains(&text), "{found:?}");
+        let disks: Vec<_> = found.iter().filter(|line| line.contains("ENODEDISK")).collect();
+        assert_eq!(disks, ["node2 ENODEDISK: missing disk files: sda of mail1, sdb of mail1"]);
+    }
+}

@@ -1,0 +1,121 @@
+//! Checks of one node: reachability, epoch, serial, clock, hypervisor and the master address.
+
+use muster_core::{
+    model::{Cluster, Node},
+    names::NodeName,
+    ops::lost_host_steps,
+    text::duration,
+};
+use muster_proto::{convert::host::node_facts, v1};
+
+use super::{
+    busy::Busy, certificates::certificate_findings, files::file_findings, findings::Findings,
+    mirrors::served_findings, versions::version_findings,
+};
+use crate::leader::state::LeaderState;
+
+/// Clocks that differ by more are a finding, in milliseconds.
+const SKEW_MS_MAX: u64 = 5_000;
+
+pub(super) fn node_findings(
+    term: &LeaderState,
+    cluster: &Cluster,
+    node: &Node,
+    busy: &Busy,
+    findings: &mut Findings,
+) {
+    let name = &node.name;
+    if let (Some(_), Some(why)) = (term.handle.nodes.newer_epoch(name), term.handle.nodes.not_reached(name)) {
+        return findings.error("node", name, "ENODEEPOCH", why);
+    }
+    if let Some(why) = term.handle.nodes.not_reached(name) {
+        if term.handle.nodes.is_incompatible(name) {
+            return findings.error("node", name, "ENODEVERSION", why);
+        }
+        let steps = lost_host_steps(cluster, name).map(|steps| format!("; {steps}")).unwrap_or_default();
+        return findings.error("node", name, "ENODEREACH", format!("is unreachable: {why}{steps}"));
+    }
+    let Some((state, _)) = term.handle.nodes.state(name) else {
+        return findings.error("node", name, "ENODEREACH", "has not reported its state".to_owned());
+    };
+    version_findings(name.as_str(), &state, node.master_candidate, findings);
+    if let Some(info) = term.handle.nodes.info(name) {
+        clock_findings(name, info.skew_ms, findings);
+        if let Some(seen) = info.newer_serial() {
+            let text = format!(
+                "has seen the configuration with serial {seen}, but the master's store had {} when it connected: \
+                 commits may have been lost",
+                info.serial
+            );
+            findings.error("node", name, "ENODESERIAL", text);
+        }
+    }
+    if state.epoch_seen > term.epoch() {
+        let text = format!("has seen epoch {}, but this master has epoch {}", state.epoch_seen, term.epoch());
+        findings.error("node", name, "ENODEEPOCH", text);
+    }
+    host_findings(cluster, node, &state, findings);
+    address_findings(cluster, node, &state, findings);
+    certificate_findings(node, &state, findings);
+    file_findings(cluster, node, &state, busy, findings);
+    served_findings(cluster, node, &state, busy, findings);
+    for problem in &state.problems {
+        findings.error("node", name, "ENODESTORAGE", problem.clone());
+    }
+}
+
+fn clock_findings(node: &NodeName, skew_ms: i64, findings: &mut Findings) {
+    if skew_ms.unsigned_abs() > SKEW_MS_MAX {
+        let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
+        let text = format!("its clock is {} {direction} the master's", duration(skew_ms.unsigned_abs()));
+        findings.error("node", node, "ENODETIME", text);
+    }
+}
+
+/// What the host lacks to run instances: an error as soon as it has some.
+fn host_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findings: &mut Findings) {
+    let host = state.host.clone().map(node_facts);
+    let Some(lacking) = host.and_then(|host| host.lacks(&cluster.hypervisor)) else { return };
+    let text = format!("cannot run instances: it lacks {lacking}");
+    let has_instances = cluster
+        .instances
+        .values()
+        .any(|instance| instance.primary == node.name || instance.secondaries().contains(&node.name));
+    match has_instances {
+        true => findings.error("node", &node.name, "ENODEHV", text),
+        false => findings.warning("node", &node.name, "ENODEHV", text),
+    }
+}
+
+/// Nobody else may have the master address, such as a host on which an administrator or another program has set it.
+fn address_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findings: &mut Findings) {
+    let Some(address) = cluster.master_address.as_ref().filter(|_| node.name != cluster.master) else {
+        return;
+    };
+    let ip = address.ip.ip().to_string();
+    if state.host.as_ref().is_some_and(|host| host.addresses.contains(&ip)) {
+        let text = format!(
+            "has the master address {ip}, which only the master's host may have: remove the address from this node"
+        );
+        findings.error("node", &node.name, "ENODENET", text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_off_is_said_in_words() {
+        let node = NodeName::parse("node2").unwrap();
+        let found = |skew_ms| {
+            let mut findings = Findings::default();
+            clock_findings(&node, skew_ms, &mut findings);
+            findings.lines()
+        };
+        assert_eq!(found(-599_999), ["node2 ENODETIME: its clock is 9 min 59 s behind the master's"]);
+        assert_eq!(found(7_200_000), ["node2 ENODETIME: its clock is 2 h ahead of the master's"]);
+        assert_eq!(found(-5_000), [""; 0]);
+        assert_eq!(found(i64::MIN).len(), 1);
+    }
+}

@@ -1,0 +1,69 @@
+//! One verification: collects the state of the nodes and runs every check on it.
+
+use std::collections::BTreeSet;
+
+use muster_proto::v1;
+use tonic::Status;
+
+use super::{
+    busy::Busy,
+    cluster::{advice, cluster_findings},
+    findings::Findings,
+    hook_sets::hook_set_findings,
+    hooks::hooks_findings,
+    instances::instance_findings,
+    memory::{memory_findings, memory_of_nodes},
+    nodes::node_findings,
+};
+use crate::{
+    leader::{hookset, state::LeaderState},
+    services::query::node_hooks,
+};
+
+/// Checks everything; asks all nodes, one wait in all.
+///
+/// # Errors
+/// When there is no cluster here, or it is destroyed meanwhile.
+pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Status> {
+    let before = term.handle.cluster()?;
+    let busy = Busy::begin(&term.handle.view);
+    let online: Vec<_> = before.nodes.values().filter(|node| !node.offline).collect();
+    let names: Vec<_> = online.iter().map(|node| node.name.clone()).collect();
+    // Those that are silent are waited for here, and not again.
+    let live = term.handle.nodes.refresh_live(&names).await;
+    term.forget_old_keys().await;
+    let reached: BTreeSet<_> =
+        live.into_iter().filter(|(_, answer)| answer.is_ok()).map(|(name, _)| name).collect();
+    let asked = online.iter().filter(|node| reached.contains(&node.name));
+    let hooks = futures::future::join_all(asked.map(|node| node_hooks(&term.handle, node))).await;
+    let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
+    let cluster = term.handle.cluster()?;
+    let mut finished = Vec::new();
+    for id in busy.finished_since(&term.handle.view) {
+        finished.extend(term.handle.finished_job(id).await?);
+    }
+    let busy = busy.end(&term.handle.view, finished, &before, &cluster);
+    let mut findings = Findings::default();
+    cluster_findings(term, &cluster, &mut findings);
+    hook_set_findings(&cluster, &sets, &mut findings);
+    for node in cluster.nodes.values().filter(|node| node.offline) {
+        let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
+        findings.warning("node", &node.name, "ENODEOFFLINE", text);
+    }
+    memory_findings(&cluster, &memory_of_nodes(&term.handle, &cluster), &mut findings);
+    let online = cluster.nodes.values().filter(|node| names.contains(&node.name) && !node.offline);
+    for node in online {
+        node_findings(term, &cluster, node, &busy, &mut findings);
+    }
+    for hooks in &hooks {
+        hooks_findings(hooks, &mut findings);
+    }
+    instance_findings(&term.handle, &cluster, &busy, &mut findings);
+    findings.0.sort_by_key(|finding| !finding.error);
+    Ok(v1::VerifyResponse {
+        findings: findings.0,
+        advice: advice(term, &cluster).into_iter().collect(),
+        nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
+        instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
+    })
+}
