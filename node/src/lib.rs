@@ -16,7 +16,6 @@
 
 mod admission;
 mod agent;
-mod agent_error;
 mod agent_service;
 mod call_id;
 mod call_store;
@@ -43,7 +42,6 @@ mod master_address;
 mod master_daemon;
 mod membership;
 mod node_command;
-mod node_lock;
 mod node_state;
 mod part;
 mod program;
@@ -55,8 +53,7 @@ mod trust;
 #[cfg(test)]
 mod tests;
 
-pub use agent::Agent;
-pub use agent_error::AgentError;
+pub use agent::{Agent, AgentError, NodeLock};
 pub use call_id::{CallId, CallIdError, RequestDigest};
 pub use call_store::{CallStore, FileStore, StoreError, StoredCall};
 pub use call_stream::{CallItem, CallStream};
@@ -72,7 +69,6 @@ pub use journal::{BeginOutcome, Call, CallState, Journal, JournalError, LostCall
 pub use membership::{
     Access, AdmitError, MasterContext, Membership, MembershipError, Memberships, Refusal, check,
 };
-pub use node_lock::NodeLock;
 pub use part::{NodePart, OpeningPart, PartError, PartOpener};
 pub use program::main;
 pub use serve::{ServeError, serve};

@@ -4,7 +4,7 @@ use std::fs;
 
 use muster_host::{Config, FileLock, failed, make_dir, make_private_dir};
 
-use crate::AgentError;
+use super::AgentError;
 
 /// Everybody may pass through the state directory on the way to the facts.
 const STATE_DIR_MODE: u32 = 0o755;
