@@ -112,7 +112,7 @@ pub(super) fn serve(process: PreparedProcess) -> ExitCode {
             Ok(Fork::Parent(pid)) => {
                 let supervisor = pidfd_open(pid, PidfdFlags::empty());
                 let supervisor: Vec<BorrowedFd<'_>> = supervisor.iter().map(AsFd::as_fd).collect();
-                // These bytes keep the old name: the receiver may be a running older daemon.
+                // These bytes keep the old name: a running older daemon uses them.
                 if send(io::stdin().as_fd(), b"keeper", &supervisor).is_err() {
                     return ExitCode::SUCCESS;
                 }

@@ -18,7 +18,7 @@ use crate::run::{HookRequest, Plan, RunnerConfig};
 /// Format of the request and the report.
 pub(super) const VERSION: u32 = 1;
 /// The argument that makes a daemon's program a supervisor. It keeps the old name "keeper" because a running older daemon
-/// passes it to the executable on disk, which an upgrade may have replaced.
+/// uses it.
 pub(super) const ARGUMENT: &str = "hook-keeper";
 /// The program of this process, also where an upgrade has replaced its file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
