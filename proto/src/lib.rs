@@ -7,4 +7,4 @@ pub mod transport;
 pub mod v1;
 
 /// The compiled descriptors of all services, for reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/muster.bin"));
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/muster.bin");

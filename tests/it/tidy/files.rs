@@ -18,7 +18,7 @@ pub(super) struct Source {
 }
 
 /// Directories without sources of ours.
-const SKIPPED: [&str; 4] = ["target", ".git", ".cache", "__pycache__"];
+const SKIPPED: [&str; 5] = ["target", ".git", ".cache", "__pycache__", "generated"];
 
 /// All files with the extension.
 pub(super) fn sources(extension: &str) -> Vec<Source> {

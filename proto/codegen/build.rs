@@ -4,13 +4,13 @@ use std::{env, error::Error, fs, path::PathBuf};
 use prost::Message;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=proto");
+    println!("cargo:rerun-if-changed=../proto");
     let mut files = Vec::new();
-    for entry in fs::read_dir("proto/muster/v1")? {
+    for entry in fs::read_dir("../proto/muster/v1")? {
         files.push(entry?.path());
     }
     files.sort();
-    let descriptors = protox::compile(&files, ["proto"])?;
+    let descriptors = protox::compile(&files, ["../proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("muster.bin"), descriptors.encode_to_vec())?;
     tonic_prost_build::configure().compile_fds(descriptors)?;
