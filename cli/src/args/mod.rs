@@ -231,4 +231,6 @@ fn utf8_check(argv: &[OsString]) -> Result<(), clap::Error> {
 }
 
 #[cfg(test)]
+mod docs_tests;
+#[cfg(test)]
 mod tests;

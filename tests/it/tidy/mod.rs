@@ -2,6 +2,7 @@
 //! test. Lists of exceptions may only get shorter.
 
 mod circles;
+mod docs;
 pub(crate) mod files;
 pub(crate) mod hook_reference;
 mod layout;

@@ -1,9 +1,21 @@
-//! Every numbered hook rule has a test that is named after it.
+//! Every numbered rule can be looked up, and every hook rule has a test that is named after it.
 
-use super::files::{nothing_found, sources};
+use std::collections::BTreeSet;
 
-/// Letter and highest number, as in `docs/hooks/rules.md`.
-const RULES: [(&str, u32); 5] = [("d", 7), ("x", 9), ("r", 10), ("e", 5), ("t", 14)];
+use super::files::{nothing_found, read, sources};
+
+const HOOK_RULES: &str = "docs/hooks/rules.md";
+const MASTERSHIP_RULES: &str = "docs/mastership.md";
+
+fn is_rule(word: &str) -> bool {
+    let number = word.strip_prefix(['D', 'X', 'R', 'E', 'T', 'M', 'K']).unwrap_or_default();
+    (1..=2).contains(&number.len()) && number.chars().all(|c| c.is_ascii_digit())
+}
+
+/// Returns the rules that a page defines: their numbers are in bold.
+fn defined_in(page: &str) -> BTreeSet<String> {
+    read(page).split("**").filter(|word| is_rule(word)).map(str::to_owned).collect()
+}
 
 #[test]
 fn every_hook_rule_has_a_test_named_after_it() {
@@ -22,9 +34,25 @@ fn every_hook_rule_has_a_test_named_after_it() {
             }
         }
     }
-    let rules =
-        RULES.iter().flat_map(|(letter, last)| (1..=*last).map(move |number| format!("{letter}{number}_")));
+    let rules = defined_in(HOOK_RULES);
+    assert!(rules.len() >= 45, "{rules:?}");
+    let prefixes = rules.iter().map(|rule| format!("{}_", rule.to_lowercase()));
     let not_shown: Vec<String> =
-        rules.filter(|rule| !tests.iter().any(|test| test.starts_with(rule.as_str()))).collect();
+        prefixes.filter(|rule| !tests.iter().any(|test| test.starts_with(rule.as_str()))).collect();
     nothing_found(&not_shown);
+}
+
+#[test]
+fn every_rule_that_a_comment_cites_is_defined() {
+    let defined = &defined_in(HOOK_RULES) | &defined_in(MASTERSHIP_RULES);
+    let mut found = Vec::new();
+    for source in ["rs", "proto"].into_iter().flat_map(sources) {
+        let comments = source.text.lines().filter(|line| line.trim_start().starts_with("//"));
+        let cited =
+            comments.flat_map(|line| line.split(|c: char| !c.is_alphanumeric())).filter(|word| is_rule(word));
+        found.extend(
+            cited.filter(|rule| !defined.contains(*rule)).map(|rule| format!("{}: {rule}", source.path)),
+        );
+    }
+    nothing_found(&found);
 }

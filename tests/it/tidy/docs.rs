@@ -1,0 +1,135 @@
+//! The documentation: links and paths lead somewhere, and pages are short. `cli/src/args/docs_tests.rs` parses its command lines.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+
+use super::files::{nothing_found, read, sources, top};
+
+const PAGE_LINES_MAX: usize = 320;
+const GENERATED_PAGE: &str = "docs/hooks/reference.md";
+const ARCHITECTURE_WORDS_MAX: usize = 1_100;
+/// Created by builds and tests, so absent from a fresh checkout.
+const BUILD_OUTPUT: [&str; 2] = ["target", "tests/.cache"];
+
+fn events(text: &str) -> Parser<'_> {
+    Parser::new_ext(text, Options::ENABLE_TABLES)
+}
+
+/// Returns the anchors that GitHub gives to the headings of a page.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let (mut anchors, mut title) = (BTreeSet::new(), String::new());
+    for event in events(text) {
+        if let Event::Start(Tag::Heading { .. }) = event {
+            title.clear();
+        } else if let Event::Text(part) | Event::Code(part) = event {
+            title += &part;
+        } else if let Event::End(TagEnd::Heading(_)) = event {
+            let slug = title.to_lowercase().replace(' ', "-");
+            anchors.insert(slug.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect());
+        }
+    }
+    anchors
+}
+
+fn links(text: &str) -> Vec<String> {
+    let target = |event| {
+        let Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) = event else {
+            return None;
+        };
+        Some(dest_url.into_string())
+    };
+    events(text).filter_map(target).filter(|link| !link.contains("://")).collect()
+}
+
+fn broken_links(page: &str, text: &str) -> Vec<String> {
+    let dir = top().join(page).parent().unwrap().to_owned();
+    let is_broken = |link: &String| match link.split_once('#') {
+        None => !dir.join(link).exists(),
+        Some(("", anchor)) => !anchors(text).contains(anchor),
+        Some((file, anchor)) => {
+            !fs::read_to_string(dir.join(file)).is_ok_and(|text| anchors(&text).contains(anchor))
+        }
+    };
+    links(text).into_iter().filter(is_broken).map(|link| format!("{page}: broken link {link}")).collect()
+}
+
+/// Returns the words of a text that begin with a top-level directory of the repository, up to a placeholder or a glob.
+fn repository_paths(text: &str) -> Vec<&Path> {
+    let words = text.split(|c: char| c.is_whitespace() || "`'\"(),;:#=[]".contains(c));
+    let paths = words.map(|word| word.trim_end_matches('.')).filter(|word| {
+        let first = word.split_once('/').map_or("", |(first, _)| first);
+        !["", ".", ".."].contains(&first) && top().join(first).is_dir()
+    });
+    let is_pattern = |path: &Path| {
+        let mut parts = path.to_str().unwrap().split('/');
+        parts.any(|part| part.contains(['<', '*', '{']) || part.chars().all(|c| c.is_ascii_uppercase()))
+    };
+    let paths = paths
+        .filter_map(|path| Path::new(path.trim_end_matches('/')).ancestors().find(|path| !is_pattern(path)));
+    paths.filter(|path| !BUILD_OUTPUT.iter().any(|output| path.starts_with(output))).collect()
+}
+
+fn missing_paths(page: &str, text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for event in events(text) {
+        let (Event::Text(text) | Event::Code(text)) = event else { continue };
+        let missing = repository_paths(&text).into_iter().filter(|path| !top().join(path).exists());
+        found.extend(missing.map(|path| format!("{page}: no such path {}", path.display())));
+    }
+    found
+}
+
+#[test]
+fn links_and_paths_resolve() {
+    let mut found = Vec::new();
+    for page in sources("md") {
+        found.extend(broken_links(&page.path, &page.text));
+        found.extend(missing_paths(&page.path, &page.text));
+    }
+    nothing_found(&found);
+}
+
+#[test]
+fn broken_links_and_paths_are_found() {
+    let text = "# A `title`\n[a](#a-title) [b](#other) [c](gone.md) [d](jobs.md#gone) [e](jobs.md)\n\n\
+                `core/src/gone.rs` `core/src/ops/<object>/` `/etc/muster/gone`\n```\ndeploy/gone.sh --labs\n```\n";
+    assert_eq!(
+        broken_links("docs/x.md", text),
+        ["#other", "gone.md", "jobs.md#gone"].map(|link| format!("docs/x.md: broken link {link}"))
+    );
+    assert_eq!(
+        missing_paths("x.md", text),
+        ["core/src/gone.rs", "deploy/gone.sh"].map(|path| format!("x.md: no such path {path}"))
+    );
+}
+
+#[test]
+fn code_cites_pages_that_exist() {
+    let mut found = Vec::new();
+    for source in ["rs", "sh", "toml", "proto"].into_iter().flat_map(sources) {
+        let lines = source.text.lines().filter(|line| line.contains("docs/") && !line.contains('"'));
+        let pages = lines.flat_map(repository_paths).filter(|path| path.starts_with("docs"));
+        let missing = pages.filter(|page| !top().join(page).exists());
+        found.extend(missing.map(|page| format!("{}: no such page {}", source.path, page.display())));
+    }
+    nothing_found(&found);
+}
+
+#[test]
+fn the_readme_links_to_every_page() {
+    let links = links(&read("README.md"));
+    let pages = sources("md").into_iter().map(|page| page.path);
+    let manual = pages.filter(|page| page.starts_with("docs/") && !page.starts_with("docs/adr/"));
+    nothing_found(&manual.filter(|page| !links.contains(page)).collect::<Vec<_>>());
+}
+
+#[test]
+fn pages_are_short() {
+    let pages = sources("md").into_iter().filter(|page| page.path != GENERATED_PAGE);
+    let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
+    nothing_found(&long.map(|page| page.path).collect::<Vec<_>>());
+    let text = read("ARCHITECTURE.md");
+    let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
+    assert!(words <= ARCHITECTURE_WORDS_MAX, "ARCHITECTURE.md has {words} words");
+}
