@@ -75,7 +75,7 @@ fn a_token_lets_one_host_ask_once() {
     let (used, bound, good) = (token(&cluster, ""), token(&cluster, "--node web9"), token(&cluster, ""));
     enrol(&doors, &used, "web1").unwrap();
     let changed = format!("{}{}", &good[..good.len() - 32], "0".repeat(32));
-    let no_good = "PermissionDenied: the token is not valid any more, or never was";
+    let no_good = "PermissionDenied: the token is invalid or no longer valid";
     let table = [
         ("used", used.as_str(), "web2", no_good),
         ("used, by its own host", &used, "web1", no_good),
@@ -83,7 +83,7 @@ fn a_token_lets_one_host_ask_once() {
         ("with a changed secret", &changed, "web2", no_good),
         ("empty", "", "web2", no_good),
         ("another host's", &bound, "web2", "PermissionDenied: the token is only valid for web9"),
-        ("good, for a name that is none", &good, "web 2", "InvalidArgument: the request can't be used"),
+        ("good, for a name that is none", &good, "web 2", "InvalidArgument: invalid request: "),
     ];
     for (what, token, name, words) in table {
         let refusal = enrol(&doors, token, name).unwrap_err();
@@ -97,7 +97,10 @@ fn a_token_lets_one_host_ask_once() {
     cluster.ok("node pending").says(&["web1", "web2", "web9"]);
     assert!(matches!(collect(&doors, &web9), Event::Pending(_)));
     let unknown = collect(&doors, "00000000-0000-0000-0000-000000000001");
-    assert!(matches!(&unknown, Event::Gone(why) if why.contains("no such request")), "{unknown:?}");
+    assert!(
+        matches!(&unknown, Event::Gone(why) if why.contains("the join request does not exist")),
+        "{unknown:?}"
+    );
 }
 
 fn join(cluster: &Cluster, token: &str) -> Output {
@@ -127,10 +130,8 @@ fn a_host_asks_no_master_but_the_tokens() {
 
     // The secret was shown to nobody, so that the token is good still; and then no more.
     join(&cluster, &right).exits(0);
-    join(&cluster, &right)
-        .exits(1)
-        .says(&["the master refused", "the token is not valid any more, or never was"]);
+    join(&cluster, &right).exits(1).says(&["the master refused", "the token is invalid or no longer valid"]);
     cluster.ok("node pending").says(&["node2"]);
     cluster.ok("node add node2");
-    join(&cluster, &token(&cluster, "")).exits(1).says(&["this host is node node2 of cluster"]);
+    join(&cluster, &token(&cluster, "")).exits(1).says(&["this host is already node node2 of cluster"]);
 }

@@ -101,7 +101,7 @@ fn hang(cluster: &Cluster) {
         names.iter().map(|name| cluster.submit(&format!("instance modify -m 80M {name}"))).collect();
     cluster
         .ok(&format!("job info {}", jobs[RUNNING_ON_NODE_MAX]))
-        .says(&["one of 10 running jobs on instances of node2 to end"]);
+        .says(&["one of 10 running jobs on instances of node2 to finish"]);
     cluster.ok("instance modify -m 80M healthy");
     cluster.ok("cluster modify --hook-timeout-max 20h");
     cluster.ok("node modify --offline yes node2");

@@ -21,10 +21,10 @@ const NOT_A_CANDIDATE: Expected =
     ("Unauthenticated", "does not belong to a master candidate of this cluster");
 const NOT_A_CLIENT: Expected = ("Unauthenticated", "is not, or no longer, accepted");
 const OTHER_CLUSTER: Expected = ("Unauthenticated", "this node belongs to cluster");
-const NODES_DO_NOT_CALL: Expected = ("Unauthenticated", "nodes don't call nodes");
+const NODES_DO_NOT_CALL: Expected = ("Unauthenticated", "a node does not accept calls from other nodes");
 const NO_CERTIFICATE: Expected = ("Unauthenticated", "the caller has no certificate");
-const EXPIRED: Expected = ("Unauthenticated", "is refused: it is expired");
-const OTHER_KEY: Expected = ("Unauthenticated", "this node knows another master key");
+const EXPIRED: Expected = ("Unauthenticated", "was rejected: it has expired");
+const OTHER_KEY: Expected = ("Unauthenticated", "this node trusts a different master key");
 /// No call gets through. The alert that says why may be lost with the connection that it ends.
 const NO_IDENTITY: Expected = ("connect: ", "");
 const NO_CONNECTION: Expected = ("connect: ", "");
@@ -136,22 +136,22 @@ fn of_the_cluster(doors: &Doors<'_>) -> Vec<Kind> {
             name: "node3 as an operator",
             shown: node3.clone(),
             method: SUBMIT,
-            at_master: denied("needs the role operator"),
+            at_master: denied("requires the role operator"),
             at_node: NODES_DO_NOT_CALL,
         },
         Kind {
             name: "node3 as a master",
             shown: node3,
             method: EXECUTE,
-            at_master: denied("needs the role master"),
+            at_master: denied("requires the role master"),
             at_node: NODES_DO_NOT_CALL,
         },
         Kind {
             name: "an admin as a master",
             shown: admin,
             method: EXECUTE,
-            at_master: denied("needs the role master"),
-            at_node: denied("needs the role master"),
+            at_master: denied("requires the role master"),
+            at_node: denied("requires the role master"),
         },
     ]
 }

@@ -127,7 +127,7 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
     match expected {
         Expected::Passes if path.ends_with("/Enrol") && code == Code::PermissionDenied => {
             // Whoever may ask must have a token to get anything.
-            message.starts_with("the token is not")
+            message.starts_with("the token is invalid")
         }
         // A node takes no call of a master without its context, and a master is no node.
         Expected::Passes if role == "master" && of_a_node(path) => {
@@ -141,15 +141,15 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
                 | Code::Unknown
                 | Code::Unavailable
         ),
-        Expected::NotAccepted => code == Code::Unauthenticated && message.contains("is refused: "),
+        Expected::NotAccepted => code == Code::Unauthenticated && message.contains("was rejected: "),
         Expected::NoCertificate => {
             code == Code::Unauthenticated
-                && message.contains(" needs the role ")
+                && message.contains(" requires the role ")
                 && message.ends_with("the caller has no certificate")
         }
         Expected::Role => {
             code == Code::PermissionDenied
-                && message.contains(" needs the role ")
+                && message.contains(" requires the role ")
                 && message.ends_with(&format!("has {role}"))
         }
     }

@@ -63,7 +63,7 @@ fn a_silent_node_is_left_for_the_next_renewal() {
         .exits(1)
         .says(&[
             "could not renew certificate of node3: ",
-            "gnt-cluster renew-certs node3; everything else is done",
+            "gnt-cluster renew-certs node3; all other steps succeeded",
         ])
         .does_not_say("node2");
     let middle = pinned(&cluster);

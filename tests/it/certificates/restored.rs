@@ -24,7 +24,7 @@ fn a_backup_is_restored_on_another_host_with_the_keys_or_by_the_commands_that_it
     let (file, keys) = (cluster.dir().join("backup"), cluster.dir().join("keys").display().to_string());
     cluster.ok(&format!("cluster client-cert sign --role reader --out {} ci", cluster.dir().display()));
     cluster.ok(&format!("cluster backup {}", file.display()));
-    cluster.ok(&format!("cluster export-keys {keys}")).says(&["commands all nodes"]);
+    cluster.ok(&format!("cluster export-keys {keys}")).says(&["gives full control of all nodes"]);
     let old_key = cluster.info().master_key;
     for daemon in ["master", "master2"] {
         cluster.devcluster(&["kill", daemon]).exits(0);
@@ -47,7 +47,7 @@ fn a_backup_is_restored_on_another_host_with_the_keys_or_by_the_commands_that_it
     let programs: Vec<&str> = commands.iter().map(|command| command[0]).collect();
     assert_eq!(programs, ["muster-noded", "gnt-cluster", "gnt-cluster"], "{told}");
     for node in [1, 3] {
-        cluster.program("noded", node, &commands[0][1..]).exits(0).says(&["now obeys the master"]);
+        cluster.program("noded", node, &commands[0][1..]).exits(0).says(&["now trusts the master"]);
     }
     // The first restored master has added web1.
     cluster.devcluster(&["start", "master2"]).exits(1).says(&["--accept-loss"]);

@@ -69,7 +69,7 @@ fn the_sockets_are_for_their_own_users_only() {
 
     for socket in [&master, &node] {
         let outcome = ask_as_a_stranger(socket, HEALTH);
-        assert!(outcome.ends_with("this user may not open the socket"), "{outcome}");
+        assert!(outcome.ends_with("this user has no permission to open the socket"), "{outcome}");
         // Where the mode lets anybody in, the credentials still don't.
         fs::set_permissions(socket, fs::Permissions::from_mode(0o666)).unwrap();
         for path in [

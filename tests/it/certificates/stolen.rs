@@ -19,6 +19,11 @@ use crate::cluster::{Cluster, devcluster_program, start, wait_for};
 /// Of the master, while a stranger asks.
 const RESTARTS: u32 = 10;
 
+/// Returns the warning of `gnt-cluster verify` about a node that is no longer a master candidate.
+fn former_candidate(node: &str) -> String {
+    format!("former master candidates may have the key of the certificate authority: {node};")
+}
+
 /// What node3 answers to somebody who wants to run a program there.
 fn command_node3(doors: &Doors<'_>, expect: &ExpectedPeer, own: &TlsState) -> String {
     let tls = ClientTls::new(own, expect.clone());
@@ -85,19 +90,19 @@ fn a_removed_master_commands_no_node() {
     cluster.gnt_at(2, "cluster master-failover -f").exits(0);
     cluster.gnt_at(2, "node remove node1").exits(0);
     let is_said = |words: &str| cluster.gnt_at(2, "cluster verify").stdout.contains(words);
-    wait_for("the master key is replaced", || is_said("node1 was a master candidate"));
+    wait_for("the master key is replaced", || is_said(&former_candidate("node1")));
     wait_for("all nodes obey the new master", || !is_said("old master key"));
     cluster
         .gnt_at(2, "cluster verify")
         .exits(0)
-        .says(&["node1 was a master candidate", "gnt-cluster renew-certs --new-ca"]);
+        .says(&[&former_candidate("node1"), "gnt-cluster renew-certs --new-ca"]);
 
     let now = OffsetDateTime::now_utc();
     let by_ca = doors.signed(&Identity::master(doors.uuid, Uuid::from_u128(7)));
     for own in [by_ca, doors.master(&doors.ca, now)] {
         let outcome = command_node3(&doors, &expect, &own);
         assert!(outcome.starts_with("Unauthenticated"), "{outcome}");
-        assert!(outcome.contains("this node knows another master key"), "{outcome}");
+        assert!(outcome.contains("this node trusts a different master key"), "{outcome}");
     }
     cluster.gnt_at(2, "instance add -t diskless -n node3 -m 64M -o none --no-start web1").exits(0);
 }
@@ -129,7 +134,7 @@ fn a_host_that_is_added_again_gets_no_keys() {
     wait_for("the master key is another one", || {
         let expect = doors.expect(Door::Node(3));
         let own = doors.master(&doors.ca, OffsetDateTime::now_utc());
-        command_node3(&doors, &expect, &own).contains("this node knows another master key")
+        command_node3(&doors, &expect, &own).contains("this node trusts a different master key")
     });
 }
 
@@ -145,7 +150,7 @@ fn strangers_keep_no_node_from_a_new_master_key() {
     assert!(one_more.starts_with("Unauthenticated"), "{one_more}");
     cluster.ok("node modify --master-candidate no node2");
     let verified = || cluster.gnt("cluster verify");
-    wait_for("the master key is replaced", || verified().stdout.contains("node2 was a master candidate"));
+    wait_for("the master key is replaced", || verified().stdout.contains(&former_candidate("node2")));
     verified().exits(0).does_not_say("old master key");
     cluster.ok("instance add -t file -s 1M -n node3 -o none --no-start web1");
 }

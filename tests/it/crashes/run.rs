@@ -171,7 +171,7 @@ fn outcomes(jobs: &BTreeMap<u64, v1::Job>) -> String {
         *counts.entry(kind.unwrap_or_else(|| job.status().as_str_name().to_owned())).or_default() += 1;
     }
     let repeated =
-        jobs.values().filter(|job| job.log.iter().any(|line| line.text.contains("the job continues at")));
+        jobs.values().filter(|job| job.log.iter().any(|line| line.text.contains("the job resumes at")));
     format!("{counts:?}, {} of them went on under another master", repeated.count())
 }
 

@@ -35,14 +35,15 @@ fn m7_without_a_majority_nothing_is_done_and_nothing_is_lost() {
     let command = group.begin(&touch);
     let missing: Vec<String> = others.iter().map(|node| format!("node{node}")).collect();
     let is_named = |output: &Output| missing.iter().all(|node| output.to_string().contains(node));
-    let is_known = || group.gnt("cluster verify").to_string().contains("nothing can be changed at present");
+    let is_known =
+        || group.gnt("cluster verify").to_string().contains("cannot make changes without a quorum");
     wait_for("the master knows that it has no majority", is_known);
     // What is known can be read.
     group.gnt("instance list -o name,memory").exits(0).says(&["web1", "64M"]);
     for line in ["instance modify -m 112M --reason refused web1", &touch] {
         let refused = told(line, begun, group.begin(line));
         assert!(!refused.status.success() && is_named(&refused), "{refused}");
-        refused.does_not_say("may still be done");
+        refused.does_not_say("may still be carried out");
     }
     let waits = told("what came before", begun, waits);
     assert!(!waits.status.success() && is_named(&waits), "{waits}");
@@ -75,9 +76,12 @@ fn a_candidate_that_is_left_alone_says_so() {
     group.daemon("kill", other);
     let begun = Instant::now();
     let list = told(&format!("a list on {}", daemon(left)), begun, group.begin_at(left, "instance list"));
-    list.exits(3).says(&["gnt-cluster master-failover says why"]);
+    // The wording depends on whether the candidate still takes the dead master for the leader.
+    let list = list.exits(3);
+    let hints = ["gnt-cluster master-failover shows why", "gnt-cluster master-failover reports why"];
+    assert!(hints.iter().any(|hint| list.stderr.contains(hint)), "{list}");
     let why = group.begin_at(left, "cluster master-failover -f").finish().exits(1);
-    why.says(&["more than half of the master candidates"]);
+    why.says(&["a majority of the master candidates is required"]);
     let modify = group.begin("instance modify -m 96M web1");
     group.daemon("start", other);
     group.master(&[left, other]);

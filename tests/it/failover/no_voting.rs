@@ -45,20 +45,20 @@ fn the_second_of_two_candidates_continues_alone() {
     cluster.ok("instance add -t diskless -n node3 -m 64M -o none --no-start web1");
     let forced = "cluster master-failover --no-voting -f";
     cluster.gnt_at(2, forced).exits(1).says(&["without --no-voting"]);
-    cluster.gnt_at(1, forced).exits(0).says(&["node1 is the master already"]);
+    cluster.gnt_at(1, forced).exits(0).says(&["node1 is already the master"]);
     cluster.devcluster(&["kill", "master"]).exits(0);
 
     let since = Instant::now();
     let refused = cluster.gnt_at(2, "cluster master-failover -f").exits(1);
     print_time("refused", since);
-    refused.says(&["do not: node1.", "off for good", "--no-voting", "two masters"]);
+    refused.says(&["unreachable: node1.", "permanently down", "--no-voting", "two masters"]);
     // Nobody is there to confirm it.
     cluster.gnt_at(2, "cluster master-failover --no-voting").exits(2).says(&["node1", "two masters", "-f"]);
     let since = Instant::now();
     cluster.gnt_at(2, forced).exits(0).says(&["node2 is now the master", "node1"]);
     print_time("continued alone", since);
     is_master_everywhere(&cluster, 2);
-    cluster.gnt_at(2, forced).exits(0).says(&["node2 is the master already"]);
+    cluster.gnt_at(2, forced).exits(0).says(&["node2 is already the master"]);
     cluster.gnt_at(2, "instance modify -m 96M web1").exits(0);
     let jobs = ask::jobs(&cluster.node_dir(2).join("run/master.sock"));
     assert!(

@@ -47,11 +47,11 @@ fn a_failover_asks_the_primary_before_it_relies_on_a_copy() {
     fs::write(&may_end, "").unwrap();
     wait_for("the failover is over", || cluster.job(job).status() == JobStatus::Error);
     let error = cluster.job(job).error.unwrap().message;
-    assert!(error.starts_with("the copy of sda on node2 misses writes"), "{error}");
+    assert!(error.starts_with("the replica of sda on node2 is out of sync: its mirror failed"), "{error}");
     assert!(error.contains("--ignore-consistency"), "{error}");
     assert!(is_stale(&cluster), "{}", cluster.ok("instance info web1").stdout);
     assert_eq!(pid(&cluster, 1, "web1"), guest, "it was not stopped in vain");
-    cluster.gnt("instance migrate -f web1").exits(1).says(&["the copy of sda on node2 is "]);
+    cluster.gnt("instance migrate -f web1").exits(1).says(&["the replica of sda on node2 is "]);
 
     // Its node may have ended it already, to begin anew.
     let _gone_is_fine = kill_process(frozen, Signal::CONT);
@@ -69,7 +69,7 @@ fn a_failover_asks_the_primary_before_it_relies_on_a_copy() {
     cluster
         .gnt("instance failover -f web1")
         .exits(1)
-        .says(&["the copy of sda on node1", "--ignore-consistency"]);
+        .says(&["the replica of sda on node1", "--ignore-consistency"]);
     wait_for("the copy is stale", || is_stale(&cluster));
     has_status(&cluster, "web1", "ERROR_crashed");
     let wrote = last_ack(&cluster, 2, "web1");
@@ -110,8 +110,8 @@ fn a_failover_from_a_lost_node_does_not_go_on_from_a_copy_that_nobody_served() {
     assert!(!is_stale(&cluster), "the configuration can't know: {}", cluster.ok("instance info web1").stdout);
 
     cluster.gnt("instance failover -f --fenced web1").exits(1).says(&[
-        "the copy of sda on node1 may miss writes",
-        "what serves it to the old primary has ended",
+        "the replica of sda on node1 may be out of sync",
+        "it is no longer served to the old primary",
         "--ignore-consistency",
     ]);
     assert_eq!((machines(&cluster), cluster.instance("web1").primary.as_str()), (0, "node2"));

@@ -40,7 +40,7 @@ fn saturate(at: SocketAddr) -> Vec<TcpStream> {
 }
 
 fn is_cut_off(cluster: &Cluster) -> bool {
-    cluster.log("node1").contains("it is cut off")
+    cluster.log("node1").contains("disconnecting the replica")
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn idle_connections_do_not_make_a_replica_stale_or_hide_a_hang() {
     ask(&cluster, "web1", "record on\n", "ACK 3");
     let at = server_address(&cluster);
     let _idle = saturate(at);
-    let cuts = || cluster.log("node1").matches("it is cut off").count();
+    let cuts = || cluster.log("node1").matches("disconnecting the replica").count();
     let before = cuts();
     assert!(!wait_until(OBSERVED, || cuts() > before), "{}", cluster.log("node1"));
     writes_past(&cluster, 1, "web1", last_ack(&cluster, 1, "web1") + 2);

@@ -46,7 +46,7 @@ fn a_migration_loses_nothing() {
             quiet = quiet_since.elapsed();
             there > 0
         });
-        moving.finish().exits(0).does_not_say("left out");
+        moving.finish().exits(0).does_not_say("will be rebuilt").does_not_say("could not resume");
         let seen =
             || (said(&cluster, new, "web1"), Monitor::of(&cluster, new, "web1").execute("query-status"));
         assert!(resumed, "the guest does not write on its new node: {:?}", seen());

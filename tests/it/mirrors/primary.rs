@@ -22,7 +22,7 @@ fn what_was_acknowledged_survives_the_primarys_guest() {
         let promised = last_ack(&cluster, old, "web1");
         let told = cluster.ok("instance failover -f web1").stderr;
         let warnings: Vec<&str> = told.lines().filter(|line| line.starts_with("warning")).collect();
-        let expected = format!("warning: the copy of web1 on node{old} is out of date and will be made anew");
+        let expected = format!("warning: the replica of web1 on node{old} is stale and will be rebuilt");
         assert_eq!(warnings, [expected], "said once, and by name");
         let last = went_on(&cluster, new, promised);
         println!("round {round}: {promised} records on node{old}, and on to {last} on node{new}");

@@ -56,7 +56,7 @@ fn a_secondary_that_hangs_is_cut_off_and_comes_back() {
     let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
     crate::cluster::wait_for("the copy is stale", degraded);
     cluster.gnt("cluster verify").says(&["web1", "stale"]);
-    cluster.gnt("instance failover -f web1").exits(1).says(&["the copy of sda on node2 is stale"]);
+    cluster.gnt("instance failover -f web1").exits(1).says(&["the replica of sda on node2 is stale"]);
 
     thaw(&cluster, &frozen);
     cluster.ok("cluster verify");

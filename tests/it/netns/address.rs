@@ -64,7 +64,7 @@ fn is_taken(hosts: &Hosts) {
     let (master, take) =
         (hosts.master(&all), format!("cluster modify --master-netdev eth0 --master-ip {ADDRESS}"));
     hosts.network.add_address(master, ADDRESS);
-    hosts.gnt(&all, &take).exits(1).says(&["eth0 has this address already"]);
+    hosts.gnt(&all, &take).exits(1).says(&["eth0 already has this address"]);
     hosts.network.remove_address(master, ADDRESS);
     hosts.gnt(&all, "cluster info").exits(0).says(&["master_ip:            none"]);
     let dir = hosts.cluster.dir().display();

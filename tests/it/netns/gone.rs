@@ -56,7 +56,7 @@ impl Shell<'_> {
         );
         let systemctl = format!(
             "test \"$2\" = muster-masterd || exit 9\n\
-             case $1 in start) verb=start is='runs already';; stop) verb=kill is='does not run';; *) exit 9;; esac\n\
+             case $1 in start) verb=start is='is already running';; stop) verb=kill is='is not running';; *) exit 9;; esac\n\
              said=$('{}' --dir '{}' $verb {} 2>&1) && exit\n\
              case $said in *\"$is\"*) ;; *) echo \"$said\"; exit 1;; esac",
             built.display(),
@@ -107,7 +107,9 @@ impl Shell<'_> {
     fn says_why(&self, missing: &[u32]) {
         let [question] = block(LOOK, 1)[..] else { panic!("one question") };
         let missing: Vec<String> = missing.iter().map(|host| format!("node{host}")).collect();
-        self.types(question).exits(1).says(&[&format!("do not: {}.", missing.join(", ")), "--no-voting"]);
+        self.types(question)
+            .exits(1)
+            .says(&[&format!("unreachable: {}.", missing.join(", ")), "--no-voting"]);
     }
 }
 
