@@ -52,7 +52,7 @@ fn an_instance_under_another_name_is_the_same_instance() {
     cluster.ok("instance add -t mirror -n node2:node1 -s 1M -o none --no-start web1");
     cluster.ok("instance add -t diskless -n node1 -o none --no-start web2");
     let (web1, files) = (cluster.instance("web1"), cluster.files());
-    cluster.gnt("instance rename web1 web2").exits(1).says(&["there is an instance web2 already"]);
+    cluster.gnt("instance rename web1 web2").exits(1).says(&["instance web2 already exists"]);
     cluster.gnt("instance rename web1 web:9").exits(2).says(&["web:9"]);
     cluster.ok("instance rename web1 web9");
     let names: Vec<String> = cluster.instances().into_iter().map(|instance| instance.name).collect();

@@ -26,7 +26,7 @@ fn runs(arguments: &str) -> bool {
 #[test]
 fn commands_run_on_nodes_that_the_parameters_list() {
     let cluster = Cluster::up(3);
-    let refused = "is not among those that are allowed";
+    let refused = "is not allowed on nodes";
     cluster.gnt("cluster command /bin/echo hello").exits(1).says(&["/bin/echo hello", refused]);
     for wrong in ["echo *", "/bin/* x", "/bin/../bin/echo"] {
         gnt(&cluster, &["cluster", "modify", "--allow-command", wrong]).exits(2);
@@ -46,13 +46,13 @@ fn commands_run_on_nodes_that_the_parameters_list() {
     let failed = cluster.ok("cluster command -n node2 /bin/sleep nonsense");
     failed.says(&["node: node2", "nonsense", "return code = 1"]).does_not_say("node1");
     // Who asked stands in the logs, of what was refused too.
-    assert!(cluster.log("master").contains("a command is run on nodes"));
-    assert!(cluster.log("master").contains("a command was refused"));
-    assert!(cluster.log("node2").contains("a command is run") && cluster.log("node2").contains("user="));
+    assert!(cluster.log("master").contains("running a command on nodes"));
+    assert!(cluster.log("master").contains("refused a command that is not on the allow list"));
+    assert!(cluster.log("node2").contains("running a command") && cluster.log("node2").contains("user="));
 
     // One that hangs is ended at its limit. The number is that of no other test.
     let ended = cluster.gnt("cluster command -n node2 --timeout 1s /bin/sleep 98641").exits(1);
-    ended.says(&["node: node2", "ended at its time limit"]);
+    ended.says(&["node: node2", "killed: timed out"]);
     assert!(!runs("/bin/sleep 98641"));
     // So is one whose asker goes away.
     let args = ["cluster", "command", "-n", "node3", "/bin/sleep", "98642"];
@@ -96,7 +96,7 @@ fn files_are_copied_to_places_that_the_parameters_list() {
     let copy = |target: &str| {
         gnt(&cluster, &["cluster", "copyfile", "-n", "node2", "--to", &path(target), &path("source")])
     };
-    copy("etc/motd").exits(1).says(&["is not among those that are copied"]);
+    copy("etc/motd").exits(1).says(&["may not be copied to nodes"]);
     assert!(!dir.join("etc/motd").exists());
 
     let hook = "node2/hooks/node-add-pre.d/10-x";
@@ -120,19 +120,19 @@ fn files_are_copied_to_places_that_the_parameters_list() {
     fs::write(dir.join("kept"), "kept").unwrap();
     symlink(dir.join("kept"), dir.join("etc/link")).unwrap();
     symlink(dir.join("etc"), dir.join("link")).unwrap();
-    copy("etc/link").exits(1).says(&["is a link"]);
-    copy("link/motd").exits(1).says(&["is a link"]);
-    gnt(&cluster, &["cluster", "copyfile", &path("etc/link")]).exits(1).says(&["is a link"]);
+    copy("etc/link").exits(1).says(&["is a symbolic link"]);
+    copy("link/motd").exits(1).says(&["is a symbolic link"]);
+    gnt(&cluster, &["cluster", "copyfile", &path("etc/link")]).exits(1).says(&["is a symbolic link"]);
     assert_eq!(fs::read_to_string(dir.join("kept")).unwrap(), "kept");
     // What is Muster's own and what runs as a hook the node itself refuses, whatever is listed.
     for target in protected {
-        copy(target).exits(1).says(&["node2", "is not written by copies"]);
+        copy(target).exits(1).says(&["node2", "it belongs to the protected path"]);
     }
     assert!(!dir.join(hook).exists());
     assert_eq!(left_behind(&dir.join("etc")), ["link", "motd"]);
     fs::File::create(dir.join("source")).unwrap().set_len(17 << 20).unwrap();
     copy("etc/motd").exits(1).says(&["16 MiB"]);
-    assert!(cluster.log("node2").contains("a file was copied here"));
+    assert!(cluster.log("node2").contains("a file was copied to this node"));
 }
 
 /// To the millisecond, which is what travels.

@@ -27,11 +27,11 @@ fn the_jobs_of_an_evacuation_get_the_checks_of_submitted_ones() {
     let cluster = Cluster::up(3);
     cluster.ok("instance add -t mirror -n node2:node3 -s 1M -o none a1");
     cluster.devcluster(&["kill", "node3"]).exits(0);
-    let is_refused =
-        || cluster.gnt("instance failover -f --dry-run a1").stderr.contains("node3 does not answer");
+    let words = "node3 is needed for this operation, but is unreachable";
+    let is_refused = || cluster.gnt("instance failover -f --dry-run a1").stderr.contains(words);
     wait_for("the master knows that node3 is silent", is_refused);
     for line in ["node migrate -f node2", "node evacuate -f node2"] {
-        cluster.gnt(line).exits(1).says(&["node3 does not answer and is needed"]);
+        cluster.gnt(line).exits(1).says(&[words]);
     }
 }
 
@@ -52,7 +52,7 @@ fn the_master_address_is_checked_by_init_as_by_modify() {
     let cluster = Cluster::bare(1);
     let init =
         format!("cluster init --hypervisor fake --master-netdev lo --master-ip {} dev", cluster.address(1));
-    cluster.gnt(&init).exits(1).says(&["node node1 has the address"]);
+    cluster.gnt(&init).exits(1).says(&["node node1 already has the address"]);
     cluster.ok("cluster init --hypervisor fake dev");
     cluster.gnt("cluster modify --master-ip none --master-netdev lo").exits(1).says(&["has no effect"]);
 }

@@ -43,7 +43,9 @@ fn instances_leave_a_node_by_a_job_each() {
 
     // One that can't leave is named before anything begins.
     let before = cluster.snapshot();
-    let words = ["not all instances can leave node2: f1: it has the template file: gnt-instance move"];
+    let words = [
+        "not all instances can leave node2: f1: disks are not mirrored (template file): use gnt-instance move",
+    ];
     cluster.gnt("node migrate -f node2").exits(1).says(&words);
     cluster.gnt("node migrate -f node2").exits(1).says(&["--ignore-unmovable moves the others"]);
     assert_eq!(cluster.snapshot(), before);
@@ -52,24 +54,30 @@ fn instances_leave_a_node_by_a_job_each() {
     for line in
         ["node migrate node2", "node evacuate node2", "instance move -n node3 f1", "cluster rename prod"]
     {
-        cluster.gnt(line).exits(2).says(&["There is no terminal to ask on; -f means yes"]);
+        cluster
+            .gnt(line)
+            .exits(2)
+            .says(&["Cannot ask for confirmation without a terminal; use -f to confirm"]);
     }
     assert_eq!(cluster.snapshot(), before);
 
-    cluster.gnt("instance move -f -n node2 f1").exits(1).says(&["f1 is on node node2 already"]);
+    cluster.gnt("instance move -f -n node2 f1").exits(1).says(&["f1 is already on node node2"]);
     cluster.ok("instance move -f -n node3 f1");
     is_at(&cluster, "f1", "node3", &[]);
     wait_for("f1 runs", || cluster.instance("f1").status == "running");
-    cluster.gnt("instance move -f -n node1 a1").exits(1).says(&["a1 has the template mirror"]);
+    cluster
+        .gnt("instance move -f -n node1 a1")
+        .exits(1)
+        .says(&["the disks of a1 are mirrored (template mirror)"]);
 
     let before = cluster.snapshot();
-    cluster.ok("node migrate --dry-run node2").says(&["a job would follow: INSTANCE_FAILOVER(a1)"]);
+    cluster.ok("node migrate --dry-run node2").says(&["would submit a follow-up job: INSTANCE_FAILOVER(a1)"]);
     assert_eq!(cluster.snapshot(), before);
 
     // One of two is denied: the other moves, and the command says which and ends with 1.
     cluster.script(1, "instance-failover-pre.d", "50-no", "test \"$GANETI_INSTANCE_NAME\" != a1");
     let words =
-        ["INSTANCE_FAILOVER(a1)", "INSTANCE_FAILOVER(a2)", "INSTANCE_FAILOVER(a1) did not succeed", "50-no"];
+        ["INSTANCE_FAILOVER(a1)", "INSTANCE_FAILOVER(a2)", "cannot fail over a1: denied by hooks", "50-no"];
     cluster.gnt("node migrate -f --reason shift node2").exits(1).says(&words);
     cluster.unscript(1, "instance-failover-pre.d", "50-no");
     is_at(&cluster, "a1", "node2", &["node3"]);
@@ -96,7 +104,10 @@ fn instances_leave_a_node_by_a_job_each() {
 
     // Wholly away, the second job after the first.
     cluster.gnt("node evacuate -f -p -n node2 node3").exits(2);
-    cluster.gnt("node evacuate -f -n node1 node3").exits(1).says(&["node node1 is its primary, or will be"]);
+    cluster
+        .gnt("node evacuate -f -n node1 node3")
+        .exits(1)
+        .says(&["node node1 is or will be the primary node"]);
     let ended = cluster.ok("node evacuate -f --json -n node2 node3");
     let jobs: Vec<serde_json::Value> = serde_json::from_str(&ended.stdout).unwrap();
     assert!(jobs.len() == 5 && jobs.iter().all(|job| job["status"] == "success"), "{ended}");
@@ -128,9 +139,12 @@ fn a_lost_disk_is_made_anew_and_one_that_is_there_is_left_alone() {
     cluster.ok("instance add -t file -n node2 -s 1M -o none --no-start f1");
     cluster.ok("instance add -t mirror -n node1:node2 -s 1M -o none --no-start m1");
     let before = cluster.snapshot();
-    cluster.gnt("instance recreate-disks f1").exits(1).says(&["its file is still there", ".raw"]);
+    cluster.gnt("instance recreate-disks f1").exits(1).says(&["its file still exists", ".raw"]);
     cluster.gnt("instance recreate-disks --disk sdb f1").exits(1).says(&["f1 has no disk sdb"]);
-    cluster.gnt("instance recreate-disks -n node1 m1").exits(1).says(&["so 2 nodes: 1 are named"]);
+    cluster
+        .gnt("instance recreate-disks -n node1 m1")
+        .exits(1)
+        .says(&["wrong number of nodes for m1 (template mirror): expected 2, got 1"]);
     assert_eq!(cluster.snapshot(), before);
 
     fs::remove_file(disk_file(&cluster, "f1")).unwrap();
@@ -199,7 +213,7 @@ fn a_cluster_under_another_name_is_the_same_cluster() {
     cluster.ok("cluster modify --hooks-version 2");
     cluster.script(1, "cluster-rename-pre.d", "00-dump", &dump_body(&cluster.dumps()));
     let before = cluster.info();
-    cluster.gnt("cluster rename -f dev").exits(1).says(&["the cluster's name is dev already"]);
+    cluster.gnt("cluster rename -f dev").exits(1).says(&["the cluster is already named dev"]);
     cluster.gnt("cluster rename pr:od").exits(2).says(&["pr:od"]);
     cluster.ok("cluster rename -f prod");
     let dump = cluster.take_dumps().remove(0);

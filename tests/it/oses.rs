@@ -32,7 +32,7 @@ fn scripts_install_reinstall_and_rename() {
     }
     cluster.ok("instance add -t file -n node2 -s 1M --swap-size 1M -o debian web1");
     assert_eq!(told(&cluster), ["create: web1  debian 2 "]);
-    cluster.gnt("instance reinstall web1").exits(2).says(&["-f means yes"]);
+    cluster.gnt("instance reinstall web1").exits(2).says(&["use -f to confirm"]);
     cluster.gnt("instance reinstall -f web1").exits(1).says(&["instance web1 is up"]);
     cluster.ok("instance shutdown web1");
     cluster.ok("instance reinstall -f web1");

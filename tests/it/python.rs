@@ -110,7 +110,7 @@ fn the_example_works(cluster: &Cluster, instance: &str) {
     cluster.script(2, "instance-start-pre.d", "50-deny", "echo the rack is too hot; exit 7");
     shell(&start).exits(1).says(&["50-deny on node2: the rack is too hot"]);
     cluster.unscript(2, "instance-start-pre.d", "50-deny");
-    shell(&start).exits(0).says(&[&format!("{instance} is started")]);
+    shell(&start).exits(0).says(&[&format!("started {instance}")]);
     shell("python3 start_instance.py nosuch").exits(1).says(&["there is no instance nosuch"]);
 }
 

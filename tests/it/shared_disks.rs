@@ -35,7 +35,7 @@ fn an_instance_changes_nodes_without_a_copy() {
         assert_eq!(cluster.instance("web1").primary, node);
         assert_eq!(shared(&cluster), disks);
         no_copies(&cluster, 3);
-        cluster.ok("cluster verify").does_not_say("belongs to no instance");
+        cluster.ok("cluster verify").does_not_say("belong to no instance");
     };
     is_on("node1");
     cluster.gnt("instance failover -f web1").exits(1).says(&["web1 has no secondary node", "-n NODE"]);
@@ -49,9 +49,9 @@ fn an_instance_changes_nodes_without_a_copy() {
     assert_eq!(shared(&cluster), disks, "a node that leaves takes nothing along");
 
     cluster.gnt("instance add-mirror -b sda -n node2 web1").exits(1);
-    cluster.gnt("instance replace-disks -s web1").exits(1).says(&["it has no copies to replace"]);
+    cluster.gnt("instance replace-disks -s web1").exits(1).says(&["it has no replicas"]);
     cluster.ok("instance shutdown web1");
-    cluster.gnt("instance recreate-disks web1").exits(1).says(&["is still there"]);
+    cluster.gnt("instance recreate-disks web1").exits(1).says(&["its file still exists"]);
     cluster.ok("instance grow-disk web1 sda 16M");
     let sizes = |name: &String| fs::metadata(cluster.dir().join("shared").join(name)).unwrap().len() >> 20;
     let mut grown: Vec<u64> = disks.iter().map(sizes).collect();
@@ -76,7 +76,7 @@ fn a_node_that_does_not_see_them_says_so_before_anybody_is_asked() {
     fs::write(&config, without.join("\n")).unwrap();
     cluster.devcluster(&["start", "node2"]).exits(0);
     cluster.script(1, "instance-add-pre.d", "10-asked", "exit 1");
-    let lacking = "node2 keeps no disks of the template sharedfile";
+    let lacking = "node2 cannot store disks of the template sharedfile";
     let refused = cluster.gnt("instance add -t sharedfile -n node2 -s 16M -o none web1").exits(1);
     refused.says(&[lacking, "shared_storage_dir"]).does_not_say("10-asked");
     cluster.unscript(1, "instance-add-pre.d", "10-asked");

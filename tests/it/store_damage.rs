@@ -254,7 +254,7 @@ fn a_backup_is_whole_and_private_and_made_while_jobs_go_on() {
         .collect();
     for number in 1..=5 {
         let line = format!("cluster backup -f --json {}", target.display());
-        let output = cluster.ok(&line).says(&["the backup holds no private keys"]);
+        let output = cluster.ok(&line).says(&["the backup contains no private keys"]);
         let told: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
         assert_eq!(told["bytes"], fs::metadata(&target).unwrap().len(), "backup {number}");
         assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o777, 0o600);
@@ -264,7 +264,7 @@ fn a_backup_is_whole_and_private_and_made_while_jobs_go_on() {
     for add in going {
         add.finish().exits(0);
     }
-    cluster.gnt(&format!("cluster backup {}", target.display())).exits(1).says(&["exists already", "-f"]);
+    cluster.gnt(&format!("cluster backup {}", target.display())).exits(1).says(&["already exists", "-f"]);
     cluster.gnt("cluster backup /nowhere/dev.backup").exits(1).says(&["/nowhere/dev.backup"]);
     let left: BTreeSet<String> = files(&cluster).keys().map(|path| path.display().to_string()).collect();
     assert!(!left.iter().any(|name| name.contains("snapshot")), "{left:?}");

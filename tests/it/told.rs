@@ -26,7 +26,7 @@ fn a_job_says_what_became_of_it_and_what_it_is_doing() {
 
     cluster.script(2, "instance-start-pre.d", "10-frozen", "echo 'web1 is frozen, ask Jo'; exit 3");
     cluster.gnt("instance start web1").exits(1).says(&[
-        "start of web1 was denied by hooks on node2; nothing was changed\n  node2: 10-frozen: exit code 3, after ",
+        "cannot start web1: denied by hooks on node2; nothing was changed\n  node2: 10-frozen: exit code 3, after ",
         "stdout | web1 is frozen, ask Jo",
     ]);
     let denied = cluster.last_job().id;
@@ -41,7 +41,7 @@ fn a_job_says_what_became_of_it_and_what_it_is_doing() {
     let info = |job: u64| cluster.ok(&format!("job info {job}")).does_not_say("failed");
     // The other node has nothing to run, and answers at once.
     wait_for("one node is waited for", || info(runs).stdout.contains("  running: pre hooks on node2\n"));
-    info(waits).says(&[&format!("  waiting for job {runs}, which holds the lock on instance web1 (gnt-job cancel --kill {runs} ends it)\n")]);
+    info(waits).says(&[&format!("  waiting for job {runs}, which holds the lock on instance web1 (gnt-job cancel --kill {runs} kills it)\n")]);
     std::fs::write(cluster.dir().join("gate"), "").unwrap();
     cluster.ok(&format!("job wait {waits}"));
 }
@@ -82,13 +82,14 @@ fn nothing_is_stopped_for_what_can_only_fail() {
     cluster.devcluster(&["kill", "node3"]).exits(0);
     wait_for("the master knows", || cluster.ok("node list -o name,state").stdout.contains("silent"));
     let jobs = cluster.jobs().len();
-    let words = ["node3 does not answer and is needed for this", "gnt-node modify --offline yes node3"];
+    let words =
+        ["node3 is needed for this operation, but is unreachable", "gnt-node modify --offline yes node3"];
     for line in
         ["instance failover -f --ignore-consistency web1", "instance add -t file -n node3 -s 1M -o none web2"]
     {
         cluster.gnt(line).exits(1).says(&words);
     }
-    cluster.gnt("cluster init other").exits(1).says(&["this host is the master of cluster dev already"]);
+    cluster.gnt("cluster init other").exits(1).says(&["this host is already the master of cluster dev"]);
     assert_eq!(cluster.jobs().len(), jobs, "no job was made");
     cluster.ok("instance list --no-headers -o name,pnode,status").says(&["web1", "node2", "running"]);
 }
@@ -163,7 +164,7 @@ fn r3_a_silent_node_is_waited_for_once_and_named_once() {
         let told = cluster.ok(&format!("instance modify -m {memory} web1"));
         let job = cluster.last_job();
         assert_eq!(warnings(&job).len(), 1, "{job:#?}");
-        assert_eq!(told.stderr.matches("node3 could not be reached").count(), 1, "{told}");
+        assert_eq!(told.stderr.matches("node3 is unreachable").count(), 1, "{told}");
         let timings = job.timings.unwrap();
         (timings.pre_ms.unwrap(), timings.post_ms.unwrap())
     };
@@ -190,19 +191,22 @@ fn what_stays_on_a_silent_node_is_said() {
     cluster.ok("node info node3").says(&[
         "  last report, ",
         " ago:\n",
-        "  disk:        copy of sda of web1 1M\n",
+        "  disk:        replica of sda of web1 1M\n",
     ]);
-    let again = "the master will try again until it is done";
+    let again = "the master will retry until it succeeds";
     cluster
         .ok("instance remove -f web1")
         .says(&["warning: could not remove disk sda of web1 on node3: ", again]);
     cluster.ok("backup remove web1").says(&["warning: could not remove export of web1 on node3: ", again]);
     cluster.gnt("cluster verify").exits(1).says(&["ECLEANUP: remove disk sda of web1 on node3 (job "]);
-    let leave = ["warning: could not make node3 forget the cluster: ", "run there: muster-noded leave"];
+    let leave = [
+        "warning: could not clear the cluster membership of node3: ",
+        "run `muster-noded leave` on that host",
+    ];
     cluster.ok("node remove node3").says(&leave);
 
     cluster.ok("node modify --offline yes node2");
     cluster
         .ok("cluster renew-certs")
-        .says(&["warning: not renewed, as marked offline: node2; when back in use"]);
+        .says(&["warning: skipped nodes that are marked offline: node2; once they are online"]);
 }

@@ -32,11 +32,11 @@ fn a_host_without_qemu_is_named_before_an_instance_fails() {
     let hide = "for program in qemu-system-x86_64 qemu-storage-daemon; do mount --bind /dev/null \"$(command -v $program)\"; done";
     let cluster = Cluster::isolated(&["--nodes", "2", "--bare"], &["--mount"], hide, |_| {});
     let lacks =
-        "lacks what instances need: qemu-system-x86_64 and qemu-storage-daemon (on Debian: apt install";
+        "cannot run instances: it lacks qemu-system-x86_64 and qemu-storage-daemon (on Debian: apt install";
     cluster.ok("cluster init dev").says(&[&format!("warning: node1 {lacks}")]);
     cluster.join(2);
     cluster.ok("node add node2").says(&[&format!("warning: node2 {lacks}")]);
-    let found = |level: &str| format!("{level}: node node2: ENODEHV: {lacks}");
+    let found = |level: &str| format!("{level}: nodes node1, node2: ENODEHV: {lacks}");
     // It may be that no instance is to run there; from the first one on it is an error.
     cluster.ok("cluster verify").says(&[&found("warning")]);
     cluster.ok("instance add -t mirror -n node1:node2 -s 1M -o none --no-start web1");

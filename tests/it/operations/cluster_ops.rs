@@ -90,7 +90,7 @@ fn t2_op_master_failover() {
     let job = jobs.iter().max_by_key(|job| job.id).unwrap();
     case.check_dumps(&cluster.take_dumps(), job.id, &cluster, "node1", "node2");
     cluster.gnt_at(2, "cluster getmaster").exits(0).says(&["node2"]);
-    cluster.gnt_at(2, "cluster master-failover -f").exits(0).says(&["node2 is the master already"]);
+    cluster.gnt_at(2, "cluster master-failover -f").exits(0).says(&["node2 is already the master"]);
     cluster.gnt_at(2, "instance list").exits(0).says(&["web1"]);
     // On the old master's host commands work as before: it passes them on.
     cluster.ok("instance modify -m 128M web1");

@@ -35,7 +35,7 @@ fn an_archived_job_leaves_the_list_and_is_still_shown() {
         // Once more: nothing happens, and it is said why.
         let again = cluster.gnt(&format!("job archive {id} --json")).exits(1);
         let again: Value = serde_json::from_str(&again.stdout).unwrap();
-        let kept = json!([{"id": id, "reason": format!("job {id} is archived already")}]);
+        let kept = json!([{"id": id, "reason": format!("job {id} is already archived")}]);
         assert_eq!(again, json!({"archived": [], "kept": kept}));
         // It had the highest number.
         assert!(cluster.submit("instance modify -m 96 web1") > id);
@@ -64,7 +64,7 @@ fn what_is_not_over_is_kept() {
     gate_is_reached(&cluster);
     let output = cluster.gnt(&format!("job archive {running} {done} 4711")).exits(1);
     assert_eq!(output.stdout, format!("job {done} is archived\n"));
-    output.says(&[&format!("error: job {running} is not over"), "there is no job 4711"]);
+    output.says(&[&format!("error: job {running} has not finished"), "there is no job 4711"]);
     cluster.ok("job autoarchive all");
     assert_eq!(listed(&cluster), [running]);
     open_gate(&cluster);
@@ -81,7 +81,7 @@ fn a_job_that_left_something_undone_is_kept_until_it_is_repaired() {
     let id = cluster.submit("instance add -t file -n node1 -s 8M -m 64 -o none web3");
     let job = ends_as(&cluster, id, JobStatus::Error);
     assert_eq!(job.failed_undos.len(), 1, "{job:#?}");
-    let why = format!("job {id} left something undone: run `gnt-job repair {id}`");
+    let why = format!("job {id} has failed undo steps: run `gnt-job repair {id}`");
     cluster.gnt(&format!("job archive {id}")).exits(1).says(&[&why]);
     cluster.ok("job autoarchive all").says(&[&format!("warning: {why}")]);
     assert_eq!(listed(&cluster), [id]);
@@ -90,7 +90,7 @@ fn a_job_that_left_something_undone_is_kept_until_it_is_repaired() {
     cluster
         .gnt(&format!("job repair {id}"))
         .exits(1)
-        .says(&["no such disk store", &format!("left of job {id}:")]);
+        .says(&["no such disk store", &format!("job {id}: still not undone:")]);
     cluster.faults(1, "");
     cluster.ok(&format!("job repair {id}"));
     assert_eq!(info(&cluster, id)["failed_undos"][0]["repaired"], json!(true));

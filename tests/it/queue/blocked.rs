@@ -21,7 +21,7 @@ fn has_begun(cluster: &Cluster, id: u64) -> bool {
     names.any(|name| name.starts_with(&format!("{id}-")))
 }
 
-/// A job that starts web1 on node2, which stands still: it was killed, and is blocked.
+/// A job that starts web1 on node2, which stands still: it was killed, and the job is blocked.
 #[expect(clippy::print_stderr, reason = "what was measured is part of the result")]
 fn blocked_job(cluster: &Cluster) -> u64 {
     cluster.faults(2, "[guest_start]\ndelay_ms = 600000\n");
@@ -35,7 +35,7 @@ fn blocked_job(cluster: &Cluster) -> u64 {
         "killed",
         "blocked",
         "instance:web1",
-        "until node2 answers",
+        "until node2 responds",
         "gnt-job repair",
     ]);
     eprintln!("a job on a silent node is over {:?} after the kill was asked for", began.elapsed());
@@ -53,7 +53,7 @@ fn is_shown(cluster: &Cluster, id: u64) {
     let locks = shown["blocked"]["locks"].as_array().unwrap();
     assert!(locks.contains(&json!("instance:web1")), "{locks:?}");
     cluster.ok(&format!("job info {id}")).says(&[
-        "killed, and is blocked",
+        "killed, and the job is blocked",
         "on node2",
         "holds:",
         "instance:web1",
@@ -97,7 +97,10 @@ fn a_blocked_job_is_unblocked_by_its_node() {
 fn a_blocked_job_is_given_up_and_repaired_later() {
     let cluster = cluster_with_webs(2);
     let id = blocked_job(&cluster);
-    cluster.gnt(&format!("job repair {id}")).exits(1).says(&[&format!("left of job {id}:"), "node2"]);
+    cluster
+        .gnt(&format!("job repair {id}"))
+        .exits(1)
+        .says(&[&format!("job {id}: still not undone:"), "node2"]);
     let job = cluster.job(id);
     assert_eq!((job.blocked, job.phase.as_str()), (None, "done"));
     let shown = info(&cluster, id);
@@ -105,7 +108,7 @@ fn a_blocked_job_is_given_up_and_repaired_later() {
     assert_eq!(shown["failed_undos"][0]["repaired"], json!(false));
     cluster.ok(&format!("job info {id}")).says(&["failed undo:", "(not undone)", "node2"]);
     cluster.gnt("cluster verify").exits(1).says(&["EUNDO", "node2"]).does_not_say("EBLOCKED");
-    cluster.gnt(&format!("job archive {id}")).exits(1).says(&["left something undone"]);
+    cluster.gnt(&format!("job archive {id}")).exits(1).says(&["has failed undo steps"]);
     // The locks are free.
     cluster.ok("instance modify -m 96 web1");
 
@@ -118,7 +121,7 @@ fn a_blocked_job_is_given_up_and_repaired_later() {
     assert_eq!(info(&cluster, id)["failed_undos"][0]["repaired"], json!(true));
     cluster.ok("cluster verify").does_not_say("EUNDO");
     cluster.ok(&format!("job archive {id}"));
-    cluster.gnt(&format!("job repair {id}")).exits(1).says(&["has left nothing undone"]);
+    cluster.gnt(&format!("job repair {id}")).exits(1).says(&["has nothing to repair"]);
 }
 
 #[test]
@@ -126,7 +129,7 @@ fn a_dry_run_or_a_refused_repair_leaves_the_job_blocked() {
     let cluster = cluster_with_webs(2);
     let id = blocked_job(&cluster);
     cluster.ok(&format!("job repair --dry-run {id}"));
-    cluster.gnt(&format!("job repair --depend 1 {id}")).exits(1).says(&["leave out --depend"]);
+    cluster.gnt(&format!("job repair --depend 1 {id}")).exits(1).says(&["omit --depend"]);
     assert_eq!(info(&cluster, id)["phase"], json!("blocked"));
     cluster.submit(&format!("job repair {id}"));
     assert_ne!(info(&cluster, id)["phase"], json!("blocked"));

@@ -55,7 +55,7 @@ fn scripts_are_answered_on_the_master_and_told_where_it_is_elsewhere() {
         assert_eq!(code, "3", "{text}");
         assert!(
             text.starts_with(
-                "error: muster-masterd does not run on this host; run the command on the master, node1"
+                "error: muster-masterd is not running on this host; run the command on the master, node1"
             ),
             "{text}"
         );
@@ -94,7 +94,7 @@ fn a_cycle_is_refused_from_another_node_too() {
         file(&cluster, "ca.pem")
     );
     cluster.script(2, PRE, "10-waits", &format!("{} instance start web1 {flags}", gnt()));
-    cluster.gnt("instance modify -m 96 web1").exits(1).says(&["node2: 10-waits", "that would never end"]);
+    cluster.gnt("instance modify -m 96 web1").exits(1).says(&["node2: 10-waits", "that would deadlock"]);
 }
 
 #[test]

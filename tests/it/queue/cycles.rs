@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{PRE, cluster_with_webs, ends_as, file, gnt, info, path, succeeds, waits_for};
 use crate::cluster::{Cluster, wait_for};
 
-const WORDS: &str = "whose own script asks: that would never end";
+const WORDS: &str = "whose own script made this request: that would deadlock";
 
 /// The number of the job that `instance modify` of web1 just made: its script has written it down.
 fn own_job(cluster: &Cluster) -> u64 {

@@ -35,8 +35,8 @@ fn jobs_start_in_the_order_of_their_dependencies() {
     let second = cluster.submit(&format!("instance start web2 --depend {first}"));
     let third =
         cluster.submit(&format!("cluster modify --hook-timeout allow --depend {second}:success,error"));
-    assert_eq!(waits_for(&cluster, second), format!("job {first} to end as success"));
-    assert_eq!(waits_for(&cluster, third), format!("job {second} to end as success or error"));
+    assert_eq!(waits_for(&cluster, second), format!("job {first} to finish with status success"));
+    assert_eq!(waits_for(&cluster, third), format!("job {second} to finish with status success or error"));
     assert_eq!(info(&cluster, third)["depends"], json!([{"job": second, "states": ["success", "error"]}]));
     cluster.ok(&format!("job info {second}")).says(&[&format!("depends:     {first}:success")]);
     open_gate(&cluster);
@@ -54,8 +54,12 @@ fn jobs_start_in_the_order_of_their_dependencies() {
 fn a_job_ends_when_one_it_depends_on_ended_otherwise() {
     let cluster = cluster_with_webs(1);
     let denied = denied_job(&cluster);
-    let words = format!("job {denied}, on which this one depends, ended as error (wanted: success)");
-    cluster.gnt(&format!("instance start web2 --depend {denied}")).exits(1).says(&["refused", &words]);
+    let words =
+        format!("job {denied}, which this job depends on, finished with status error (required: success)");
+    cluster
+        .gnt(&format!("instance start web2 --depend {denied}"))
+        .exits(1)
+        .says(&["cannot start web2: ", &words]);
     assert_eq!(cluster.last_job().error.unwrap().kind(), ErrorKind::Refused);
     cluster.ok(&format!("instance start web2 --depend {denied}:error"));
     let before = cluster.last_job().id;
@@ -83,9 +87,9 @@ fn a_job_is_canceled_with_the_one_it_depends_on() {
     cluster.ok(&format!("job cancel {canceled}"));
     let job = ends_as(&cluster, with_it, JobStatus::Canceled);
     assert!(!job.killed);
-    let words = format!("job {canceled}, on which this one depends, was canceled");
+    let words = format!("job {canceled}, which this job depends on, was canceled");
     cluster.gnt(&format!("job watch {with_it}")).exits(1).says(&["was canceled", &words]);
-    assert_eq!(waits_for(&cluster, after_it), format!("job {first} to end as success"));
+    assert_eq!(waits_for(&cluster, after_it), format!("job {first} to finish with status success"));
     open_gate(&cluster);
     succeeds(&cluster, after_it);
 }

@@ -53,7 +53,7 @@ fn is_killed(cluster: &Cluster, id: u64, committed: bool) {
     assert_eq!(shown["status"], json!("canceled"));
     assert_eq!((&shown["killed"], &shown["committed"]), (&json!(true), &json!(committed)));
     assert_eq!((&shown["blocked"], &shown["failed_undos"]), (&json!(null), &json!([])));
-    let stays = "what the operation did stays";
+    let stays = "its changes remain in effect";
     for line in ["watch", "wait"] {
         let end = cluster.gnt(&format!("job {line} {id}")).exits(1).says(&["killed"]);
         if committed {
@@ -65,7 +65,7 @@ fn is_killed(cluster: &Cluster, id: u64, committed: bool) {
     let list = cluster.ok(&format!("job list {id} --no-headers -o id,status,killed,committed")).stdout;
     let yes_no = if committed { "Y" } else { "N" };
     assert_eq!(list.split_whitespace().collect::<Vec<_>>(), [&id.to_string(), "canceled", "Y", yes_no]);
-    cluster.gnt(&format!("job cancel --kill {id}")).exits(1).says(&["is over already"]);
+    cluster.gnt(&format!("job cancel --kill {id}")).exits(1).says(&["has already finished"]);
 }
 
 #[track_caller]
@@ -138,7 +138,7 @@ fn who_follows_a_job_that_is_killed_is_told() {
     let id = cluster.last_job().id;
     let wait = cluster.begin(&format!("job wait {id} --json"));
     cluster.ok(&format!("job cancel --kill {id}"));
-    operation.finish().exits(1).says(&[&format!("job {id}: change of web1 was killed")]);
+    operation.finish().exits(1).says(&[&format!("job {id}: the attempt to modify web1 was killed")]);
     let waited: serde_json::Value = serde_json::from_str(&wait.finish().exits(1).stdout).unwrap();
     assert_eq!((&waited["status"], &waited["killed"]), (&json!("canceled"), &json!(true)));
 }

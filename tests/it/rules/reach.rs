@@ -42,7 +42,7 @@ fn r3_a_killed_daemon_denies_nothing() {
     modify(&cluster, 128).exits(1).says(&["node3", "10-no"]);
     // Now the master knows of the guard, and says that it did not run.
     cluster.devcluster(&["kill", "node3"]).exits(0);
-    modify(&cluster, 128).exits(0).says(&["not asked there: ", "10-no"]);
+    modify(&cluster, 128).exits(0).says(&["not run there: ", "10-no"]);
 }
 
 #[test]
@@ -126,14 +126,17 @@ fn r5_the_masters_own_node_must_answer() {
     let cluster = cluster_with_web1();
     cluster.devcluster(&["kill", "node1"]).exits(0);
     let before = cluster.snapshot();
-    modify(&cluster, 96).exits(1).says(&["could not ask the master's own hooks"]).does_not_say("denied");
+    modify(&cluster, 96)
+        .exits(1)
+        .says(&["could not run the hooks on the master's node"])
+        .does_not_say("denied");
     assert_eq!(cluster.snapshot(), before);
     assert_ne!(cluster.last_job().error.unwrap().kind(), v1::ErrorKind::Denied);
 
     cluster.ok("cluster modify --hook-master-required no");
     modify(&cluster, 96).exits(0).says(&["node1"]);
     cluster.ok("cluster modify --hook-master-required yes");
-    modify(&cluster, 128).exits(1).says(&["could not ask the master's own hooks"]);
+    modify(&cluster, 128).exits(1).says(&["could not run the hooks on the master's node"]);
     cluster.devcluster(&["start", "node1"]).exits(0);
     modify(&cluster, 128).exits(0);
 }

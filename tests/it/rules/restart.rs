@@ -58,7 +58,7 @@ fn what_had_not_begun_is_not_done_days_later() {
     for job in [asks, waits] {
         let error = cluster.job_end(job).error.unwrap();
         assert_eq!(error.kind(), v1::ErrorKind::Interrupted);
-        assert!(error.message.starts_with("no master ran for "), "{}", error.message);
+        assert!(error.message.starts_with("there was no master for "), "{}", error.message);
     }
     assert_eq!(cluster.instance("web1").memory_mib, 64);
 }
