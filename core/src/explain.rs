@@ -178,11 +178,11 @@ mod tests {
         let refusal = explain(question(&op, &cluster, &context, &cluster.master)).unwrap_err();
         assert_eq!(refusal.0, "there is no instance web9; did you mean web1?");
         let none = ExplainRequest { cluster: None, ..question(&op, &cluster, &context, &cluster.master) };
-        assert!(explain(none).unwrap_err().0.contains("there is no cluster here"));
+        assert!(explain(none).unwrap_err().0.contains("this host has no cluster"));
         let both = ExplainRequest {
             new_cluster: Some(&cluster),
             ..question(&op, &cluster, &context, &cluster.master)
         };
-        assert!(explain(both).unwrap_err().0.contains("master of cluster dev already"));
+        assert!(explain(both).unwrap_err().0.contains("already the master of cluster dev"));
     }
 }

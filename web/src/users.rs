@@ -229,7 +229,7 @@ mod tests {
             (b"alice one admin\nalice one rite", "must be read, write or admin"),
             (b"\nalice {sha}one", "unknown password scheme {sha}"),
             (b"\nalice {HA1}one", "32 hexadecimal digits"),
-            (b"\nalice m\xfcller write", "not UTF-8"),
+            (b"\nalice m\xfcller write", "invalid UTF-8"),
         ] {
             let file = UserFile::decode("users".as_ref(), [lines, b"\nbob two write"].concat()).unwrap();
             let (users, errors) = parse(&file);

@@ -66,7 +66,7 @@ mod tests {
             ("hook_hook_timeout=allow", "unknown key"),
             ("exit_code=strict", "unknown key"),
             ("timeout=stop", "timeout must be allow or deny"),
-            ("warn_limit=0s", "warn_limit: it must be a duration"),
+            ("warn_limit=0s", "warn_limit: it must be a positive duration"),
             ("kill_limit=5", "duration"),
         ] {
             let error = policy_setting(text).unwrap_err();

@@ -223,7 +223,7 @@ fn wrong_usage_is_refused_and_names_the_value() {
         ("gnt-cluster modify", "at least one of the flags that --help lists"),
         ("gnt-cluster modify --hook-exit-codes lax", "strict"),
         ("gnt-cluster modify --hook-master-required maybe", "yes or no"),
-        ("gnt-cluster modify --hook-timeout-max 0s", "above zero"),
+        ("gnt-cluster modify --hook-timeout-max 0s", "a positive duration"),
         ("gnt-cluster init d:v", "'d:v' for '<NAME>': only letters"),
         ("gnt-cluster client-cert sign ci --role root", "operator"),
         ("gnt-node modify node1", "--offline"),

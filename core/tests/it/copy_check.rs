@@ -30,9 +30,9 @@ fn answer(call: &Call, asked: &Cell<usize>, breaks_before: usize) -> CallAnswer 
 fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
     let name = InstanceName::parse("mail1").unwrap();
     for (breaks_before, calls_expected) in [
-        (1, vec!["ask what the mirrors do"]),
+        (1, vec!["check mirror status"]),
         // While it shuts down: it goes on where it was.
-        (2, vec!["ask what the mirrors do", "stop mail1", "ask what the mirrors do", "start mail1"]),
+        (2, vec!["check mirror status", "stop mail1", "check mirror status", "start mail1"]),
     ] {
         let cluster = examples::in_sync("mail1");
         let before = cluster.instances[&name].clone();
@@ -53,7 +53,7 @@ fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
         assert_eq!(texts, calls_expected);
         assert!(calls.iter().all(|call| call.node() == Some(&before.primary)), "{calls:?}");
         let Outcome::Error(error) = outcome(&engine, 1) else { panic!("{:?}", outcome(&engine, 1)) };
-        let expected = "the copy of sdb on node3 misses writes: its mirror broke off (wait until";
+        let expected = "the replica of sdb on node3 is out of sync: its mirror failed (wait until";
         assert!(error.message.starts_with(expected), "{}", error.message);
 
         let after = &engine.cluster().unwrap().instances[&name];
@@ -102,10 +102,14 @@ fn a_failover_from_a_node_that_is_away_does_not_go_on_from_a_copy_that_nobody_se
         let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
         let calls = run(&mut engine, 1, failover(false, fenced), answer_of_server);
         let texts: Vec<String> = calls.iter().map(Call::text).collect();
-        assert_eq!(texts, ["ask whether copies are still served to node2"], "nobody is fenced in vain");
+        assert_eq!(texts, ["check that replicas are still served to node2"], "nobody is fenced in vain");
         assert_eq!(calls[0].node(), Some(&before.secondaries()[0]));
         let Outcome::Error(error) = outcome(&engine, 1) else { panic!("{:?}", outcome(&engine, 1)) };
-        assert!(error.message.starts_with("the copy of sdb on node3 may miss writes: "), "{}", error.message);
+        assert!(
+            error.message.starts_with("the replica of sdb on node3 may be out of sync: "),
+            "{}",
+            error.message
+        );
         assert!(error.message.contains("--ignore-consistency"), "{}", error.message);
         assert_eq!(states(&engine, &name), [CopyState::Consistent, CopyState::Stale]);
         assert_eq!(engine.cluster().unwrap().instances[&name].primary, before.primary);

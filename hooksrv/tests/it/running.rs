@@ -238,13 +238,13 @@ async fn x9_what_cannot_be_executed_failed_and_the_report_says_why() {
 
     let result = hooks.run().await;
     let reasons = [
-        "no program, and its first line does not name an interpreter with #!",
+        "it is not a binary, and its first line does not name an interpreter with #!",
         "interpreter \"/no/such/interpreter\" not found",
         "interpreter \"/bin/sh\\r\" not found (the line ends with a carriage return)",
-        "interpreter \"/etc/passwd\" may not be executed",
-        "no program, and its first line does not name an interpreter with #!",
+        "interpreter \"/etc/passwd\" is not executable",
+        "it is not a binary, and its first line does not name an interpreter with #!",
         "interpreter \"/no/such/loader.so\" not found",
-        "the program's format is wrong for this machine",
+        "the program's executable format is not valid for this machine",
     ];
     assert_eq!(result.scripts.len(), reasons.len() + 1);
     for (script, expected) in result.scripts.iter().zip(reasons) {

@@ -51,7 +51,7 @@ async fn a_system_comes_onto_the_disk_whatever_runs_the_guest() {
     running.hypervisor = "fake".to_owned();
     program.call("1/6/1", crate::qemu::start(running)).await.unwrap();
     let refused = program.call("1/7/1", os_create("debian", "fake")).await.unwrap_err();
-    assert!(refused.contains("web1 runs"), "{refused}");
+    assert!(refused.contains("web1 is running"), "{refused}");
     program.faults("[os_create]\nfail = \"no mirror\"\n");
     assert_eq!(program.call("1/8/1", os_create("debian", "fake")).await.unwrap_err(), "no mirror");
 }

@@ -410,7 +410,7 @@ mod tests {
         assert_eq!(show(2).status(), v1::JobStatus::Waiting);
         assert_eq!(
             show(2).waiting_for,
-            "job 1, which holds the lock on instance db1 (gnt-job cancel --kill 1 ends it)"
+            "job 1, which holds the lock on instance db1 (gnt-job cancel --kill 1 kills it)"
         );
         assert_eq!(show(3).waiting_for, "job 2, which is ahead in the queue for the lock on instance db1");
         assert_eq!(

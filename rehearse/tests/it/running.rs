@@ -34,8 +34,8 @@ fn a_machine_that_forbids_it_is_told_what_it_lacks() {
     };
     let error = ScratchMachine::begin(&program, Setup::default(), Vec::new()).unwrap_err();
     let text = error_chain(&error);
-    let expected = "scripts can't be rehearsed on this machine: could not make a user namespace, which a rehearsal needs \
-                    where it is not run by root (user.max_user_namespaces";
+    let expected = "cannot rehearse scripts on this machine: could not create a user namespace, which a rehearsal needs \
+                    unless root runs it (user.max_user_namespaces";
     assert!(text.starts_with(expected), "{text}");
 }
 

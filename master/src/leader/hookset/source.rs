@@ -218,8 +218,8 @@ mod tests {
                 "{file}: {error}"
             );
         };
-        refused("README", "a hook set has scripts in DIRECTORY.d");
-        refused("a-pre.d/20-x.sh", "a-pre.d/20-x.sh: a hook set has scripts");
+        refused("README", "a hook set may contain only scripts in DIRECTORY.d");
+        refused("a-pre.d/20-x.sh", "a-pre.d/20-x.sh: a hook set may contain only scripts");
         refused("Bad_dir/x", "Bad_dir: ");
         refused("node_add-pre.d/x", "node_add-pre.d: ");
         let (_folder, root, store) = source(&["a-pre.d/10-x"]);

@@ -181,7 +181,7 @@ async fn a_node_found_silent_is_waited_for_again_once_a_probe_answers() {
     let registry = registry(&socket, patient());
     let mut run = pre("1/pre/1");
     let silent = within(registry.run_hooks(&name("node1"), &run, None)).await;
-    assert!(not_reached(&silent).0.contains("no such socket"), "{silent:?}");
+    assert!(not_reached(&silent).0.contains("the socket does not exist"), "{silent:?}");
     let _serving = node.serve(&socket);
     run.probe = true;
     let report = within(registry.run_hooks(&name("node1"), &run, None)).await;

@@ -192,7 +192,7 @@ mod tests {
             ("bridge:br0", json!([{ "mode": "bridged", "link": "br0", "vlan": "" }]), None),
             ("bridge:br0", json!([{ "bridge": "br0", "ip": "None" }]), None),
             ("bridge:br0", json!([{ "link": "br-dmz" }]), Some("nics[0].link is \"br-dmz\"")),
-            ("bridge:br0", json!([{ "link": "br0", "network": "lan" }]), Some("as network lan is")),
+            ("bridge:br0", json!([{ "link": "br0", "network": "lan" }]), Some("settings of network lan")),
             ("user", json!([{ "link": "br0" }]), Some("the cluster's setting, user")),
             ("user", json!([]), Some("nics has 0 entries")),
             ("none", json!([]), None),
