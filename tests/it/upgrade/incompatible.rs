@@ -41,11 +41,7 @@ pub(super) fn is_refused_and_named(cluster: &Cluster) {
     let advice = ["node2 runs release 5759b74", "upgrade node2"];
     cluster.gnt("instance add -t file -n node2 -s 1M -o none new1").exits(1).says(&advice);
     // This one needs only the node's hooks.
-    cluster
-        .gnt("node modify --drained yes node2")
-        .exits(1)
-        .says(&advice)
-        .does_not_say("could not be reached");
+    cluster.gnt("node modify --drained yes node2").exits(1).says(&advice).does_not_say("is unreachable");
     assert!(!cluster.nodes()[1].drained);
     cluster.ok("node list").says(&["incompatible", "still need the upgrade", ": node2"]);
     cluster.gnt("cluster verify").exits(1).says(&["node2: ENODEVERSION"]).does_not_say("ENODEREACH");

@@ -19,9 +19,12 @@ fn a_cluster_of_5759b74_opens_whole_and_works() {
     let recorded = opens_whole_and_works(BEFORE_RAFT);
     let cluster = &recorded.cluster;
     assert!(cluster.log("master2").contains("had handed the master role to node1"));
-    let advice = "gnt-node modify --master-candidate yes node2";
-    assert!(cluster.log("master").contains(advice));
-    cluster.ok("cluster verify").says(&[advice]);
+    let advice = "gnt-node modify --master-candidate yes NODE";
+    let warning = format!("have no store replica yet: node2; once each is upgraded, run: {advice}");
+    assert!(cluster.log("master").contains(&warning));
+    cluster.ok("cluster verify").says(&[&format!(
+        "node node2: ENODECOPY: is marked as a master candidate, but has no store replica; run {advice}"
+    )]);
     cluster.ok("node modify --master-candidate yes node2");
     cluster.gnt_at(2, "cluster master-failover -f").exits(0);
     cluster.gnt_at(2, "cluster verify").exits(0).does_not_say("ENODE");

@@ -39,7 +39,7 @@ fn a_refused_reinstallation_changes_nothing() {
     };
     fails("bare", Value::Null, "no disks to install on");
     fails("web1", json!({ "os": "none" }), "has no OS definition");
-    fails("web1", json!({ "depends": [[1, ["error"]]] }), "ended as success (wanted: error)");
+    fails("web1", json!({ "depends": [[1, ["error"]]] }), "finished with status success (required: error)");
     for (directory, script) in
         [("instance-reinstall-pre.d", "10-keep"), ("instance-start-pre.d", "10-stay-down")]
     {

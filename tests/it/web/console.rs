@@ -24,7 +24,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.enter("name", "writer");
     browser.enter("password", "nonsense");
     browser.press("Log in");
-    browser.see(&["wrong name or password"]);
+    browser.see(&["wrong username or password"]);
     browser.log_in("writer");
     browser.see(&["dev", "2 of 2 nodes up"]);
 
@@ -44,7 +44,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     // Before it is sent.
     browser.see(&["This would be refused", "node9"]);
     browser.enter("primary", "node1");
-    browser.see(&["No hook scripts run before this"]);
+    browser.see(&["No hook scripts run before this operation"]);
     browser.press("Create instance");
     browser.see(&["Creation of web1", "success"]);
 
@@ -53,10 +53,10 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     cluster.script(1, "instance-modify-pre.d", "10-quota", "exit 0");
     let go = wait_for_file(&cluster, 1, "instance-modify-pre.d", &format!("echo '{why}' >&2\nexit 3"));
     browser.go(&format!("https://{}/console/instances/web1", web.address));
-    browser.press("Change");
+    browser.press("Modify");
     browser.enter("memory", "128");
-    browser.see(&["2 scripts are asked for permission first"]);
-    browser.press("Change");
+    browser.see(&["2 scripts will run before this operation and can deny it"]);
+    browser.press("Modify");
     browser.see(&["10-quota\t20-window", "ok", "running"]);
     fs::write(go, "").unwrap();
     browser.see(&["Denied by hooks on node1; nothing was changed", "exit 3", why]);
@@ -67,7 +67,8 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.press("Shut down");
     browser.see(&["running", "20-window"]);
     browser.press("Cancel job");
-    browser.press("Cancel it");
+    browser.see(&["A running job stops at its next safe point"]);
+    browser.press("Cancel job");
     browser.see(&["canceled"]);
 
     guests::booted(&cluster, 1, "web1", 1);
@@ -86,7 +87,7 @@ fn pages(browser: &Browser, start: &str) -> Vec<(String, String)> {
             "return [...document.querySelectorAll('form[method=post] button:not([formmethod]), a.button')].map(e => e.innerText).join()",
         );
         let text = browser.text();
-        assert!(!text.contains("That did not work") && !text.contains("no such page"), "{address}: {text}");
+        assert!(!text.contains("Request failed") && !text.contains("Page not found"), "{address}: {text}");
         pages.push((address, pressed.as_str().unwrap().to_owned()));
         let links = browser.run("return [...document.links].map(e => e.href.split('#')[0])");
         for link in links.as_array().unwrap() {
@@ -116,7 +117,7 @@ fn every_page_is_there_and_a_reader_finds_nothing_that_would_be_refused() {
     let of_writer = pages(&browser, &start);
     assert!(of_writer.len() > 25, "{of_writer:#?}");
     let writers_can = |what: &str| of_writer.iter().any(|(_, pressed)| pressed.contains(what));
-    for what in ["Create instance", "Migrate", "Shut down", "Remove", "Evacuate", "End the drain"] {
+    for what in ["Create instance", "Migrate", "Shut down", "Remove", "Evacuate", "Undrain"] {
         assert!(writers_can(what), "{what}: {of_writer:#?}");
     }
     browser.press("Log out");
@@ -136,14 +137,14 @@ fn everything_can_be_done_without_scripts() {
     let Some(browser) = Browser::open(&start) else { return };
     browser.ignore_scripts();
     browser.log_in("writer");
-    for press in ["Instances", "web1", "Change"] {
+    for press in ["Instances", "web1", "Modify"] {
         browser.press(press);
     }
     browser.enter("memory", "much");
     browser.press("Update preview");
-    browser.see(&["memory is \"much\"; a whole number is expected"]);
+    browser.see(&["memory is \"much\"; it must be a whole number"]);
     browser.enter("memory", "256");
-    browser.press("Change");
+    browser.press("Modify");
     browser.see(&["Change of web1"]);
     wait_for("the page says so when it is loaded again", || {
         browser.go(&browser.address());
@@ -170,7 +171,7 @@ fn nobody_gets_in_with_a_forged_session_or_by_another_sites_page() {
             format!("data:text/html,<form method=post action={start}/{address}><button>Win</button></form>");
         browser.go(&form);
         browser.press("Win");
-        browser.see(&["Not allowed", "another site"]);
+        browser.see(&["Access denied", "cross-site requests are refused"]);
     }
     browser.go(&start);
     browser.see(&["Log out"]);

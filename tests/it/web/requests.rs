@@ -86,13 +86,17 @@ fn changes_need_the_own_origin_json_and_the_right() {
     let web = serve(&cluster, "open_reads = true");
     let own = format!("https://{}", web.address);
     let table = [
-        (json!({ "Origin": "https://elsewhere.example" }), 403, "origin is \"https://elsewhere.example\""),
+        (
+            json!({ "Origin": "https://elsewhere.example" }),
+            403,
+            "origin header is \"https://elsewhere.example\"",
+        ),
         (json!({ "Origin": "null" }), 403, "another origin"),
         (json!({ "Sec-Fetch-Site": "cross-site" }), 403, "sec-fetch-site"),
         (json!({ "Sec-Fetch-Site": "same-site", "Origin": own }), 403, "another origin"),
-        (json!({ "Content-Type": "text/plain" }), 415, "Content-Type is \"text/plain\""),
+        (json!({ "Content-Type": "text/plain" }), 415, "Content-Type header is \"text/plain\""),
         (json!({ "Content-Type": "application/x-www-form-urlencoded" }), 415, "application/json"),
-        (json!({ "Content-Type": null }), 415, "Content-Type is missing"),
+        (json!({ "Content-Type": null }), 415, "Content-Type header is missing"),
         (json!({ "Content-Type": "Application/JSON; charset=utf-8" }), 200, ""),
         (json!({ "Origin": own }), 200, ""),
     ];
@@ -135,21 +139,21 @@ fn nonsense_is_refused_in_words_and_nobody_else_waits_for_it() {
     let many = format!("/2/query/node?fields={}", "name,".repeat(5000));
     let table = [
         ("GET", "/2/nodes/node7", &reader, json!(""), 404, "Nothing matches the given URI"),
-        ("GET", "/2/nodes/%zz", &reader, json!(""), 400, "\"%zz\" is not a valid part of an address"),
-        ("GET", "/2/instances/%00", &reader, json!(""), 400, "not a valid part"),
+        ("GET", "/2/nodes/%zz", &reader, json!(""), 400, "\"%zz\" is not a valid URL component"),
+        ("GET", "/2/instances/%00", &reader, json!(""), 400, "not a valid URL component"),
         ("GET", "/2/instances/a%2F..%2Fb", &reader, json!(""), 400, ""),
         ("GET", "/2/instances/%C3%BC", &reader, json!(""), 400, ""),
-        ("GET", "/2/instances?bulk=%ff", &reader, json!(""), 400, "not a valid part"),
-        ("GET", many.as_str(), &reader, json!(""), 400, "5001 fields are too many"),
-        ("GET", "/2/jobs/x/wait", &reader, json!(""), 400, "\"x\" is not the number of a job"),
-        ("PATCH", "/2/instances/web1", &writer, json!(""), 501, "Muster has nothing for"),
+        ("GET", "/2/instances?bulk=%ff", &reader, json!(""), 400, "not a valid URL component"),
+        ("GET", many.as_str(), &reader, json!(""), 400, "too many fields: 5001"),
+        ("GET", "/2/jobs/x/wait", &reader, json!(""), 400, "\"x\" is not a valid job ID"),
+        ("PATCH", "/2/instances/web1", &writer, json!(""), 501, "Muster does not implement"),
         ("PUT", "/2/instances/web1/fly", &writer, json!(""), 404, "Nothing matches"),
-        ("POST", "/2/instances", &writer, json!("{"), 400, "the body is not JSON"),
+        ("POST", "/2/instances", &writer, json!("{"), 400, "the body is not valid JSON"),
         ("POST", "/2/instances", &writer, json!("[".repeat(1000)), 400, "the limit is 127 levels"),
         ("POST", "/2/instances", &writer, json!("{}"), 400, "name is missing"),
         ("POST", "/2/instances", &writer, json!(10 << 20), 413, "longer than 262144 bytes"),
-        ("POST", "/2/instances", &reader, json!(10 << 20), 403, "reader may only read"),
-        ("POST", "/2/instances", &Value::Null, json!(10 << 20), 401, "name and password are missing"),
+        ("POST", "/2/instances", &reader, json!(10 << 20), 403, "reader has read-only access"),
+        ("POST", "/2/instances", &Value::Null, json!(10 << 20), 401, "username and password are required"),
         ("POST", "/2/instances", &writer, json!(add.to_string()), 200, ""),
     ];
     let requests: Vec<Value> =
@@ -166,7 +170,7 @@ fn nonsense_is_refused_in_words_and_nobody_else_waits_for_it() {
         "slow head: closed",
         "endless body: 408 ",
         "65th of an address: 503 ",
-        "127.0.0.1 has 64 connections already",
+        "too many connections: 127.0.0.1 already has 64",
         "another address: 200 2",
     ]);
     let status = fs::read_to_string(format!("/proc/{}/status", web.process.id())).unwrap();

@@ -132,7 +132,7 @@ impl Process {
                 self.begin(node_id(&node), wire, Work::StopExecute(stop, job, call), context);
             }
             Call::Master(_) => {
-                let answer = CallAnswer::Failed("ended because its job was killed".to_owned());
+                let answer = CallAnswer::Failed("terminated because its job was killed".to_owned());
                 self.stop_answered(stop, answer, context);
             }
         }

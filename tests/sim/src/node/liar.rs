@@ -15,7 +15,7 @@ use crate::{
 
 /// What it says when it refuses.
 const REFUSALS: [&str; 4] = [
-    "epoch: 1 is over, this node has been called in epoch 18446744073709551615",
+    "epoch: 1 is over, this node has already seen epoch 18446744073709551615",
     "epoch: 18446744073709551615 is above the 0 of the caller's certificate",
     "cluster: this node is not in a cluster",
     "",
