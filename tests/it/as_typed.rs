@@ -56,7 +56,7 @@ fn values_are_accepted_in_their_usual_spellings_and_ambiguous_ones_are_refused()
     cluster
         .gnt("instance add -t diskless -n node1 -o none -i 10.0.0.7 a2")
         .exits(1)
-        .says(&["a1 has the address"]);
+        .says(&["a1 already has the address"]);
     for (text, seconds) in [("500ms", json!(0.5)), ("2H", json!(7200)), ("1.5h", json!(5400))] {
         cluster.ok(&format!("cluster modify --resume-limit {text}"));
         assert_eq!(json_of(&cluster.ok("cluster info --json"))["resume_limit"], seconds);
@@ -89,7 +89,7 @@ fn files_are_read_as_editors_save_them() {
     let file = cluster.dir().join("file");
     let name = file.to_str().unwrap();
     fs::write(&file, b"# token\nM\xfcller\n").unwrap();
-    cluster.program("noded", 2, &["join", "--token-file", name]).says(&[name, "line 2", "not UTF-8"]);
+    cluster.program("noded", 2, &["join", "--token-file", name]).says(&[name, "line 2", "invalid UTF-8"]);
     resave(&file, &cluster.ok("node token create").stdout, COMMENT);
     cluster.program("noded", 2, &["join", "--token-file", name]).exits(0);
     cluster.ok("node add node2");

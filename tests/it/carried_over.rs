@@ -109,6 +109,6 @@ fn the_installer_of_examples_and_devcluster_keep_the_sites_files() {
     run(install).exits(1).says(&["kept", "10-allow-list"]);
     let mut up = Command::new(devcluster_program());
     up.args(["up", "--nodes", "1", "--dir"]).arg(folder.path());
-    run(up).exits(1).says(&["node1/storage would be replaced"]);
+    run(up).exits(1).says(&["cannot replace", "node1/storage, which does not belong to a cluster"]);
     assert_eq!(files.map(|file| fs::read_to_string(file).unwrap()), ["mine", "mine"]);
 }

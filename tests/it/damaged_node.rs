@@ -44,13 +44,15 @@ fn one_node_that_names_an_absurd_epoch_is_in_trouble_alone() {
     let epoch = cluster.info().epoch;
     rewrite(&cluster, 3, "node.json", "epoch_seen", u64::MAX);
     let is_named =
-        || cluster.gnt("cluster verify").stdout.contains("node3: ENODEEPOCH: obeys a newer master");
+        || cluster.gnt("cluster verify").stdout.contains("node3: ENODEEPOCH: has accepted a newer master");
     wait_for("node3 is named", is_named);
     cluster.ok("node list").says(&["node3 silent "]);
-    cluster.ok("node list -o name,not_reached").says(&["node3 obeys a newer master", "trust-master KEY"]);
+    cluster
+        .ok("node list -o name,not_reached")
+        .says(&["node3 has accepted a newer master", "trust-master KEY"]);
     others_go_on(&cluster, 96);
     // It was reached: its scripts could not be asked, and that denies.
-    cluster.gnt("instance modify -m 96M web3").exits(1).says(&["node3: obeys a newer master"]);
+    cluster.gnt("instance modify -m 96M web3").exits(1).says(&["node3: has accepted a newer master"]);
     assert_eq!(cluster.instance("web3").memory_mib, 64);
 
     restart_master(&cluster);
@@ -77,11 +79,11 @@ fn one_node_that_names_an_absurd_serial_keeps_no_master_from_starting() {
     restart_master(&cluster);
     others_go_on(&cluster, 128);
     let seen = u64::MAX.to_string();
-    cluster.gnt("cluster verify").exits(1).says(&["node3", &seen, "commits may be lost"]);
+    cluster.gnt("cluster verify").exits(1).says(&["node3", &seen, "commits may have been lost"]);
     assert!(cluster.log("master").contains(&seen), "{}", cluster.log("master"));
     // It has followed this master since.
     restart_master(&cluster);
-    cluster.ok("cluster verify").does_not_say("commits may be lost");
+    cluster.ok("cluster verify").does_not_say("commits may have been lost");
 }
 
 #[test]
@@ -92,7 +94,7 @@ fn m4_a_master_that_most_nodes_refuse_takes_no_jobs_until_they_are_repaired() {
     for node in [2, 3] {
         rewrite(&cluster, node, "node.json", "epoch_seen", u64::MAX);
     }
-    let why = ["takes no jobs", "node2: epoch", "node3: epoch", "muster-noded trust-master KEY"];
+    let why = ["accepts no jobs", "node2, node3: epoch", "muster-noded trust-master KEY"];
     let is_known = || {
         let found = cluster.gnt("cluster verify").stdout;
         why.iter().all(|word| found.contains(word))
@@ -104,7 +106,7 @@ fn m4_a_master_that_most_nodes_refuse_takes_no_jobs_until_they_are_repaired() {
 
     // It does not start against them, and follows them to no absurd epoch.
     cluster.devcluster(&["kill", "master"]).exits(0);
-    let refusal = ["more than half of the nodes refuse this master", "node2: epoch", "--accept-loss"];
+    let refusal = ["more than half of the nodes reject this master", "node2, node3: epoch", "--accept-loss"];
     cluster.devcluster(&["start", "master"]).exits(1).says(&refusal);
     cluster.accept_loss(1);
     cluster.devcluster(&["start", "master"]).exits(0);

@@ -83,10 +83,10 @@ fn verbs_act_on_one_daemon() {
     status("paused");
     cluster.devcluster(&["resume", "node2"]).exits(0);
     status("running");
-    cluster.devcluster(&["start", "node2"]).exits(1).says(&["node2 runs already"]);
+    cluster.devcluster(&["start", "node2"]).exits(1).says(&["node2 is already running"]);
     cluster.devcluster(&["kill", "node2"]).exits(0);
     status("down");
-    cluster.devcluster(&["kill", "node2"]).exits(1).says(&["node2 does not run"]);
+    cluster.devcluster(&["kill", "node2"]).exits(1).says(&["node2 is not running"]);
     cluster.devcluster(&["start", "node2"]).exits(0);
     status("running");
     cluster.devcluster(&["kill", "node3"]).exits(1).says(&["node3"]);
@@ -138,7 +138,7 @@ fn clusters_side_by_side_have_their_own_addresses() {
 #[test]
 fn a_cluster_that_is_up_is_not_made_again_and_one_that_is_down_is() {
     let cluster = Cluster::up(1);
-    cluster.devcluster(&["up", "--nodes", "1"]).exits(1).says(&["is up already"]);
+    cluster.devcluster(&["up", "--nodes", "1"]).exits(1).says(&["is already up"]);
     cluster.ok("instance add -t diskless -n node1 -o none --no-start web1");
     cluster.script(1, "instance-add-pre.d", "10-no", "exit 1");
     cluster.devcluster(&["down"]).exits(0);
@@ -157,8 +157,8 @@ fn what_can_not_be_is_refused_in_words() {
         (&["--dir", long.to_str().unwrap(), "up"], "108"),
         (&["up", "--nodes", "0"], "--nodes"),
         (&["up", "--nodes", "2", "--masters", "3"], "--masters"),
-        (&["down"], "holds no cluster"),
-        (&["start", "node1"], "holds no cluster"),
+        (&["down"], "no cluster in"),
+        (&["start", "node1"], "no cluster in"),
     ];
     for (args, said) in table {
         let mut command = Command::new(devcluster_program());

@@ -242,7 +242,7 @@ fn a_master_whose_engine_panics_ends_and_the_next_one_finishes_the_job() {
     run(start).exits(0);
     let client = cluster.begin("instance add -t diskless -n node1 -o none --no-start web1");
     wait_for("the master has ended", || revived(&cluster));
-    assert!(cluster.log("master").contains("the job engine has panicked"));
+    assert!(cluster.log("master").contains("the job engine panicked"));
     wait_for("the instance is there", || cluster.gnt("instance info web1").status.success());
     client.finish();
 }

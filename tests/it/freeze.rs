@@ -44,7 +44,7 @@ fn freeze_before_the_step(cluster: &Cluster, freeze: &str) {
 }
 
 fn was_frozen(cluster: &Cluster) -> bool {
-    cluster.log("node2").contains("this daemon was frozen")
+    cluster.log("node2").contains("the node daemon was frozen; refusing changes")
 }
 
 /// What node2 has journaled of the calls of a job that is not a hook run; it is told as well that scripts at the job's end

@@ -28,7 +28,7 @@ fn groups_live(cluster: &Cluster) {
     refuse(
         cluster,
         &[
-            ("group add rack2", 1, "there is a group rack2 already"),
+            ("group add rack2", 1, "group rack2 already exists"),
             ("group add rack:1", 2, "'rack:1' for '<NAME>': only letters"),
             ("group add --alloc-policy never x", 2, "never"),
             ("group modify rack2", 2, "--alloc-policy"),
@@ -37,9 +37,9 @@ fn groups_live(cluster: &Cluster) {
                 1,
                 "there is no group rack3; did you mean rack2?",
             ),
-            ("group rename rack2 default", 1, "there is a group default already"),
+            ("group rename rack2 default", 1, "group default already exists"),
             ("group rename rakc2 x", 1, "there is no group rakc2; did you mean rack2?"),
-            ("group remove default", 1, "group default has the nodes node1, node2"),
+            ("group remove default", 1, "group default still has the nodes node1, node2"),
             ("group assign-nodes rack2", 2, "NODE"),
             ("group assign-nodes rack2 node3", 1, "there is no node node3"),
             ("group info rack9", 1, "there is no group rack9; did you mean rack2?"),
@@ -68,18 +68,18 @@ fn networks_live(cluster: &Cluster) {
     refuse(
         cluster,
         &[
-            (&format!("network add {range} lan"), 1, "there is a network lan already"),
-            (&format!("network add {range} dmz"), 1, "of network lan have addresses in common"),
-            ("network add --network 198.51.100.1/28 x", 2, "begins with 198.51.100.0"),
+            (&format!("network add {range} lan"), 1, "network lan already exists"),
+            (&format!("network add {range} dmz"), 1, "of network lan overlap"),
+            ("network add --network 198.51.100.1/28 x", 2, "starts at 198.51.100.0"),
             ("network add --network 10.0.0.0/8 x", 2, "from /16 to /30"),
-            (&format!("network add {range} none"), 2, "none means no network"),
+            (&format!("network add {range} none"), 2, "none is reserved: it means no network"),
             (
                 "network add --network 203.0.113.0/28 --gateway 192.0.2.1 x",
                 1,
-                "gateway 192.0.2.1 is not the address",
+                "gateway 192.0.2.1 is not a host address",
             ),
             ("network add --network 203.0.113.0/28 --gateway ::1 x", 2, "it must be an IPv4 address"),
-            ("network add --network 203.0.113.0/28 --network6 2001:db8::1/64 x", 2, "begins with 2001:db8::"),
+            ("network add --network 203.0.113.0/28 --network6 2001:db8::1/64 x", 2, "starts at 2001:db8::"),
             ("network add --network 203.0.113.0/28 --gateway6 2001:db8::1 x", 2, "--network6"),
             ("network add --network 203.0.113.0/28 --mac-prefix 01:02:03 x", 2, "multicast"),
             ("network add --network 203.0.113.0/28 --add-reserved-ips 192.0.2.1 x", 1, "192.0.2.1 is not in"),
@@ -92,7 +92,7 @@ fn networks_live(cluster: &Cluster) {
             (
                 "network modify --add-reserved-ips 198.51.100.2 lan",
                 1,
-                "198.51.100.2 is reserved in network lan",
+                "198.51.100.2 is already reserved in network lan",
             ),
             ("network modify --remove-reserved-ips 198.51.100.3 lan", 1, "198.51.100.3 is not reserved"),
             ("network modify --gateway none lam", 1, "there is no network lam; did you mean lan?"),
@@ -110,7 +110,7 @@ fn networks_live(cluster: &Cluster) {
         ],
     );
     cluster.ok("network connect -N link=br0 lan default");
-    refuse(cluster, &[("network connect -N link=br0 lan default", 1, "connected to group default already")]);
+    refuse(cluster, &[("network connect -N link=br0 lan default", 1, "already connected to group default")]);
 }
 
 fn instances_have_addresses(cluster: &Cluster) {
@@ -125,14 +125,18 @@ fn instances_have_addresses(cluster: &Cluster) {
     refuse(
         cluster,
         &[
-            (&format!("{add} -n node1 --ip pool a4"), 1, "an address from the pool is one of a network"),
-            (&format!("{add} -n node1 --ip 198.51.100.9 a4"), 1, "198.51.100.9 is one of network lan"),
+            (&format!("{add} -n node1 --ip pool a4"), 1, "an address from the pool requires a network"),
+            (&format!("{add} -n node1 --ip 198.51.100.9 a4"), 1, "198.51.100.9 belongs to network lan"),
             (
                 &format!("{add} -n node1 --network lan --ip 192.0.2.9 a4"),
                 1,
                 "192.0.2.9 is not in network lan",
             ),
-            (&format!("{add} -n node1 --network lan --ip 198.51.100.3 a4"), 1, "instance a1 has the address"),
+            (
+                &format!("{add} -n node1 --network lan --ip 198.51.100.3 a4"),
+                1,
+                "instance a1 already has the address",
+            ),
             (
                 &format!("{add} -n node1 --network lan --ip 198.51.100.4 a4"),
                 1,
@@ -140,12 +144,16 @@ fn instances_have_addresses(cluster: &Cluster) {
             ),
             (&format!("{add} -n node2 --network lan a4"), 1, "network lan is not connected to group room7"),
             (&format!("{add} -n node1 --network lam a4"), 1, "there is no network lam; did you mean lan?"),
-            ("instance modify --ip 198.51.100.7 a1", 1, "name it with the address (--network lan)"),
+            (
+                "instance modify --ip 198.51.100.7 a1",
+                1,
+                "specify the network with the address (--network lan)",
+            ),
             ("instance modify --ip somewhere a1", 2, "or none or pool"),
             (
                 "network modify --add-reserved-ips 198.51.100.6 lan",
                 1,
-                "instance a2 has the address 198.51.100.6",
+                "instance a2 already has the address 198.51.100.6",
             ),
             (
                 "network disconnect lan default",

@@ -61,7 +61,10 @@ fn global_scripts_hear_of_every_end_once_and_failed_ones_of_failures() {
         [format!("{op} none {path} PRE node1"), format!("{op} success {path} POST node1")]
     );
     // Refused at check.
-    cluster.gnt("instance add -t file -n node2 -s 16M -o none web1").exits(1).says(&["refused"]);
+    cluster
+        .gnt("instance add -t file -n node2 -s 16M -o none web1")
+        .exits(1)
+        .says(&["cannot create web1: instance web1 already exists"]);
     assert_eq!(of_job(&cluster, cluster.last_job().id), [format!("OP_INSTANCE_ADD error {path} POST node1")]);
     // Denied by a global script; a warning is told to who asked.
     cluster.script(1, "global-pre.d", "20-no", "[ $GANETI_OP_TARGET != web9 ] || { echo not web9; exit 3; }");
@@ -143,7 +146,7 @@ fn r4_r10_ten_hanging_scripts_share_a_budget_of_ten_seconds() {
         cluster.script(1, "instance-add-pre.d", &format!("{number}-hang"), "sleep 1000");
     }
     let denied = cluster.gnt("instance add -t file -n node1 -s 16M -o none web1").exits(1);
-    denied.says(&["over its time limit of 5 s", "budget of 10 s is used up"]);
+    denied.says(&["timed out after 5 s", "budget of 10 s is exhausted"]);
     let job = cluster.last_job();
     let scripts = &job.pre[0].result.as_ref().unwrap().scripts;
     use muster_proto::v1::script_outcome::Kind;
@@ -158,7 +161,7 @@ fn r4_r10_ten_hanging_scripts_share_a_budget_of_ten_seconds() {
     cluster.ok("hooks policy set instance-add-pre.d timeout=allow phase_budget=3s");
     cluster
         .ok("instance add -t file -n node1 -s 16M -o none --no-start web1")
-        .says(&["warning: node1: 10-hang", "warning: node1: 19-hang: not begun"]);
+        .says(&["warning: node1: 10-hang", "warning: node1: 19-hang: not started"]);
     cluster.ok("hooks policy reset instance-add-pre.d");
     cluster.ok("hooks policy list --no-headers").does_not_say("instance-add");
 }

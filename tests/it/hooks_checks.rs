@@ -64,7 +64,7 @@ fn a_directory_with_too_many_scripts_is_refused_before_any_runs() {
     let (own, mark) = (cluster.node_dir(1).join("hooks"), cluster.dir().join("ran"));
     cluster.ok("instance add -t diskless -n node1 -o none web1");
     fill(&own, "instance-shutdown-pre.d", 0..1001, &mark);
-    let message = ["hook directory instance-shutdown-pre.d has 1001 scripts, and the limit is 1000"];
+    let message = ["hook directory instance-shutdown-pre.d has 1001 scripts; the limit is 1000"];
     cluster.gnt("instance shutdown web1").exits(1).says(&message);
     cluster.gnt("cluster verify").exits(1).says(&message);
     lint(&cluster, &own).exits(1).says(&message).says(&["[too-many-scripts]"]);

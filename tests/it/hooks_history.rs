@@ -105,7 +105,7 @@ fn what_scripts_did_is_listed_and_one_is_run_again() {
 
     // A node that the job did not ask.
     let line = format!("hooks run node3 {START_PRE}/{DUMP} --from-job {started}");
-    cluster.ok(&line).says(&["on node3; it is run there anyway"]);
+    cluster.ok(&line).says(&["on node3; running it there anyway"]);
     let env = dump(&cluster.take_dumps(), "node3", START_PRE);
     let seen =
         ["GANETI_HOST_NAME", "GANETI_INSTANCE_PRIMARY", "GANETI_JOB_ID"].map(|name| env[name].as_str());
@@ -154,7 +154,9 @@ fn check_history(cluster: &Cluster, denied: u64, started: u64) {
     cluster.ok("hooks history --limit 2").says(&["note: the newest 2 are shown; there are more"]);
     let chosen = cluster.ok("hooks history --failed -o job,script,outcome,detail --no-headers --separator |");
     assert_eq!(chosen.stdout, format!("{denied}|10-no|failed|exit code 3\n"));
-    cluster.ok("hooks history --node node22").says(&["there is no node node22 now; did you mean node2?"]);
+    cluster
+        .ok("hooks history --node node22")
+        .says(&["there is currently no node node22; did you mean node2?"]);
 }
 
 /// A job that was archived is found like any other, and its environment too.
@@ -174,13 +176,17 @@ fn check_wrong(cluster: &Cluster, denied: u64, started: u64) {
         1,
         &["node2: there is no script 00-dmup", "did you mean 00-dump?"],
     );
-    check(&of("instance-start-pre.d/20-text"), 1, &["20-text", "is not run: not executable"]);
+    check(&of("instance-start-pre.d/20-text"), 1, &["20-text", "is skipped: not executable"]);
     check(
         &of("instance-strat-pre.d/10-no"),
         1,
-        &["has nothing to do with", "did you mean instance-start-pre.d?"],
+        &["does not use instance-strat-pre.d", "did you mean instance-start-pre.d?"],
     );
-    check(&of("global-pre.d/10-no"), 1, &["there is no script 10-no in global-pre.d; it has none"]);
+    check(
+        &of("global-pre.d/10-no"),
+        1,
+        &["there is no script 10-no in global-pre.d; the directory has no scripts"],
+    );
     check(&of("10-no"), 2, &["it must be DIR/SCRIPT"]);
     check(&of("instance-start/10-no"), 2, &["-pre.d, -post.d or -failed.d"]);
     check(&format!("node22 {START_PRE}/10-no --from-job {denied}"), 1, &["did you mean node2?"]);
@@ -190,7 +196,7 @@ fn check_wrong(cluster: &Cluster, denied: u64, started: u64) {
     // Refused before an environment was made.
     cluster.gnt("instance start nobody").exits(1);
     let refused = cluster.last_job().id;
-    check(&format!("node2 {START_PRE}/10-no --from-job {refused}"), 1, &["has no environment"]);
+    check(&format!("node2 {START_PRE}/10-no --from-job {refused}"), 1, &["has no hook environment"]);
     // An operation without hooks of its own.
     cluster.ok("node modify --offline yes node3");
     let offline = cluster.last_job().id;
@@ -201,7 +207,7 @@ fn check_wrong(cluster: &Cluster, denied: u64, started: u64) {
     );
     check(&format!("node3 {START_PRE}/00-dump --from-job {started}"), 1, &["node3 is marked offline"]);
     cluster.devcluster(&["kill", "node2"]).exits(0);
-    check(&format!("node2 {START_PRE}/00-dump --from-job {started}"), 1, &["node2 could not be reached"]);
+    check(&format!("node2 {START_PRE}/00-dump --from-job {started}"), 1, &["node2 is unreachable"]);
     cluster.devcluster(&["start", "node2"]).exits(0);
     assert_eq!(cluster.take_dumps(), [], "nothing was run");
 }
@@ -224,7 +230,7 @@ fn check_log(cluster: &Cluster, denied: u64, started: u64) {
         lines
     };
     let before =
-        ["INSTANCE_START(web1) begins, asked for by ", "timing summary:", "queue", "locks", "pre hooks"];
+        ["INSTANCE_START(web1) started, requested by ", "timing summary:", "queue", "locks", "pre hooks"];
     let after = ["steps", "commit", "post hooks", "INSTANCE_START(web1) ended: success [started "];
     let lines = parts(started, &[before.as_slice(), &after].concat());
     assert!(lines[4].ends_with(" ms, 2 scripts on 2 nodes"), "{lines:#?}");

@@ -150,7 +150,7 @@ fn e4_scripts_get_what_was_explained_when_nodes_come_and_go() {
     assert_eq!(cluster.files().len(), 0, "nothing is on disk");
     cluster.ok("cluster init dev --hypervisor fake");
     assert_eq!(promises(&explained), kept(cluster.take_dumps(), cluster.last_job().id));
-    cluster.gnt("hooks explain cluster init dev").exits(1).says(&["master of cluster dev already"]);
+    cluster.gnt("hooks explain cluster init dev").exits(1).says(&["already the master of cluster dev"]);
 
     cluster.gnt("hooks explain node add node2").exits(1).says(&["refused: no host is pending"]);
     cluster.join(2);
@@ -231,7 +231,7 @@ fn people_see_order_skips_limits_and_silent_nodes() {
     output.says(&[
         "pre: instance-add-pre.d on node1, node2",
         "skipped  30-third.sh  bad name",
-        "node2: not reached: ",
+        "node2: unreachable: ",
         "GANETI_INSTANCE_NAME=web1",
         "GANETI_HOOKS_PHASE=POST",
         "GANETI_JOB_ID=<the job's number>",
@@ -262,7 +262,7 @@ fn global_scripts_are_explained_with_every_operation() {
     assert_eq!((&explained["prefix"], &explained["hooks_version"]), (&Value::Null, &json!(1)));
     assert_eq!(explained["placeholders"], json!(["GANETI_JOB_ID"]));
     cluster.ok("hooks explain group add rack3").says(&["has no hooks of its own", "global-pre.d on node1"]);
-    cluster.gnt("hooks explain group add rack2").exits(1).says(&["refused: there is a group rack2"]);
+    cluster.gnt("hooks explain group add rack2").exits(1).says(&["refused: group rack2 already exists"]);
     // Two before and after it, on the master alone; and with hooks of its own that the master's node takes no part in.
     check(&cluster, "instance add -t diskless -n node2 -o none web1", 2);
     cluster.ok("cluster modify --hooks-version 2");
@@ -305,7 +305,7 @@ fn e4_scripts_of_version_2_get_what_was_explained() {
 /// As [`check`], but what is drawn at submission is not compared, only that it is promised as drawn.
 #[track_caller]
 fn check_drawn(cluster: &Cluster, line: &str) -> Value {
-    const DRAWN: &str = "<drawn at submission>";
+    const DRAWN: &str = "<generated>";
     let explained = explain(cluster, line);
     cluster.ok(line);
     let mut kept = kept(cluster.take_dumps(), cluster.last_job().id);
@@ -362,8 +362,9 @@ fn a_node_without_a_master_lints_as_the_cluster_has_it() {
     assert!(Path::new(&dir).join("instance-stop-pre.d/README.md").exists());
     // The master says it itself; a host that knows nothing says so.
     let asked = cluster.gnt(&format!("hooks lint --config {config}"));
-    assert!(asked.stderr.contains("version 2 of the hook interface: the cluster's\n"), "{asked}");
-    lint(Path::new(&dir)).says(&["version 1 of the hook interface: no master could be asked"]);
+    assert!(asked.stderr.contains("version 2 of the hook interface: the cluster's setting\n"), "{asked}");
+    lint(Path::new(&dir))
+        .says(&["version 1 of the hook interface: the default, because the master is unreachable"]);
 }
 
 /// `gnt-hooks` without a master.
@@ -392,7 +393,9 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     fs::write(&config, format!("hooks_dir = {dir:?}\nstate_dir = \"/nonexistent\"\n")).unwrap();
     let config = config.to_str().unwrap();
     hooks(&["lint", "--config", config]).exits(2).says(&["gnt-hooks init"]);
-    hooks(&["init", "--config", config]).exits(0).says(&["instance-add-pre.d/README.md", "148 things made"]);
+    hooks(&["init", "--config", config])
+        .exits(0)
+        .says(&["instance-add-pre.d/README.md", "148 items created"]);
     hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 49 directories"]);
     for name in hook_directories(HooksVersion::V1) {
         let example = dir.join(&name).join("10-example.disabled");
@@ -515,7 +518,7 @@ fn lint_finds_what_surprises() {
     let right = [&of_point[..], &of_point, &of_point, &right].concat();
     let right = right.iter().map(|(name, rule, line)| ((*name).to_owned(), (*rule).to_owned(), *line));
     assert_eq!(found, right.collect::<Vec<_>>());
-    lint(&dir).exits(1).says(&["15-other:3: [unknown-variable]", "right: probably instance-shutdown-pre.d"]);
+    lint(&dir).exits(1).says(&["15-other:3: [unknown-variable]", "fix: probably instance-shutdown-pre.d"]);
     let owner = ["lint", dir.to_str().unwrap(), "--daemon-user", "4000000000"];
     let is_root = fs::metadata(&dir).map(|own| std::os::unix::fs::MetadataExt::uid(&own)).unwrap() == 0;
     let output = hooks(&owner).exits(1);

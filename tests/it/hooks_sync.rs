@@ -130,7 +130,7 @@ fn of_many_files_only_the_changed_one_travels() {
 
     // What somebody changes on a node is seen, and made good by the next sync.
     fs::write(sets.current(2).join("lib/data/0001"), "mine").unwrap();
-    sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: another content"]);
+    sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: content differs"]);
     sets.cluster.gnt("cluster verify").exits(1).says(&["ENODEHOOKSET", "lib/data/0001"]);
     let repaired = travelled(&sets.sync(""));
     assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
@@ -180,7 +180,7 @@ fn scripts_of_the_set_run_beside_the_nodes_own() {
     cluster.ok("hooks explain instance remove web1");
     cluster
         .ok("hooks explain instance add -t file -n node2 -s 1M -o none web2")
-        .says(&["of the cluster's set"]);
+        .says(&["from the cluster's hook set"]);
 
     // A host that leaves keeps nothing of the cluster; one that is added has the set before scripts run on it.
     cluster.ok("instance remove -f web1");
@@ -220,7 +220,7 @@ fn what_can_not_be_distributed_is_named_and_scripts_may_refuse() {
         ("Node-pre.d/x", "Node-pre.d: "),
     ] {
         sets.put(path, "x");
-        sets.refused(&[words, "can't be distributed"]);
+        sets.refused(&[words, "cannot distribute"]);
         sets.take(path);
     }
     fs::remove_dir(sets.source().join("Node-pre.d")).unwrap();
@@ -237,7 +237,7 @@ fn what_can_not_be_distributed_is_named_and_scripts_may_refuse() {
     sets.refused(&["node-add-pre.d/40-crlf", "carriage-return"]);
     sets.take("node-add-pre.d/40-crlf");
     sets.put("node-add-pre.d/50-interpreter", "#!/nonexistent/perl\n");
-    sets.refused(&["node-add-pre.d/50-interpreter", "no-interpreter", "no node gets it"]);
+    sets.refused(&["node-add-pre.d/50-interpreter", "no-interpreter", "not sent to any node"]);
     sets.take("node-add-pre.d/50-interpreter");
     for directory in ["global-pre.d", "config-update-post.d", "hooks-sync-pre.d", "node-add-failed.d"] {
         let (crlf, no_execute) = (format!("{directory}/40-crlf"), format!("{directory}/50-no-execute"));
@@ -261,12 +261,12 @@ fn what_can_not_be_distributed_is_named_and_scripts_may_refuse() {
     let old = text(&sets.sync("")["digest"]);
     sets.put("lib/evil", "x");
     let said = format!("no evil after {old}");
-    cluster.gnt("hooks sync").exits(1).says(&["node3: refused", &said, "node2: uses it now"]);
+    cluster.gnt("hooks sync").exits(1).says(&["node3: rejected the hook set", &said, "node2: updated"]);
     assert_eq!(sets.used()[2], old[..12]);
-    cluster.gnt("hooks diff").exits(1).says(&["node3", "other", "not taken"]);
+    cluster.gnt("hooks diff").exits(1).says(&["node3", "other", "rejected: "]);
     cluster.script(1, "hooks-sync-pre.d", "10-guard", guard);
     sets.put("lib/evil", "y");
-    sets.refused(&["no node gets it", "no evil after"]);
+    sets.refused(&["not sent to any node", "no evil after"]);
     cluster.unscript(1, "hooks-sync-pre.d", "10-guard");
     cluster.unscript(3, "hooks-sync-pre.d", "10-guard");
     // The set's own guard speaks of the next one.
@@ -282,7 +282,7 @@ fn what_can_not_be_distributed_is_named_and_scripts_may_refuse() {
     assert_eq!(sets.sync("--node node2")["nodes"].as_array().unwrap().len(), 1);
     let used = sets.used();
     assert!(used[0] == used[2] && used[0] != used[1], "{used:?}");
-    cluster.ok("hooks diff").says(&["named in a sync"]);
+    cluster.ok("hooks diff").says(&["has its own hook set, from a sync with --node"]);
     sets.sync("");
     assert_eq!(sets.used(), vec![used[1].clone(); 3]);
 }
@@ -301,7 +301,10 @@ fn a_set_is_checked_as_the_clusters_version_of_the_interface_has_it() {
     sets.script("instance-shutdown-pre.d/20-guard", "exit 0");
     let dead = sets.cluster.ok("hooks sync");
     let dead_on = |whose: &str| format!("warning: {whose}instance-shutdown-pre.d: [unused-directory]");
-    dead.says(&[&dead_on(""), &dead_on("node1: "), &dead_on("node2: "), "probably instance-stop-pre.d"]);
+    let dead = dead.says(&[&dead_on(""), "probably instance-stop-pre.d"]);
+    // The nodes share a line, in the order in which they finished.
+    let orders = ["node1, node2: ", "node2, node1: "];
+    assert!(orders.iter().any(|nodes| dead.stderr.contains(&dead_on(nodes))), "{dead}");
     sets.take("instance-shutdown-pre.d/10-guard");
     sets.take("instance-shutdown-pre.d/20-guard");
     sets.script("instance-stop-pre.d/10-guard", "set -u\necho \"$GANETI_INSTANCE_MEMORY\"");
@@ -311,7 +314,7 @@ fn a_set_is_checked_as_the_clusters_version_of_the_interface_has_it() {
     sets.refused(&["instance-stop-pre.d/40-crlf:1: [carriage-return]"]);
     sets.take("instance-stop-pre.d/40-crlf");
     sets.put("instance-migrate-pre.d/50-interpreter", "#!/nonexistent/perl\n");
-    sets.refused(&["instance-migrate-pre.d/50-interpreter", "no-interpreter", "no node gets it"]);
+    sets.refused(&["instance-migrate-pre.d/50-interpreter", "no-interpreter", "not sent to any node"]);
 }
 
 #[test]
@@ -325,8 +328,7 @@ fn a_guard_of_the_set_that_can_not_be_executed_any_more_has_a_way_out() {
     sets.sync("");
     fs::remove_file(&interpreter).unwrap();
     sets.take("hooks-sync-pre.d/10-check");
-    let way_out =
-        "a script of the same name in the hooks-sync-pre.d of this node's own hooks is run in its place";
+    let way_out = "to override it, put a script of the same name in this node's local hooks-sync-pre.d";
     sets.refused(&["10-check", way_out]);
     for node in [1, 2] {
         cluster.script(node, "hooks-sync-pre.d", "10-check", "exit 0");
@@ -348,7 +350,7 @@ fn a_node_that_was_away_and_a_new_master_have_the_set_that_was_synced_last() {
     sets.sync("");
     cluster.devcluster(&["kill", "node3"]).exits(0);
     sets.script("node-add-pre.d/20-y", "exit 0");
-    cluster.gnt("hooks sync").exits(1).says(&["node3: not reached", "node2: uses it now"]);
+    cluster.gnt("hooks sync").exits(1).says(&["node3: unreachable", "node2: updated"]);
     // Edited, and not synced.
     sets.script("node-add-pre.d/30-z", "exit 0");
     cluster.devcluster(&["start", "node3"]).exits(0);

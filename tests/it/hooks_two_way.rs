@@ -141,7 +141,7 @@ fn run(cluster: &Cluster, line: &str, all: &mut Dumps) {
         cluster.gnt(line).exits(1);
         cluster.unscript(1, "instance-modify-pre.d", "99-no");
     } else if let Some(line) = line.strip_prefix(REFUSED) {
-        cluster.gnt(line).exits(1).says(&["refused"]);
+        cluster.gnt(line).exits(1).says(&[": cannot "]).does_not_say("denied");
         all.bare.insert(cluster.last_job().id.to_string());
     } else if let Some(line) = line.strip_prefix(CANCELED) {
         cluster.ok("cluster queue pause");

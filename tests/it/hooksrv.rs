@@ -63,7 +63,7 @@ fn an_authorisation_host_denies_and_runs_no_instance() {
     )
     .unwrap();
     fs::set_permissions(source.join("20-set"), fs::Permissions::from_mode(0o755)).unwrap();
-    cluster.ok("hooks sync").says(&["node4: uses it now"]);
+    cluster.ok("hooks sync").says(&["node4: updated"]);
     cluster.ok("hooks diff").says(&["node4", "same"]);
     cluster.gnt("node remove node3").exits(1).says(&["node4", "20-set", "the set says no"]);
     fs::write(source.join("20-set"), "#!/bin/sh\nexit 0\n").unwrap();
