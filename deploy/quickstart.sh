@@ -38,12 +38,12 @@ dir=${dir:-/tmp/muster-quickstart}
 
 # Whatever is wrong with the directory is said before the build.
 if [ ! -e "$dir/devcluster.json" ] && [ -n "$(ls -A "$dir" 2>/dev/null)" ]; then
-    echo "quickstart: $dir is not an empty directory, and holds no cluster; name a new directory: deploy/quickstart.sh DIR" >&2
+    echo "quickstart: $dir is not empty and contains no cluster; name a new directory: deploy/quickstart.sh DIR" >&2
     exit 1
 fi
 mkdir -p "$dir"
 [ -w "$dir" ] || {
-    echo "quickstart: $dir can't be written to; name another directory: deploy/quickstart.sh DIR" >&2
+    echo "quickstart: $dir is not writable; name another directory: deploy/quickstart.sh DIR" >&2
     exit 1
 }
 
@@ -94,9 +94,10 @@ else
     deploy/prepare.sh
 fi
 
-say "Building Muster: two to four minutes the first time, seconds after that."
-# No incremental build: that is slower the first time.
-CARGO_INCREMENTAL=0 cargo build
+say "Building Muster: a few minutes the first time, seconds after that."
+# shellcheck disable=SC1091
+. deploy/build-env.sh
+cargo build
 programs=$(cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 echo "Built after $(($(date +%s) - began)) s. The rest takes seconds."
 
@@ -105,7 +106,7 @@ if [ -e "$dir/devcluster.json" ]; then
     rm -rf "$dir"/node[123]/hooks "$dir"/node[123]/os
 fi
 
-say "Three hosts: each has a node daemon and hook directories of its own; the first has the master daemon too."
+say "Three hosts, each with a node daemon and its own hook directories. The first also runs the master daemon."
 "$programs/muster-devcluster" up --dir "$dir" --nodes 3 --bare
 # shellcheck disable=SC1091
 . "$dir/env"
@@ -116,9 +117,9 @@ for node in node1 node2 node3; do
     [ "$hypervisor" = fake ] || cp -r tests/.cache/guest "$dir/$node/os/tiny"
 done
 
-say "The first host becomes the master of a new cluster. The others ask to join with a token, and are added."
+say "The first host becomes the master of a new cluster. The others join with a token."
 if [ "$hypervisor" = fake ]; then
-    echo "(Instances are stand-ins here: files that say what would run. \`deploy/quickstart.sh --qemu\` boots real guests.)"
+    echo "(Instances are simulated here. \`deploy/quickstart.sh --qemu\` boots real guests.)"
 fi
 run gnt-cluster init --hypervisor "$hypervisor" dev
 for node in node2 node3; do
@@ -128,16 +129,16 @@ for node in node2 node3; do
 done
 run gnt-node list
 
-say "An instance, mirrored on two nodes. The scripts of node1 (the master), node2 and node3 are asked first."
+say "An instance, mirrored on two nodes. Pre hooks run first, on node1 (the master), node2 and node3."
 run gnt-instance add -t mirror -n node2:node3 -s 64M -m 128M -p 1 -o "$os" --no-start --reason "first one" web1
 run gnt-instance start web1
 run gnt-instance list
 
-say "An instance that is not on the site's allow-list: a script says no, in its own words, and nothing has changed."
+say "An instance that is not on the site's allow-list: a hook denies it with its reason, and nothing changes."
 expect 1 gnt-instance add -t file -n node2 -s 64M -o "$os" db1
 run gnt-instance list
 
-say "A node is down: that does not count as a 'no'. The operation goes on, and the warning names the node."
+say "An unreachable node is not a denial. The operation continues, and a warning names the node."
 run muster-devcluster kill node3
 run gnt-instance modify -m 256M --reason "node3 is being repaired" web1
 run muster-devcluster start node3
@@ -157,36 +158,36 @@ type_in_guest() {
 }
 if [ "$hypervisor" = qemu ]; then
     uuid=$(gnt-instance list --no-headers -o uuid web1)
-    say "The guest's serial console, here between pipes; on a terminal, Ctrl-] and then q leaves it."
+    say "The guest's serial console, here through a pipe. On a terminal, Ctrl-] q exits."
     wait_for "the guest to boot" guest_is_up node2
     type_in_guest 'uname -a; record write 3; record count'
 
-    say "Each write is on both nodes before the guest hears that it is done. So its virtual machine may die ..."
+    say "A write completes only when it is on both nodes. So the guest can crash ..."
     wait_for "the copy to be in sync" copy_is_in_sync
     run kill -9 "$(cat "$dir/node2/state/node/qemu/$uuid/pid")"
-    say "... and it goes on from the copy on its secondary node."
+    say "... and restart from the replica on its secondary node."
     run gnt-instance failover -f web1
     wait_for "the guest to boot" guest_is_up node3
     type_in_guest 'record count'
 
-    say "The copy that was left behind is brought in sync by itself; then the guest moves back while it runs."
+    say "The stale replica is resynchronised automatically; then the guest is live-migrated back."
     wait_for "the copy to be in sync" copy_is_in_sync
     run gnt-instance migrate -f web1
     run gnt-instance list
 fi
 
-say "Shut down and removed. A guest that does not hear the power button is ended after the time-out."
+say "Shutdown and removal. A guest that ignores the power button is killed after the timeout."
 run gnt-instance shutdown --timeout 2 web1
 run gnt-instance remove -f web1
 run gnt-job list
 
-say "Is everything well? Nodes, certificates, hooks, disks, and what runs against what should run:"
+say "A health check of nodes, certificates, hooks, disks and guests:"
 run gnt-cluster verify
 
-say "What the example audit script wrote on the master, a line for each job:"
+say "The log of the example audit hook on the master, one line per job:"
 cat "$dir/node1/hooks/audit.log"
 
-say "The same in a browser: what each script says is shown while it says it."
+say "The web console shows the same, with live output from the scripts."
 address=$(gnt-node list --no-headers -o pip node1):5080
 password=$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
 mkdir -p "$dir/web"
@@ -201,19 +202,19 @@ cat <<END
 That was the main job, $(($(date +%s) - began)) s after the start. The cluster is up in $dir.
 
     https://$address    the console: log in as admin, password $password
-                               (the certificate is its own, so the browser warns once)
+                               (the certificate is self-signed, so the browser warns once)
 
-To go on with it in this shell:
+To use it in this shell:
 
     . $dir/env
     gnt-instance add -t mirror -n node2:node3 -s 64M -m 128M -o $os web2
-    gnt-job info 5                 what each script on each node said in job 5
+    gnt-job info 5                 the output of each script on each node in job 5
     gnt-hooks list                 which scripts would run where, and which are skipped and why
     gnt-cluster verify             check everything
-    gnt --help                     all commands; docs/guide.md is the operator's guide
+    gnt --help                     all commands; README.md lists the manual's pages
     muster-devcluster kill node2   break something (pause, resume, start)
 
-To end it:
+To stop it:
 
     muster-devcluster down --dir $dir
 END

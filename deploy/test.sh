@@ -1,16 +1,17 @@
 #!/bin/sh
-# Installs what the tests need and runs them all.
+# Installs what the tests need and runs them. docs/development.md describes the tiers.
 #
-#   deploy/test.sh          everything, with the usual counts
-#   deploy/test.sh --long   the same, with full counts where a test repeats something, and upgrades from builds of the releases
+#   deploy/test.sh          the lints, and every feature at least once
+#   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists
+#   deploy/test.sh --long   both, with full counts where a test repeats something, and upgrades from builds of the releases
 set -eu
 cd "$(dirname "$0")/.."
 
 case "${1-}" in
-'') ;;
+'' | --labs) ;;
 --long) export MUSTER_TEST_LONG=1 ;;
 *)
-    echo "usage: deploy/test.sh [--long]" >&2
+    echo "usage: deploy/test.sh [--labs|--long]" >&2
     exit 2
     ;;
 esac
@@ -35,7 +36,7 @@ step() {
     echo "=== $1 ($(($(date +%s) - began)) s)"
 }
 
-step "what the tests need"
+step "test dependencies"
 deploy/prepare.sh tests
 
 step "format"
@@ -46,40 +47,48 @@ tests/lint.sh
 
 # One build for all that follows: the programs that the black-box suite runs, and the tests, with the same features.
 step "build"
+. deploy/build-env.sh
 cargo build --workspace --all-targets
 
-# In CI the build has found already what the lints find (.ci/run).
-if [ "${RUSTC_WORKSPACE_WRAPPER-}" != clippy-driver ]; then
-    step "lints"
-    cargo clippy --workspace --all-targets -- -D warnings
+# Nothing is compiled again: Cargo replays the warnings of rustc and clippy.
+step "lints"
+[ -n "${RUSTC_WORKSPACE_WRAPPER-}" ] || not_run "the lints: clippy is not installed (rustup component add clippy)"
+if cargo build --quiet --workspace --all-targets 2>&1 | grep .; then
+    exit 1
 fi
 
 # These tests run the programs of earlier releases, which take minutes to build.
-skipped=upgrade::real_releases
 if [ -n "${MUSTER_TEST_LONG-}" ]; then
     step "earlier releases"
     for release in tests/releases/*/listings.json; do
         tests/releases/build.sh "$(basename "$(dirname "$release")")"
     done
-    skipped=
 fi
+
+# The tiers are complements, so together they run every test.
+labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
+case "${1-}" in
+'') selection=$(echo "$labs" | sed 's/^/--skip /') ;;
+--labs) selection="$labs --skip upgrade::real_releases" ;;
+--long) selection= ;;
+esac
 
 step "unit tests, laws, black-box suite"
 failed=
 if cargo nextest --version >/dev/null 2>&1; then
-    cargo nextest run --workspace -- ${skipped:+--skip "$skipped"} || failed=1
+    cargo nextest run --workspace -- $selection || failed=1
     echo "The slowest tests, in seconds:"
     sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
         "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
     flaky=$(awk -F'"' '/<testcase /{name = $2} /<flakyFailure/{print "- " name}' \
         "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -u)
     if [ -n "$flaky" ]; then
-        echo "These tests failed, and passed when they ran again:"
+        echo "These tests failed, and passed when retried:"
         echo "$flaky"
     fi
 else
     # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
-    RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- ${skipped:+--skip "$skipped"} || failed=1
+    RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- $selection || failed=1
 fi
 [ -z "$failed" ]
 if [ -n "${MUSTER_TEST_LONG-}" ]; then
