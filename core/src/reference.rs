@@ -142,7 +142,7 @@ const MEANINGS: [(&str, &str); 36] = [
     ("MEM_SIZE", "memory in MiB, after any change"),
     ("NEW_MASTER", "the master after the operation"),
     ("NEW_PRIMARY", "the primary node after the operation"),
-    ("NEW_SECONDARY", "the node that receives the new component; may equal NODE_PIP node as before"),
+    ("NEW_SECONDARY", "the node that receives the new component; may be the same node as before"),
     ("NODE_IPS", "its host's addresses, separated by spaces; empty if unknown"),
     ("NODE_NAME", "the node that the operation acts on, not the one on which the script runs"),
     ("NODE_OS_NAME", "its host's operating system, such as debian; empty if unknown"),

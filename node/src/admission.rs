@@ -37,7 +37,7 @@ impl Admission for NodeAdmission {
             IdentityKind::Node { .. } => Err("a node does not accept calls from other nodes".into()),
             IdentityKind::Client { .. } => match self.0.facts().client(&certificate.fingerprint) {
                 Some(role) => Ok(role.into()),
-                None => Err("it is not, or no longer, accepted".into()),
+                None => Err("it is unknown to this node or was revoked".into()),
             },
         }
     }

@@ -374,7 +374,7 @@ pub struct SentFile {
 /// What is found, as it is found.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RehearseReport {
-    #[prost(oneof = "rehearse_report::Report", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "rehearse_report::Report", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub report: ::core::option::Option<rehearse_report::Report>,
 }
 /// Nested message and enum types in `RehearseReport`.
@@ -394,6 +394,9 @@ pub mod rehearse_report {
         /// The last one: all was tried.
         #[prost(message, tag = "6")]
         Done(super::RehearsalDone),
+        /// Older nodes do not send it, and older clients skip it.
+        #[prost(message, tag = "7")]
+        Checks(super::RehearsalChecks),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -412,6 +415,22 @@ pub struct RehearsalProgress {
     pub done: u64,
     #[prost(uint64, tag = "2")]
     pub of: u64,
+}
+/// The progress of the checks, which follow the summaries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RehearsalChecks {
+    #[prost(enumeration = "RehearsalCheckStage", tag = "1")]
+    pub stage: i32,
+    #[prost(uint64, tag = "2")]
+    pub scripts_done: u64,
+    #[prost(uint64, tag = "3")]
+    pub scripts: u64,
+    /// Jobs that are compared with each other.
+    #[prost(uint64, tag = "4")]
+    pub jobs: u64,
+    /// Script runs of both stages so far.
+    #[prost(uint64, tag = "5")]
+    pub runs: u64,
 }
 /// A script decides otherwise in a case.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -507,6 +526,37 @@ pub struct HookCaseNode {
         ::prost::alloc::string::String,
         ScriptOutcome,
     >,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RehearsalCheckStage {
+    Unspecified = 0,
+    /// Within one job: idempotency, crash recovery, and scripts that depend on each other.
+    Scripts = 1,
+    /// Between jobs: order and races.
+    Jobs = 2,
+}
+impl RehearsalCheckStage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REHEARSAL_CHECK_STAGE_UNSPECIFIED",
+            Self::Scripts => "REHEARSAL_CHECK_STAGE_SCRIPTS",
+            Self::Jobs => "REHEARSAL_CHECK_STAGE_JOBS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REHEARSAL_CHECK_STAGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "REHEARSAL_CHECK_STAGE_SCRIPTS" => Some(Self::Scripts),
+            "REHEARSAL_CHECK_STAGE_JOBS" => Some(Self::Jobs),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1386,7 +1436,7 @@ pub struct HookDirectory {
     pub scripts: ::prost::alloc::vec::Vec<HookScript>,
     #[prost(message, repeated, tag = "3")]
     pub skipped: ::prost::alloc::vec::Vec<SkippedEntry>,
-    /// Others than root and the daemon's user can write the directory (HOOKS.md D7).
+    /// Others than root and the daemon's user can write the directory (hook rule D7).
     #[prost(bool, tag = "4")]
     pub r#unsafe: bool,
     /// Set when it can't be read, or has too many scripts.
@@ -1397,7 +1447,7 @@ pub struct HookDirectory {
 pub struct HookScript {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Others than root and the daemon's user can write it (HOOKS.md D7).
+    /// Others than root and the daemon's user can write it (hook rule D7).
     #[prost(bool, tag = "2")]
     pub r#unsafe: bool,
     #[prost(uint64, tag = "3")]

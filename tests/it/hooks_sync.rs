@@ -302,9 +302,7 @@ fn a_set_is_checked_as_the_clusters_version_of_the_interface_has_it() {
     let dead = sets.cluster.ok("hooks sync");
     let dead_on = |whose: &str| format!("warning: {whose}instance-shutdown-pre.d: [unused-directory]");
     let dead = dead.says(&[&dead_on(""), "probably instance-stop-pre.d"]);
-    // The nodes share a line, in the order in which they finished.
-    let orders = ["node1, node2: ", "node2, node1: "];
-    assert!(orders.iter().any(|nodes| dead.stderr.contains(&dead_on(nodes))), "{dead}");
+    dead.says(&[&dead_on("node1, node2: ")]);
     sets.take("instance-shutdown-pre.d/10-guard");
     sets.take("instance-shutdown-pre.d/20-guard");
     sets.script("instance-stop-pre.d/10-guard", "set -u\necho \"$GANETI_INSTANCE_MEMORY\"");

@@ -43,21 +43,18 @@ fn instances_leave_a_node_by_a_job_each() {
 
     // One that can't leave is named before anything begins.
     let before = cluster.snapshot();
-    let words = [
+    cluster.gnt("node migrate -f node2").exits(1).says(&[
         "not all instances can leave node2: f1: disks are not mirrored (template file): use gnt-instance move",
-    ];
-    cluster.gnt("node migrate -f node2").exits(1).says(&words);
-    cluster.gnt("node migrate -f node2").exits(1).says(&["--ignore-unmovable moves the others"]);
+        "--ignore-unmovable moves the others",
+    ]);
     assert_eq!(cluster.snapshot(), before);
 
     // What moves guests is asked about, as in Ganeti, and nobody is there to answer.
     for line in
         ["node migrate node2", "node evacuate node2", "instance move -n node3 f1", "cluster rename prod"]
     {
-        cluster
-            .gnt(line)
-            .exits(2)
-            .says(&["Cannot ask for confirmation without a terminal; use -f to confirm"]);
+        let refused = cluster.gnt(line).exits(2);
+        refused.says(&["Cannot ask for confirmation without a terminal; use -f to confirm"]);
     }
     assert_eq!(cluster.snapshot(), before);
 
@@ -65,10 +62,8 @@ fn instances_leave_a_node_by_a_job_each() {
     cluster.ok("instance move -f -n node3 f1");
     is_at(&cluster, "f1", "node3", &[]);
     wait_for("f1 runs", || cluster.instance("f1").status == "running");
-    cluster
-        .gnt("instance move -f -n node1 a1")
-        .exits(1)
-        .says(&["the disks of a1 are mirrored (template mirror)"]);
+    let refused = cluster.gnt("instance move -f -n node1 a1").exits(1);
+    refused.says(&["the disks of a1 are mirrored (template mirror)"]);
 
     let before = cluster.snapshot();
     cluster.ok("node migrate --dry-run node2").says(&["would submit a follow-up job: INSTANCE_FAILOVER(a1)"]);

@@ -114,14 +114,12 @@ fn check(words: &[String], is_complete: bool) -> Result<(), String> {
 fn check_page(text: &str) -> (usize, Vec<String>) {
     let (mut lines, mut is_in_block) = (Vec::new(), false);
     for event in Parser::new_ext(text, Options::ENABLE_TABLES) {
-        match event {
-            Event::Start(Tag::CodeBlock(_)) => is_in_block = true,
-            Event::End(TagEnd::CodeBlock) => is_in_block = false,
-            Event::Text(block) if is_in_block => {
-                lines.extend(block.replace("\\\n", " ").lines().map(|line| (line.to_owned(), true)));
-            }
-            Event::Code(line) => lines.push((line.replace(" ...", ""), false)),
-            _ => {}
+        if let Event::Start(Tag::CodeBlock(_)) | Event::End(TagEnd::CodeBlock) = event {
+            is_in_block = !is_in_block;
+        } else if let Event::Code(line) = event {
+            lines.push((line.replace(" ...", ""), false));
+        } else if let (Event::Text(block), true) = (event, is_in_block) {
+            lines.extend(block.replace("\\\n", " ").lines().map(|line| (line.to_owned(), true)));
         }
     }
     let (mut count, mut errors) = (0, Vec::new());

@@ -77,13 +77,16 @@ pub(super) async fn sync(connection: &ConnectionFlags, flags: SyncFlags) -> Resu
 
 /// Prints the nodes' warnings and, in text output, the nodes that were not updated: one line for each cause.
 fn print_problems(nodes: &[HookSetNode], as_json: bool) -> Result<(), Failure> {
+    // They arrive in the order in which the nodes finished.
+    let mut nodes = nodes.to_vec();
+    nodes.sort_by(|a, b| a.node.cmp(&b.node));
     let warnings = nodes
         .iter()
         .flat_map(|node| node.warnings.iter().map(move |warning| (node.node.clone(), visible_line(warning))));
     for line in by_cause(warnings) {
         note(&format!("warning: {line}"));
     }
-    if as_json { Ok(()) } else { print(&render::failures_text(nodes)) }
+    if as_json { Ok(()) } else { print(&render::failures_text(&nodes)) }
 }
 
 /// Tries what would be distributed on earlier jobs; the digest of that set, unless it would decide otherwise than the one in use.

@@ -126,7 +126,7 @@ impl Candidate {
 fn silent(master: &Contact) -> Status {
     Status::unavailable(format!(
         "{} is not responding; if its host is down, another master candidate takes over within seconds; if none \
-         does, gnt-cluster master-failover reports why",
+         does, gnt-cluster master-failover shows why",
         master.node
     ))
 }

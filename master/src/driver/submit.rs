@@ -77,7 +77,7 @@ pub enum SubmitRefusal {
     #[error("there is no job {0}")]
     UnknownJob(u64),
     /// It depends on a job that ended otherwise.
-    #[error("job {job} ended as {ended} (wanted: {wanted})", ended = ended.as_str())]
+    #[error("job {job} finished with status {ended} (required: {wanted})", ended = ended.as_str())]
     Ended { job: u64, ended: Ending, wanted: String },
     /// It would wait for the job whose script waits for it.
     #[error("{0}")]
@@ -230,7 +230,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     }
 }
 
-/// For example: `job 12 waits for job 10, which waits for job 7, whose own script asks: that would never end`.
+/// For example: `job 12 waits for job 10, which waits for job 7`.
 fn cycle_text(what: &str, way: &[u64], parent: u64) -> String {
     let mut text = format!("{what} would wait for ");
     let names: Vec<String> = way.iter().map(|job| format!("job {job}")).collect();

@@ -72,7 +72,7 @@ impl ClusterHandle {
     /// When there is no cluster yet.
     pub(crate) fn cluster(&self) -> Result<Arc<Cluster>, Status> {
         self.view.cluster().ok_or_else(|| {
-            Status::failed_precondition("there is no cluster here: run `gnt-cluster init NAME`")
+            Status::failed_precondition("this host has no cluster: run `gnt-cluster init NAME`")
         })
     }
 

@@ -67,7 +67,7 @@ impl Shared {
         let newer_epoch = epoch_seen(status).filter(|seen| *seen > own);
         let message = match newer_epoch {
             Some(seen) => format!(
-                "obeys a newer master (epoch {seen}) than this one (epoch {own}); if no other master runs, run as root on that host: {TRUST_COMMAND}"
+                "has accepted a newer master (epoch {seen}) than this one (epoch {own}); if no other master runs, run as root on that host: {TRUST_COMMAND}"
             ),
             None => describe(status),
         };

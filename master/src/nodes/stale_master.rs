@@ -70,7 +70,7 @@ pub(crate) fn is_refused(nodes: &NodeRegistry, cluster: &Cluster) -> bool {
 pub(crate) fn why_no_jobs(nodes: &NodeRegistry, cluster: &Cluster) -> Option<String> {
     is_refused(nodes, cluster).then(|| {
         format!(
-            "this master accepts no jobs because more than half of the nodes obey a newer one ({}); if another \
+            "this master accepts no jobs because more than half of the nodes have accepted a newer one ({}); if another \
              master runs, this host's configuration is out of date: to replace it, run on that master: gnt-node \
              modify --master-candidate yes {}; if no other master runs, run as root on each of these hosts: \
              {TRUST_COMMAND}",

@@ -244,7 +244,7 @@ impl Admission for AcceptedCertificates {
     fn admit(&self, certificate: &Certificate) -> Result<Role, NotAdmitted> {
         let table = self.read();
         let Some(holders) = table.accepted.get(&certificate.fingerprint) else {
-            return Err("it is not, or no longer, one of the cluster's certificates".into());
+            return Err("it is unknown to the cluster or was revoked".into());
         };
         match holders.values().any(|holder| *holder == certificate.identity) {
             true => Ok(certificate.identity.role()),

@@ -67,7 +67,7 @@ impl BackupService for Backups {
             .await
             .map_err(|error| Status::internal(error.to_string()))??;
         let cluster = store::cluster_from(&contents.records).map_err(internal)?;
-        let cluster = cluster.ok_or_else(|| Status::failed_precondition("there is no cluster here"))?;
+        let cluster = cluster.ok_or_else(|| Status::failed_precondition("this host has no cluster"))?;
         let end = end_of(&self.store, &cluster, &contents);
         let (chunks, receiver) = mpsc::channel(CHUNKS_MAX);
         tokio::spawn(async move {

@@ -51,7 +51,7 @@ pub(crate) fn check(peer: &Peer, submitter: Submitter, what: &str) -> Result<(),
         Submitter::Operator => Ok(()),
         Submitter::Admin if admin => Ok(()),
         Submitter::Admin => Err(Status::permission_denied(format!(
-            "{what} needs the role admin; this caller has {}",
+            "{what} requires the role admin; this caller has {}",
             peer.role()
         ))),
         Submitter::Local if admin && local => Ok(()),

@@ -86,7 +86,7 @@ enum Unexpected {
     Key { key: Fingerprint },
     #[error("the certificate {fingerprint} of node {node} is not accepted, or is no longer accepted")]
     Fingerprint { node: Uuid, fingerprint: Fingerprint },
-    #[error("the server's CA is not the one that the token names (digest {digest})")]
+    #[error("the server's CA is not the CA in the token (digest {digest})")]
     CaDigest { digest: Fingerprint },
     #[error(transparent)]
     Identity(IdentityError),

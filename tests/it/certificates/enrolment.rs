@@ -119,9 +119,7 @@ fn a_host_asks_no_master_but_the_tokens() {
     assert!(right.contains(&digest), "{right}");
     let other = Fingerprint::of(b"another CA").to_string();
     let request: PathBuf = cluster.node_dir(2).join("state/node/enrolment.json");
-    join(&cluster, &right.replace(&digest, &other))
-        .exits(3)
-        .says(&["not the one that the token names", &other]);
+    join(&cluster, &right.replace(&digest, &other)).exits(3).says(&["not the CA in the token", &other]);
     // A node's port is no master's, though its certificate is by the right CA.
     let node = right.replace(":1810:", ":1811:");
     join(&cluster, &node).exits(3).says(&["not a master"]);

@@ -15,11 +15,11 @@ type Expected = (&'static str, &'static str);
 
 const ANSWERED: Expected = ("answered", "");
 /// The master's words for what a CA has signed and no commit has pinned.
-const NOT_PINNED: Expected = ("Unauthenticated", "is not, or no longer, one of the cluster's certificates");
+const NOT_PINNED: Expected = ("Unauthenticated", "is unknown to the cluster or was revoked");
 /// The master's words for a master's certificate with a key that no candidate has.
 const NOT_A_CANDIDATE: Expected =
     ("Unauthenticated", "does not belong to a master candidate of this cluster");
-const NOT_A_CLIENT: Expected = ("Unauthenticated", "is not, or no longer, accepted");
+const NOT_A_CLIENT: Expected = ("Unauthenticated", "is unknown to this node or was revoked");
 const OTHER_CLUSTER: Expected = ("Unauthenticated", "this node belongs to cluster");
 const NODES_DO_NOT_CALL: Expected = ("Unauthenticated", "a node does not accept calls from other nodes");
 const NO_CERTIFICATE: Expected = ("Unauthenticated", "the caller has no certificate");

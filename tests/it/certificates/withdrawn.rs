@@ -7,7 +7,7 @@ use muster_proto::v1::job_service_client::JobServiceClient;
 use super::doors::{Door, Doors, Empty, HEALTH, Shown, broken, call, outcome_of, watch};
 use crate::cluster::{Cluster, wait_for};
 
-const REFUSED: &str = "is not, or no longer, one of the cluster's certificates";
+const REFUSED: &str = "is unknown to the cluster or was revoked";
 
 #[track_caller]
 fn is_refused(outcome: &str, words: &str) {
@@ -47,7 +47,10 @@ fn a_revoked_client_is_out_at_once_with_its_open_streams() {
     is_refused(&outcome_of(&doors.wait(call(&channel, "/muster.v1.JobService/ListJobs", list))), REFUSED);
     is_refused(&doors.outcome(Door::Master, &Shown::Certificate(own.clone()), HEALTH), REFUSED);
     doors.wait(broken(&mut watched_node));
-    is_refused(&outcome_of(&doors.wait(call(&at_node, HEALTH, Empty {}))), "is not, or no longer, accepted");
+    is_refused(
+        &outcome_of(&doors.wait(call(&at_node, HEALTH, Empty {}))),
+        "is unknown to this node or was revoked",
+    );
 
     // Nobody else's connection has ended, and the job goes on.
     assert_eq!(outcome_of(&doors.wait(call(&of_other, HEALTH, Empty {}))), "answered");

@@ -76,10 +76,7 @@ fn a_candidate_that_is_left_alone_says_so() {
     group.daemon("kill", other);
     let begun = Instant::now();
     let list = told(&format!("a list on {}", daemon(left)), begun, group.begin_at(left, "instance list"));
-    // The wording depends on whether the candidate still takes the dead master for the leader.
-    let list = list.exits(3);
-    let hints = ["gnt-cluster master-failover shows why", "gnt-cluster master-failover reports why"];
-    assert!(hints.iter().any(|hint| list.stderr.contains(hint)), "{list}");
+    list.exits(3).says(&["gnt-cluster master-failover shows why"]);
     let why = group.begin_at(left, "cluster master-failover -f").finish().exits(1);
     why.says(&["a majority of the master candidates is required"]);
     let modify = group.begin("instance modify -m 96M web1");

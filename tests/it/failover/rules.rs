@@ -52,7 +52,7 @@ fn m3_one_nodes_refusal_ends_no_master() {
     let healthy = group.others(&[master])[0];
     group.gnt(&format!("instance add -t diskless -n node{healthy} -m 64M -o none --no-start web1")).exits(0);
     rewrite(&group.cluster, damaged, "node.json", "epoch_seen", u64::MAX);
-    let named = format!("node{damaged}: ENODEEPOCH: obeys a newer master");
+    let named = format!("node{damaged}: ENODEEPOCH: has accepted a newer master");
     wait_for("the node is named", || group.gnt("cluster verify").stdout.contains(&named));
     group.gnt("instance modify -m 96M web1").exits(0);
     assert_eq!(group.master(&all), master);
@@ -61,7 +61,7 @@ fn m3_one_nodes_refusal_ends_no_master() {
     let next = group.master(&group.others(&[master]));
     if next == damaged {
         // A master whose own node refuses it can ask no guard there, and changes nothing.
-        group.gnt("instance modify -m 128M web1").exits(1).says(&["obeys a newer master"]);
+        group.gnt("instance modify -m 128M web1").exits(1).says(&["has accepted a newer master"]);
         return;
     }
     wait_for("the node is named by the next master", || group.gnt("cluster verify").stdout.contains(&named));

@@ -65,7 +65,7 @@ fn a_job_ends_when_one_it_depends_on_ended_otherwise() {
     let before = cluster.last_job().id;
 
     cluster.ok(&format!("job archive {denied}"));
-    let words = format!("job {denied} ended as error (wanted: success or canceled)");
+    let words = format!("job {denied} finished with status error (required: success or canceled)");
     cluster
         .gnt(&format!("instance shutdown web2 --depend {denied}:success,canceled"))
         .exits(1)

@@ -127,7 +127,7 @@ fn changes_need_the_own_origin_json_and_the_right() {
         [403, 200, 200, 403, 400],
         "{answers:?}"
     );
-    assert!(answers[3].1.contains("needs the role admin"), "{answers:?}");
+    assert!(answers[3].1.contains("requires the role admin"), "{answers:?}");
 }
 
 #[test]

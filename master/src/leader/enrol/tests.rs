@@ -498,10 +498,10 @@ async fn where_the_cluster_is_gone_nobody_enrols() {
     world.handle.view.publish_cluster(None);
     world.enrolment.clear();
     let status = next(&mut events).await.unwrap().unwrap_err();
-    assert!(status.message().starts_with("there is no cluster here"), "{status:?}");
+    assert!(status.message().starts_with("this host has no cluster"), "{status:?}");
     assert!(next(&mut events).await.is_none());
     let error = world.enrol(request("node3", &token)).await.unwrap_err();
-    assert!(error.to_string().starts_with("there is no cluster here"), "{error}");
+    assert!(error.to_string().starts_with("this host has no cluster"), "{error}");
 }
 
 #[tokio::test]

@@ -97,7 +97,7 @@ async fn a_host_joins_and_is_out_with_the_withdrawal() {
     assert!(ping(&member).await.is_err());
     // A new connection is made, and refused at its first request.
     let again = ping(&connect_tls(address, &tls).await.unwrap()).await.unwrap_err().to_string();
-    assert!(again.contains("is not, or no longer, one of the cluster's certificates"), "{again}");
+    assert!(again.contains("is unknown to the cluster or was revoked"), "{again}");
     let mut events = client.collect(collect).await.unwrap().into_inner();
     assert!(matches!(next(&mut events).await, Event::Pending(_)));
 }

@@ -154,7 +154,7 @@ async fn r3_a_node_that_refuses_the_epoch_has_failed_and_is_named() {
     let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
     // The operation must not go on: a failure denies.
     let failure = answered(&report).failure.as_deref().unwrap();
-    let expected = "obeys a newer master (epoch 18446744073709551615) than this one (epoch 3)";
+    let expected = "has accepted a newer master (epoch 18446744073709551615) than this one (epoch 3)";
     assert!(failure.starts_with(expected) && failure.contains("muster-noded trust-master KEY"), "{failure}");
     node.refuse("*", over(9));
     registry.local().reset();

@@ -42,7 +42,7 @@ pub(super) fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut
         findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
     }
     for node in keys.behind(cluster) {
-        let text = "obeys an old master key, which a removed host may have; it will get the new one as soon as it is reachable";
+        let text = "trusts an old master key, which a removed host may have; it will get the new one as soon as it is reachable";
         findings.warning("node", node, "ENODECERT", text.to_owned());
     }
 }

@@ -124,7 +124,7 @@ async fn enrolment_goes_to_a_master_whose_ca_has_the_tokens_digest() {
     let wrong = Ca::create(CLUSTER, now()).unwrap().digest();
     let tls = ClientTls::enrolment(wrong);
     let reason = tls_reason(connect_tls(fixture.address, &tls).await);
-    assert!(reason.contains("not the one that the token names"), "{reason}");
+    assert!(reason.contains("not the CA in the token"), "{reason}");
     fixture.stop().await;
 
     let node = Fixture::start().await;
