@@ -153,7 +153,7 @@ fn instances_have_addresses(cluster: &Cluster) {
             (
                 "network modify --add-reserved-ips 198.51.100.6 lan",
                 1,
-                "instance a2 already has the address 198.51.100.6",
+                "instance a2 has the address 198.51.100.6, and after this change",
             ),
             (
                 "network disconnect lan default",

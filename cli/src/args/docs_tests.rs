@@ -2,7 +2,7 @@
 //!
 //! A line in a code block must be complete. One within a sentence may lack arguments or have placeholders.
 
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, sync::LazyLock};
 
 use clap::error::{ContextKind, ContextValue};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
@@ -11,6 +11,18 @@ use super::*;
 
 /// Words that may precede a command, besides a prompt.
 const PREFIXES: [&str; 7] = ["exec", "sudo", "do", "then", "if", "until", "!"];
+
+static PROGRAMS: LazyLock<Vec<Command>> = LazyLock::new(|| {
+    let built = programs().map(|mut program| {
+        program.build();
+        program
+    });
+    built.collect()
+});
+
+fn program_named(name: &str) -> Result<&'static Command, String> {
+    PROGRAMS.iter().find(|program| program.get_name() == name).ok_or(format!("no such program: {name}"))
+}
 
 fn pages(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -60,9 +72,8 @@ fn is_placeholder(word: &str) -> bool {
 
 /// Checks that all verbs and flags exist. The parser stops at the first placeholder, and would miss those after it.
 fn check_names(words: &[String]) -> Result<(), String> {
-    let mut command = programs().find(|command| command.get_name() == words[0]).ok_or("no such program")?;
-    command.build();
-    let (mut command, mut rest) = (&command, words[1..].iter().take_while(|word| *word != "--"));
+    let (mut command, mut rest) =
+        (program_named(&words[0])?, words[1..].iter().take_while(|word| *word != "--"));
     while let Some(word) = rest.next() {
         if word.len() > 1 && word.starts_with('-') {
             let name = word.split('=').next().unwrap();
@@ -74,7 +85,7 @@ fn check_names(words: &[String]) -> Result<(), String> {
                 None => flag.get_short() == name.chars().nth(1),
             };
             let flag = command.get_arguments().find(is_named).ok_or(format!("no such flag: {name}"))?;
-            if command.has_subcommands() && flag.get_action().takes_values() && name == word {
+            if flag.get_action().takes_values() && name == word {
                 rest.next();
             }
         } else if command.has_subcommands() && !is_placeholder(word) {
@@ -93,7 +104,7 @@ fn check_names(words: &[String]) -> Result<(), String> {
 
 fn check(words: &[String], is_complete: bool) -> Result<(), String> {
     check_names(words)?;
-    let Err(error) = parse_utf8(&words.iter().map(OsString::from).collect::<Vec<_>>()) else { return Ok(()) };
+    let Err(error) = program_named(&words[0])?.clone().try_get_matches_from(words) else { return Ok(()) };
     let value = error.get(ContextKind::InvalidValue).or(error.get(ContextKind::InvalidSubcommand));
     let is_excused = match value {
         Some(ContextValue::String(value)) if value.contains('$') => true,

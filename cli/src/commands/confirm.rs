@@ -18,7 +18,7 @@ pub(super) fn confirm(question: &str, force: bool, flags: &OperationFlags) -> Re
     }
     if !io::stdin().is_terminal() {
         return Err(Failure::Usage(format!(
-            "{question} Cannot ask for confirmation without a terminal; use -f to confirm"
+            "nothing was done: cannot ask for confirmation without a terminal; use -f to confirm\n  {question}"
         )));
     }
     let mut err = io::stderr().lock();

@@ -147,7 +147,7 @@ fn with_counts(errors: Vec<String>) -> Vec<String> {
     let groups = by_key(errors.into_iter().map(|error| (error, ())));
     let line = |(error, repeats): (String, Vec<()>)| match repeats.len() {
         1 => error,
-        count => format!("{error} ({count} operations)"),
+        count => format!("{error}\n  ({count} operations failed with this error)"),
     };
     groups.into_iter().map(line).collect()
 }
@@ -239,7 +239,10 @@ mod tests {
     #[test]
     fn identical_errors_are_counted() {
         let errors = ["error: drained", "error: other", "error: drained"].map(str::to_owned);
-        assert_eq!(with_counts(errors.to_vec()), ["error: drained (2 operations)", "error: other"]);
+        assert_eq!(
+            with_counts(errors.to_vec()),
+            ["error: drained\n  (2 operations failed with this error)", "error: other"]
+        );
     }
 
     #[test]

@@ -60,7 +60,11 @@ fn names() {
         ("...", "10-script"),
     ] {
         let findings = check(&entry(name, script()), &[Rule::BadName]);
-        assert!(findings[0].right.starts_with(&format!("{right}, ")), "{name}: {}", findings[0].right);
+        assert!(
+            findings[0].right.starts_with(&format!("rename it to {right}, ")),
+            "{name}: {}",
+            findings[0].right
+        );
     }
     let not_executable = File { executable: false, ..file("echo\n") };
     check(

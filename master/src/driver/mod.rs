@@ -328,7 +328,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 Ok(match (was_ending, over) {
                     // How it ends was settled before.
                     (true, _) => format!("the post hooks of job {job} are being terminated"),
-                    (false, true) => format!("job {job} is {word}"),
+                    (false, true) => format!("job {job} was {word}"),
                     (false, false) => format!("job {job} is being {word}"),
                 })
             }

@@ -101,7 +101,7 @@ impl CommandService for Commands {
             tracing::warn!(user, ?argv, "refused a command that is not on the allow list");
             return Err(Status::failed_precondition(format!(
                 "the command \"{}\" is not allowed on nodes; to allow it, an admin can run: gnt-cluster modify \
-                 --allow-command",
+                 --allow-command 'PROGRAM ARGUMENT...'",
                 line(&argv)
             )));
         }

@@ -240,7 +240,7 @@ async fn check_os(handle: &ClusterHandle, node: &NodeName, os: &OsName) -> Resul
         None => {
             let names = listed.oses.iter().map(|known| known.name.as_str());
             let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
-            format!("{node} has no OS definition {os}{} (gnt-os list shows all)", near.unwrap_or_default())
+            format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default())
         }
     };
     Err(Status::failed_precondition(why))

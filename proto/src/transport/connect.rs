@@ -106,7 +106,7 @@ pub enum DialCause {
     #[error(transparent)]
     Path(#[from] SocketPathTooLong),
     /// [`CONNECT_LIMIT`] has passed.
-    #[error("no response within {} s during {stage}", CONNECT_LIMIT.as_secs())]
+    #[error("no answer within {} s during {stage}", CONNECT_LIMIT.as_secs())]
     Limit {
         /// What was being waited for.
         stage: Stage,

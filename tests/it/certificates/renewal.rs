@@ -37,7 +37,7 @@ fn certificates_are_renewed_again_and_again_and_the_old_ones_are_out() {
         doors.wait(broken(&mut watched));
         let again = outcome_of(&doors.wait(call(&channel, HEALTH, Empty {})));
         for outcome in [again, doors.outcome(Door::Master, &Shown::Certificate(old), HEALTH)] {
-            assert!(outcome.starts_with("Unauthenticated") && outcome.contains("no longer"), "{outcome}");
+            assert!(outcome.starts_with("Unauthenticated") && outcome.contains("was revoked"), "{outcome}");
         }
         assert_ne!(
             doors.data_certificate(2),

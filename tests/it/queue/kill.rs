@@ -120,7 +120,7 @@ fn a_job_that_waits_is_over_at_once_and_the_one_it_waited_for_goes_on() {
     gate_is_reached(&cluster);
     let id = cluster.submit("instance modify -m 128 web1");
     waits_for(&cluster, id);
-    cluster.ok(&format!("job cancel --kill {id}")).says(&[&format!("job {id} is killed")]);
+    cluster.ok(&format!("job cancel --kill {id}")).says(&[&format!("job {id} was killed")]);
     is_killed(&cluster, id, false);
     assert_eq!(cluster.job(first).status(), JobStatus::Running);
     open_gate(&cluster);

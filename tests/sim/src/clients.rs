@@ -226,7 +226,7 @@ impl Simulation {
                     }
                 }
                 Told::Canceled(job, Ok(text))
-                    if text.ends_with("is canceled") || text.ends_with("is killed") =>
+                    if text.ends_with("was canceled") || text.ends_with("was killed") =>
                 {
                     let ended = self.tracks.jobs.get(&job).and_then(|track| track.over);
                     if ended != Some(Ending::Canceled) {

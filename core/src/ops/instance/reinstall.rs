@@ -67,7 +67,10 @@ impl Operation for InstanceReinstall {
         }
         let os = self.os.clone().unwrap_or_else(|| instance.os.clone());
         if os.is_none() {
-            return Err(Refusal(format!("instance {} has no OS definition: specify one", self.instance)));
+            return Err(Refusal(format!(
+                "instance {} has no OS definition: specify one other than none",
+                self.instance
+            )));
         }
         Ok(Instance { os, ..instance.clone() })
     }
@@ -121,6 +124,6 @@ mod tests {
         };
         check("web3", "there is no instance web3");
         check("web1", "instance web1 is up: shut it down first");
-        check("db1", "instance db1 has no OS definition: specify one");
+        check("db1", "instance db1 has no OS definition: specify one other than none");
     }
 }

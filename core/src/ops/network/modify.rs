@@ -87,7 +87,10 @@ fn check_instances(cluster: &Cluster, after: &Network) -> Result<(), Refusal> {
     for instance in cluster.instances_in(after.uuid) {
         let Some(ip) = instance.ip else { continue };
         if let Err(why) = allocation::fits(after, ip) {
-            return Err(Refusal(format!("instance {} has the address {ip}: {why}", instance.name)));
+            return Err(Refusal(format!(
+                "instance {} has the address {ip}, and after this change {why}",
+                instance.name
+            )));
         }
     }
     Ok(())

@@ -101,7 +101,7 @@ async fn a_state_with_more_guests_than_a_node_can_have_is_not_kept() {
     let many = v1::NodeState { guests: vec![v1::GuestState::default(); 40_000], ..v1::NodeState::default() };
     let long = v1::NodeState { version: "x".repeat(2 << 20), ..v1::NodeState::default() };
     for (state, expected) in
-        [(many, "more than 30000 list items"), (long, "decoded message length too large")]
+        [(many, "exceeds the limit of 30000 list items"), (long, "decoded message length too large")]
     {
         node.pushed.send_replace(state);
         let error = within(registry.refresh_live(&[name("node1")])).await.remove(&name("node1")).unwrap();

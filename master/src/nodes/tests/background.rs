@@ -113,7 +113,9 @@ async fn states_and_facts_follow_the_configuration() {
         }
     })
     .await;
-    assert!(registry.not_reached(&name("node2")).unwrap().contains("no longer, accepted"));
+    assert!(
+        registry.not_reached(&name("node2")).unwrap().contains("is not accepted, or is no longer accepted")
+    );
     assert!(registry.state(&name("node3")).is_none(), "a removed node is forgotten");
 }
 

@@ -66,7 +66,7 @@ async fn r3_certificate_trouble_is_named() {
     let registry = registry_of(&ca, Limits::default());
     let other = "0".repeat(64);
     for (uuid, fingerprint, expected) in [
-        (node.uuid, other.as_str(), "is unknown to this node or was revoked"),
+        (node.uuid, other.as_str(), "is not accepted, or is no longer accepted"),
         (Uuid::from_u128(9), node.fingerprint.as_str(), "not node 00000000-0000-0000-0000-000000000009"),
     ] {
         let client = registry.provisional(name("node2"), node.address, uuid, &[fingerprint.to_owned()]);

@@ -59,7 +59,7 @@ fn a_certificate_is_accepted_for_its_own_holder_only() {
     assert!(
         accepted.admit(&shown(&node1, 2)).unwrap_err().to_string().contains("registered to another holder")
     );
-    assert!(accepted.admit(&shown(&node2, 3)).unwrap_err().to_string().contains("no longer"));
+    assert!(accepted.admit(&shown(&node2, 3)).unwrap_err().to_string().contains("was revoked"));
     let elsewhere = Identity { cluster: Uuid::from_u128(99), ..node1.clone() };
     assert!(!is_accepted(&accepted, &elsewhere, 1));
     let master = Identity::master(cluster.uuid, cluster.nodes[&name("node1")].uuid);

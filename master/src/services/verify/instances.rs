@@ -30,12 +30,12 @@ pub(super) fn instance_findings(
             "ERROR_nodeoffline" if !instance.up => {}
             // Somebody in the guest did that on purpose, or it goes on by itself.
             "USER_down" | "paused" => {
-                let text = format!("is {status} on {}, but should be up", instance.primary);
+                let text = format!("status {status} on {}, but should be up", instance.primary);
                 findings.warning("instance", &instance.name, "EINSTANCESTATE", text);
             }
             _ => {
                 let wanted = if instance.up { "up" } else { "down" };
-                let text = format!("is {status} on {}, but should be {wanted}", instance.primary);
+                let text = format!("status {status} on {}, but should be {wanted}", instance.primary);
                 findings.error("instance", &instance.name, "EINSTANCESTATE", text);
             }
         }
