@@ -40,7 +40,10 @@ fn kill(cluster: &Cluster, what: &str, id: u64) -> u64 {
     assert!(waits_for(cluster, next).contains(&format!("job {id}, which holds")));
     let began = Instant::now();
     let answer = cluster.ok(&format!("job cancel --kill {id}")).stdout;
-    assert!(["was", "is being"].map(|state| format!("job {id} {state} killed\n")).contains(&answer), "{answer}");
+    assert!(
+        ["was", "is being"].map(|state| format!("job {id} {state} killed\n")).contains(&answer),
+        "{answer}"
+    );
     starts(cluster, next);
     eprintln!("{what}: the next job has its locks {:?} after the kill was asked for", began.elapsed());
     next
