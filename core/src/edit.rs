@@ -32,11 +32,14 @@ pub enum Edit {
     HooksSet {
         hooks: HookPolicy,
     },
-    /// Other parameters of guests.
-    HypervisorSet {
-        hypervisor: HypervisorParams,
-        /// The site's command that makes sure that a node is off.
+    DefaultsSet {
+        defaults: Box<Defaults>,
+    },
+    FenceCommandSet {
         fence_command: Option<String>,
+    },
+    GanetiCompatSet {
+        ganeti_compat: bool,
     },
     /// Another limit of [`Cluster::resume_limit_ms`].
     ResumeLimitSet {
@@ -85,8 +88,7 @@ pub enum Edit {
     },
     CopySet {
         instance: InstanceName,
-        disk: DiskName,
-        /// DISK_ID.
+        /// DISK_ID, which is unique within the instance.
         mirror: u32,
         /// The new state.
         state: CopyState,

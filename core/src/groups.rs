@@ -48,6 +48,9 @@ pub struct Group {
     /// Whether its nodes get new instances.
     pub alloc_policy: AllocPolicy,
     pub tags: Tags,
+    /// The parts of the instance policy that differ from the cluster's.
+    #[serde(default, skip_serializing_if = "InstancePolicy::is_empty")]
+    pub ipolicy: InstancePolicy,
 }
 
 impl Group {

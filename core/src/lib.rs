@@ -2,8 +2,11 @@
 //!
 //! Nothing here does I/O, reads a clock, generates random numbers or waits.
 
+pub mod amounts;
 pub mod calls;
 pub mod certificates;
+pub mod change;
+pub mod devices;
 pub mod disk_template;
 pub mod duration;
 pub mod edit;
@@ -14,6 +17,7 @@ pub mod groups;
 pub mod history;
 pub mod hooks;
 pub mod hypervisor;
+pub mod ipolicy;
 pub mod lint;
 pub mod locks;
 pub mod master_address;
@@ -22,9 +26,11 @@ pub mod names;
 pub mod networks;
 pub mod node_access;
 pub mod ops;
+pub mod params;
 pub mod reference;
 pub mod rehearse;
 pub mod shared_map;
+pub mod spec;
 pub mod status;
 pub mod summary;
 pub mod tags;

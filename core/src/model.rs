@@ -1,5 +1,8 @@
 //! The cluster configuration, which contains only committed state.
 
+mod defaults;
+mod export;
+mod instance;
 mod instances;
 mod lookup;
 
@@ -8,16 +11,20 @@ use std::{collections::BTreeMap, net::IpAddr};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use self::instances::Instances;
+pub use self::{
+    defaults::{Defaults, Layers, OS_DEFAULTS_MAX, OsDefaults},
+    export::{Export, ExportedDisk, ExportedNic},
+    instance::{CopyState, Disk, Instance, InstanceParams, Mirror, Nic},
+    instances::Instances,
+};
 use crate::{
     calls::Cleanup,
     certificates::{ClientRole, Fingerprint},
-    disk_template::DiskTemplate,
     groups::Group,
     hooks::HookPolicy,
-    hypervisor::HypervisorParams,
+    hypervisor::HypervisorKind,
     master_address::MasterAddress,
-    names::{ClientName, ClusterName, DiskName, InstanceName, NetworkName, NodeName, OsName},
+    names::{ClientName, ClusterName, NodeName},
     networks::Network,
     node_access::NodeAccess,
     shared_map::SharedMap,
@@ -35,7 +42,11 @@ pub struct Cluster {
     /// The node whose master daemon executes jobs.
     pub master: NodeName,
     pub hooks: HookPolicy,
-    pub hypervisor: HypervisorParams,
+    /// Chosen at init.
+    pub hypervisor: HypervisorKind,
+    pub defaults: Defaults,
+    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
+    pub ganeti_compat: bool,
     /// The site's command that makes sure that a node is off; run on the master as `COMMAND NODE ADDRESS`.
     pub fence_command: Option<String>,
     pub master_address: Option<MasterAddress>,
@@ -124,155 +135,6 @@ impl Node {
     pub fn addresses(&self) -> Vec<IpAddr> {
         let second = (self.secondary_ip != self.primary_ip).then_some(self.secondary_ip);
         std::iter::once(self.primary_ip).chain(second).collect()
-    }
-}
-
-/// The sync state of a disk replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CopyState {
-    /// Holds what the primary's file holds.
-    Consistent,
-    /// Never was complete.
-    Inconsistent,
-    /// Was complete once and missed writes since.
-    Stale,
-}
-
-impl CopyState {
-    /// The state as lists show it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            CopyState::Consistent => "consistent",
-            CopyState::Inconsistent => "inconsistent",
-            CopyState::Stale => "stale",
-        }
-    }
-}
-
-/// A replica of a disk on the secondary node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mirror {
-    /// DISK_ID: a number within the instance, never used twice.
-    pub id: u32,
-    /// The node that has it.
-    pub node: NodeName,
-    /// Names the file on that node.
-    pub uuid: Uuid,
-    /// Whether it can be relied on.
-    pub state: CopyState,
-}
-
-/// A disk of an instance; its file is on the primary node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Disk {
-    /// `sda` or `sdb`.
-    pub name: DiskName,
-    /// Names the file on the primary node.
-    pub uuid: Uuid,
-    /// Size in MiB.
-    pub size_mib: u64,
-    /// Copies on the secondary.
-    pub mirrors: Vec<Mirror>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Instance {
-    /// Stays when the name is a label only.
-    pub uuid: Uuid,
-    pub name: InstanceName,
-    /// The node it runs on.
-    pub primary: NodeName,
-    /// How its disks are kept.
-    pub template: DiskTemplate,
-    /// Its disks, by name.
-    pub disks: Vec<Disk>,
-    /// Memory in MiB.
-    pub memory_mib: u64,
-    pub vcpus: u32,
-    /// Its address, where one is defined.
-    pub ip: Option<IpAddr>,
-    /// Its network card's address.
-    pub mac: String,
-    /// The network that it is in; its address is one of it.
-    pub network: Option<Uuid>,
-    pub tags: Tags,
-    pub os: OsName,
-    /// Wanted up.
-    pub up: bool,
-    /// Milliseconds since 1970.
-    pub created_ms: u64,
-    /// The next mirror component's DISK_ID.
-    pub next_mirror_id: u32,
-    /// Grows each time that the instance changes its primary.
-    pub generation: u64,
-}
-
-impl Instance {
-    /// The nodes that have mirror components, each once, by name (one at most by today's rules).
-    pub fn secondaries(&self) -> Vec<NodeName> {
-        let mut nodes: Vec<NodeName> =
-            self.disks.iter().flat_map(|disk| disk.mirrors.iter().map(|m| m.node.clone())).collect();
-        nodes.sort();
-        nodes.dedup();
-        nodes
-    }
-
-    /// A disk by its name.
-    pub fn disk(&self, name: DiskName) -> Option<&Disk> {
-        self.disks.iter().find(|disk| disk.name == name)
-    }
-
-    /// Size of a disk in MiB, 0 where there is none.
-    pub fn disk_size_mib(&self, name: DiskName) -> u64 {
-        self.disk(name).map_or(0, |disk| disk.size_mib)
-    }
-}
-
-/// A saved copy of an instance's disks on a node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Export {
-    /// Names the directory on the node.
-    pub uuid: Uuid,
-    /// The instance that was exported.
-    pub instance: InstanceName,
-    /// The node that has it.
-    pub node: NodeName,
-    /// The directory on that node.
-    pub path: String,
-    /// Disks saved, with their sizes in MiB.
-    pub disks: Vec<(DiskName, u64)>,
-    /// Memory in MiB of the exported instance.
-    pub memory_mib: u64,
-    /// Virtual processors of the exported instance.
-    pub vcpus: u32,
-    /// OS definition of the exported instance.
-    pub os: OsName,
-    /// Milliseconds since 1970.
-    pub created_ms: u64,
-    /// The guest was not running while it was copied.
-    pub did_shutdown: bool,
-    /// The instance's NIC; `None` in exports of releases before 0.2.0, which saved neither it nor the tags.
-    #[serde(default)]
-    pub nic: Option<ExportedNic>,
-    #[serde(default)]
-    pub tags: Tags,
-}
-
-/// The NIC of an exported instance.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExportedNic {
-    pub mac: String,
-    pub ip: Option<IpAddr>,
-    /// The UUID finds a network that was renamed since, and the name one that was recreated.
-    pub network: Option<(Uuid, NetworkName)>,
-}
-
-impl ExportedNic {
-    /// Describes an instance's present NIC.
-    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
-        let network = cluster.network_of(instance).map(|network| (network.uuid, network.name.clone()));
-        ExportedNic { mac: instance.mac.clone(), ip: instance.ip, network }
     }
 }
 

@@ -56,6 +56,12 @@ fn label(what: &'static str, text: &str) -> Result<String, NameError> {
     Ok(text.to_owned())
 }
 
+/// Checks `NAME` or `NAME+VARIANT`.
+fn os_name(what: &'static str, text: &str) -> Result<String, NameError> {
+    text.splitn(2, '+').try_for_each(|part| check(what, text, part))?;
+    Ok(text.to_owned())
+}
+
 /// Whether a value is the keyword `none`, in any case.
 pub fn is_none(text: &str) -> bool {
     text.eq_ignore_ascii_case("none")
@@ -124,10 +130,10 @@ name_type!(
 name_type!(InstanceName, "instance name", host_name);
 name_type!(ClusterName, "cluster name", host_name);
 name_type!(
-    /// The name of an OS definition; `none` makes empty disks.
+    /// The name of an OS definition, optionally with `+` and a variant; `none` makes empty disks.
     OsName,
     "OS name",
-    label
+    os_name
 );
 name_type!(
     /// The name of a remote client's certificate.
@@ -153,6 +159,15 @@ impl OsName {
     /// Whether this is the name of no definition at all.
     pub fn is_none(&self) -> bool {
         self.0 == "none"
+    }
+
+    /// Returns the name of the definition, without the variant.
+    pub fn base(&self) -> OsName {
+        OsName(self.0.split_once('+').map_or(self.as_str(), |(base, _)| base).to_owned())
+    }
+
+    pub fn variant(&self) -> Option<&str> {
+        self.0.split_once('+').map(|(_, variant)| variant)
     }
 }
 
@@ -195,37 +210,6 @@ fn distance(a: &str, b: &str) -> usize {
         }
     }
     row[b.len()]
-}
-
-/// A disk's name within its instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DiskName {
-    Sda,
-    Sdb,
-}
-
-impl DiskName {
-    /// `sda` or `sdb`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            DiskName::Sda => "sda",
-            DiskName::Sdb => "sdb",
-        }
-    }
-
-    pub fn parse(text: &str) -> Option<Self> {
-        match text {
-            "sda" => Some(DiskName::Sda),
-            "sdb" => Some(DiskName::Sdb),
-            _ => None,
-        }
-    }
-
-    /// The disk's image file in an export.
-    pub fn image(self) -> String {
-        format!("{}.raw", self.as_str())
-    }
 }
 
 #[cfg(test)]

@@ -225,8 +225,11 @@ impl LinkMode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connection {
     pub mode: LinkMode,
-    /// An interface of each node.
+    /// A bridge, or a routing table; empty for the main table.
     pub link: String,
+    /// The NIC parameter `vlan`, in canonical form.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub vlan: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

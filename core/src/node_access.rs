@@ -143,6 +143,9 @@ impl From<FilePath> for String {
 pub struct NodeAccess {
     pub commands: BTreeSet<CommandPattern>,
     pub files: BTreeSet<FilePath>,
+    /// The directories below which hypervisor parameters may name files.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub directories: BTreeSet<FilePath>,
 }
 
 impl NodeAccess {
@@ -168,6 +171,11 @@ pub struct NodeAccessChange {
     pub allow_files: Vec<FilePath>,
     /// Files that may not be written any more.
     pub disallow_files: Vec<FilePath>,
+    /// Directories for the paths in hypervisor parameters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_paths: Vec<FilePath>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disallow_paths: Vec<FilePath>,
 }
 
 impl NodeAccessChange {

@@ -2430,6 +2430,9 @@ pub struct GuestState {
     /// Copies that follow its disks, or did until it ended.
     #[prost(message, repeated, tag = "6")]
     pub mirrors: ::prost::alloc::vec::Vec<MirrorState>,
+    /// Its specification as an encoded Guest, which the master decodes only on demand; empty in protocol 2.
+    #[prost(bytes = "vec", tag = "7")]
+    pub spec: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorState {
@@ -6024,6 +6027,12 @@ pub struct GroupInfo {
     pub networks: ::prost::alloc::vec::Vec<GroupNetwork>,
     #[prost(string, repeated, tag = "7")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in DefaultsChange; only the parts that differ from the cluster's.
+    #[prost(map = "string, string", tag = "8")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A network on a group's nodes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6037,6 +6046,8 @@ pub struct GroupNetwork {
     pub mode: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub link: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub vlan: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNetworksRequest {
@@ -6088,6 +6099,9 @@ pub struct NetworkInstance {
     pub name: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
     pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// The index of the NIC; an instance is listed once for each.
+    #[prost(uint32, tag = "3")]
+    pub nic: u32,
 }
 /// Something that has tags.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6891,7 +6905,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -6995,10 +7009,65 @@ pub mod operation {
         BackupRemove(super::BackupRemove),
         #[prost(message, tag = "67")]
         NetworkRename(super::NetworkRename),
+        #[prost(message, tag = "68")]
+        OsModify(super::OsModify),
     }
 }
+/// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceSettings {
+    #[prost(map = "string, string", tag = "1")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceChange {
+    /// add, modify or remove.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// An index, a name or a UUID; -1 or empty for the last device, or to add at the end.
+    #[prost(string, tag = "2")]
+    pub device: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "3")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A change of the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DefaultsChange {
+    #[prost(map = "string, string", tag = "1")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub nic_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub disk_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// By the option of gnt-cluster modify, without its hyphens in front: for example ipolicy-bounds-specs.
+    #[prost(map = "string, string", tag = "5")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
 /// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterInit {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -7013,6 +7082,13 @@ pub struct ClusterInit {
     pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
     pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    #[prost(bool, tag = "7")]
+    pub ganeti_compat: bool,
+    /// As in ClusterModify.
+    #[prost(string, repeated, tag = "8")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7042,7 +7118,7 @@ pub struct NodeRemove {
     pub name: ::prost::alloc::string::String,
 }
 /// OP_INSTANCE_ADD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstanceAdd {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -7078,6 +7154,39 @@ pub struct InstanceAdd {
     pub network: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "21")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// disk_size_mib, swap_size_mib, memory_mib, vcpus, ip and network are short for values of the fields below. Both forms for
+    /// one value are an error. In an import, each disk and NIC overrides the exported one at its index.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceSettings>,
+    /// Empty for one default NIC.
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceSettings>,
+    #[prost(bool, tag = "32")]
+    pub no_nics: bool,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Leaves the disks empty and the instance down.
+    #[prost(bool, tag = "38")]
+    pub no_install: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {
@@ -7118,12 +7227,23 @@ pub struct BackupRemove {
     pub node: ::prost::alloc::string::String,
 }
 /// OP_INSTANCE_START.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstanceStart {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
     pub force: bool,
+    /// For this start only.
+    #[prost(map = "string, string", tag = "3")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// OP_INSTANCE_SHUTDOWN.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7136,9 +7256,12 @@ pub struct InstanceShutdown {
     /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
     #[prost(bool, tag = "3")]
     pub fenced: bool,
+    /// Accepts an instance that is marked offline.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
 }
 /// OP_INSTANCE_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstanceModify {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
@@ -7152,6 +7275,45 @@ pub struct InstanceModify {
     /// `none` takes it out of its network, and its address away. To be named with each new address of an instance of a network.
     #[prost(string, optional, tag = "20")]
     pub network: ::core::option::Option<::prost::alloc::string::String>,
+    /// Applied in order. memory_mib, vcpus, ip and network are short for maxmem, vcpus and a change of NIC 0.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceChange>,
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceChange>,
+    /// Nothing is reinstalled.
+    #[prost(string, optional, tag = "32")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Converts all disks between file and mirror; the latter needs the secondary node.
+    #[prost(string, optional, tag = "38")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "39")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "40")]
+    pub no_wait_for_sync: bool,
+    /// An instance that is marked offline is down and cannot be started.
+    #[prost(bool, optional, tag = "41")]
+    pub offline: ::core::option::Option<bool>,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7184,7 +7346,7 @@ pub struct InstanceRemove {
 pub struct MirrorAdd {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
-    /// sda or sdb.
+    /// An index, a name or a UUID.
     #[prost(string, tag = "2")]
     pub disk: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -7220,10 +7382,10 @@ pub struct ClusterModify {
     /// Sets hook_on_error back to its default.
     #[prost(bool, tag = "2")]
     pub on_error_default: bool,
-    /// auto, kvm or tcg.
+    /// Short for the hypervisor parameter accel: auto, kvm or tcg.
     #[prost(string, optional, tag = "3")]
     pub accel: ::core::option::Option<::prost::alloc::string::String>,
-    /// none, user or bridge:NAME.
+    /// Short for the NIC parameters mode and link: none, user or bridge:NAME.
     #[prost(string, optional, tag = "4")]
     pub nic: ::core::option::Option<::prost::alloc::string::String>,
     /// A program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; empty for none.
@@ -7250,6 +7412,16 @@ pub struct ClusterModify {
     /// Rows of hook_policy: what differs in single directories.
     #[prost(message, repeated, tag = "20")]
     pub hook_policy: ::prost::alloc::vec::Vec<HookPolicyRow>,
+    #[prost(message, optional, tag = "40")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
+    #[prost(bool, optional, tag = "41")]
+    pub ganeti_compat: ::core::option::Option<bool>,
+    /// Directories on the nodes below which hypervisor parameters may name files.
+    #[prost(string, repeated, tag = "42")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "43")]
+    pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A change of what holds in one directory of hooks.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7332,7 +7504,7 @@ pub struct InstanceReboot {
     pub shutdown_timeout_s: ::core::option::Option<u32>,
 }
 /// OP_INSTANCE_REINSTALL. What the disks hold is gone.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstanceReinstall {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
@@ -7342,6 +7514,14 @@ pub struct InstanceReinstall {
     /// For dry runs only: checks an instance that is up as if it had been shut down first.
     #[prost(bool, tag = "3")]
     pub after_shutdown: bool,
+    /// Stored with the instance.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(bool, tag = "5")]
+    pub force_variant: bool,
 }
 /// OP_INSTANCE_RENAME.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7356,12 +7536,17 @@ pub struct InstanceRename {
 pub struct DiskGrow {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
-    /// sda or sdb.
+    /// An index, a name or a UUID.
     #[prost(string, tag = "2")]
     pub disk: ::prost::alloc::string::String,
     /// By so many MiB.
     #[prost(uint64, tag = "3")]
     pub by_mib: u64,
+    /// by_mib is the new size.
+    #[prost(bool, tag = "4")]
+    pub absolute: bool,
+    #[prost(bool, tag = "5")]
+    pub ignore_ipolicy: bool,
 }
 /// OP_INSTANCE_MIGRATE.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7371,6 +7556,12 @@ pub struct InstanceMigrate {
     /// Where it goes; for an instance without a secondary, which can go to any node.
     #[prost(string, optional, tag = "2")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// Migrates a guest with cpu_type=host between different CPU models.
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
+    /// Fails over an instance that cannot be migrated.
+    #[prost(bool, tag = "4")]
+    pub allow_failover: bool,
 }
 /// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7385,21 +7576,33 @@ pub struct MirrorsSync {
     pub instance: ::prost::alloc::string::String,
 }
 /// OP_GROUP_ADD: a group of nodes, still without any.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupAdd {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// preferred, last_resort or unallocable; empty for preferred.
     #[prost(string, tag = "2")]
     pub alloc_policy: ::prost::alloc::string::String,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// OP_GROUP_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupModify {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
     pub alloc_policy: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// OP_GROUP_REMOVE. It has no nodes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7489,9 +7692,12 @@ pub struct NetworkConnect {
     /// bridged or routed.
     #[prost(string, tag = "3")]
     pub mode: ::prost::alloc::string::String,
-    /// An interface of each node of the group; where the mode is bridged a bridge.
+    /// A bridge on each node of the group, or a routing table (empty for the main one).
     #[prost(string, tag = "4")]
     pub link: ::prost::alloc::string::String,
+    /// As the NIC parameter; only for bridged.
+    #[prost(string, tag = "5")]
+    pub vlan: ::prost::alloc::string::String,
 }
 /// OP_NETWORK_DISCONNECT. No instance on the group's nodes is in the network.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7525,6 +7731,8 @@ pub struct NodeMigrate {
     /// What can't leave stays, and is told; else nothing leaves then.
     #[prost(bool, tag = "2")]
     pub ignore_unmovable: bool,
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
 }
 /// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7553,13 +7761,16 @@ pub struct InstanceMove {
     pub instance: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
 }
 /// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisksRecreate {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
-    /// sda, sdb; empty for all.
+    /// Indexes, names or UUIDs; empty for all.
     #[prost(string, repeated, tag = "2")]
     pub disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The primary afterwards, and the secondary; empty where they stay.
@@ -7575,6 +7786,22 @@ pub struct ClusterRename {
 /// OP_CLUSTER_VERIFY: the site's own checks, which are its scripts; the rest of a verification is QueryService.Verify.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterVerify {}
+/// OP_OS_MODIFY: changes the defaults for the instances of an OS definition or variant.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsModify {
+    #[prost(string, tag = "1")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "2")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum JobEnding {
@@ -9792,7 +10019,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -9836,6 +10063,10 @@ pub mod node_call {
         DiskAbsent(super::DiskAbsent),
         #[prost(message, tag = "18")]
         DiskPresent(super::DiskPresent),
+        #[prost(message, tag = "19")]
+        DiskOpen(super::DiskOpen),
+        #[prost(message, tag = "20")]
+        DiskClose(super::DiskClose),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -9845,7 +10076,7 @@ pub struct DiskCreate {
     pub disk_uuid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub size_mib: u64,
-    /// Says where the node keeps it.
+    /// The storage pool: file or sharedfile. Protocol 2 sends a disk template.
     #[prost(string, tag = "3")]
     pub disk_template: ::prost::alloc::string::String,
 }
@@ -9867,6 +10098,28 @@ pub struct DiskPresent {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
 }
+/// Opens a new disk's volume in a running guest, without a device; fine if the guest is down or has it open.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskOpen {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub disk: ::core::option::Option<GuestDisk>,
+}
+/// Stops a disk's mirrors and closes its volume; fails if the guest has a device for it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskClose {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The volume's name.
+    #[prost(string, tag = "3")]
+    pub disk_uuid: ::prost::alloc::string::String,
+}
+/// The specification of a guest. Protocol 2 has only the fields below 20, which protocol 3 still sets.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Guest {
     #[prost(string, tag = "1")]
@@ -9897,15 +10150,108 @@ pub struct Guest {
     /// Grows each time that the instance changes its primary.
     #[prost(uint64, tag = "12")]
     pub generation: u64,
+    /// Number of root ports; 0 in protocol 2.
+    #[prost(uint32, tag = "20")]
+    pub ports: u32,
+    /// Without the parameters that have their built-in value. A node refuses a name that it does not know.
+    #[prost(map = "string, string", tag = "21")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "22")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "23")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The overrides of this start, which the above include.
+    #[prost(map = "string, string", tag = "24")]
+    pub start_hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "25")]
+    pub start_be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, repeated, tag = "26")]
+    pub nics: ::prost::alloc::vec::Vec<GuestNic>,
+    #[prost(string, repeated, tag = "27")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The directories below which the paths in hv_params must be.
+    #[prost(string, repeated, tag = "28")]
+    pub path_roots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Unset until a node has started the guest.
+    #[prost(message, optional, tag = "29")]
+    pub machine: ::core::option::Option<GuestMachine>,
 }
+/// The properties of a guest that depend on the node that started it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestMachine {
+    /// kvm or tcg.
+    #[prost(string, tag = "1")]
+    pub accel: ::prost::alloc::string::String,
+    /// For example pc-q35-7.2.
+    #[prost(string, tag = "2")]
+    pub machine_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cpu: ::prost::alloc::string::String,
+    /// The model name of the node's CPU, if the guest's CPU mirrors it.
+    #[prost(string, optional, tag = "4")]
+    pub host_cpu: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestNic {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    /// port:N or bus:N.
+    #[prost(string, tag = "3")]
+    pub slot: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub mac: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub network_uuid: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "7")]
+    pub params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GuestDisk {
+    /// Empty for none.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// The volume's name.
     #[prost(string, tag = "2")]
     pub disk_uuid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub size_mib: u64,
+    /// The disk's own UUID.
+    #[prost(string, tag = "4")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub pool: ::prost::alloc::string::String,
+    /// port:N or bus:N; unset while the guest has no device for it.
+    #[prost(string, optional, tag = "6")]
+    pub slot: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "7")]
+    pub serial: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "8")]
+    pub params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Starts a guest; one that runs is fine.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10185,6 +10531,9 @@ pub struct MigrateReceive {
     pub peer: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub listen_ip: ::prost::alloc::string::String,
+    /// Accepts a guest that mirrors a host CPU of another model.
+    #[prost(bool, tag = "4")]
+    pub ignore_cpu_mismatch: bool,
 }
 /// Sends a guest's state, all but the last; the guest is then paused and its mirrors have ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10203,6 +10552,11 @@ pub struct MigrateSend {
     /// The peer sees the same disks; else each must have a mirror there that is in sync.
     #[prost(bool, tag = "6")]
     pub sees_disks: bool,
+    /// 0 keeps QEMU's limit.
+    #[prost(uint32, tag = "7")]
+    pub bandwidth_mib_s: u32,
+    #[prost(uint32, tag = "8")]
+    pub downtime_ms: u32,
 }
 /// Sends the last of the state; the guest is not here any more.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10281,9 +10635,12 @@ pub struct Output {
     /// MirrorsClean: copies that are the same as their disks, which is more than to miss no write.
     #[prost(string, repeated, tag = "4")]
     pub same_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// MigrateMachine: by the instance's uuid.
+    /// MigrateMachine, for masters of protocol 2: by the instance's uuid.
     #[prost(map = "string, message", tag = "5")]
     pub machines: ::std::collections::HashMap<::prost::alloc::string::String, Machine>,
+    /// MigrateMachine: the specification of the running guest.
+    #[prost(message, optional, tag = "6")]
+    pub running: ::core::option::Option<Guest>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10384,7 +10741,7 @@ pub struct ListOsesResponse {
     #[prost(message, repeated, tag = "1")]
     pub oses: ::prost::alloc::vec::Vec<OsInfo>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OsInfo {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -10397,6 +10754,18 @@ pub struct OsInfo {
     /// Why it can't be used; absent for a good one.
     #[prost(string, optional, tag = "4")]
     pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// From variants.list.
+    #[prost(string, repeated, tag = "5")]
+    pub variants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// From parameters.list: descriptions by name.
+    #[prost(map = "string, string", tag = "6")]
+    pub parameters: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The OS API versions that it declares.
+    #[prost(uint32, repeated, tag = "7")]
+    pub api_versions: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsoleInput {
@@ -11195,6 +11564,55 @@ pub struct ClusterInfo {
     /// The certificates of the CAs by which clients know the master, PEM.
     #[prost(string, tag = "51")]
     pub ca_pem: ::prost::alloc::string::String,
+    /// Every parameter, with the value that instances inherit.
+    #[prost(message, repeated, tag = "60")]
+    pub hv_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "61")]
+    pub be_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "62")]
+    pub nic_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "63")]
+    pub disk_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "64")]
+    pub os_defaults: ::prost::alloc::vec::Vec<OsDefaults>,
+    /// As in DefaultsChange; only the parts that are set.
+    #[prost(map = "string, string", tag = "65")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(bool, tag = "66")]
+    pub ganeti_compat: bool,
+    /// Directories on the nodes below which hypervisor parameters may name files.
+    #[prost(string, repeated, tag = "67")]
+    pub allowed_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The effective value of a parameter.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Parameter {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+    /// built-in, cluster, os, network, instance or start.
+    #[prost(string, tag = "3")]
+    pub source: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsDefaults {
+    /// With or without a variant.
+    #[prost(string, tag = "1")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "2")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientInfo {
@@ -11321,6 +11739,7 @@ pub struct InstanceInfo {
     pub memory_mib: u64,
     #[prost(uint32, tag = "7")]
     pub vcpus: u32,
+    /// Of NIC 0, as is network.
     #[prost(string, optional, tag = "8")]
     pub ip: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "9")]
@@ -11330,7 +11749,7 @@ pub struct InstanceInfo {
     /// Wanted up.
     #[prost(bool, tag = "11")]
     pub admin_up: bool,
-    /// running, ADMIN_down, ERROR_down, ERROR_up, ERROR_wrongnode, ERROR_nodedown, ERROR_nodeoffline.
+    /// running, ADMIN_down, ADMIN_offline, ERROR_down, ERROR_up, ERROR_wrongnode, ERROR_nodedown, ERROR_nodeoffline.
     #[prost(string, tag = "12")]
     pub status: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "13")]
@@ -11350,17 +11769,112 @@ pub struct InstanceInfo {
     pub network: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "41")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "50")]
+    pub nics: ::prost::alloc::vec::Vec<NicInfo>,
+    /// Without the parameters that have their built-in value; ClusterInfo has those.
+    #[prost(message, repeated, tag = "51")]
+    pub hv_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "52")]
+    pub be_params: ::prost::alloc::vec::Vec<Parameter>,
+    #[prost(message, repeated, tag = "53")]
+    pub os_params: ::prost::alloc::vec::Vec<Parameter>,
+    /// Marked offline.
+    #[prost(bool, tag = "54")]
+    pub admin_offline: bool,
+    #[prost(uint64, tag = "55")]
+    pub modified_ms: u64,
+    #[prost(uint32, tag = "56")]
+    pub serial: u32,
+    /// fake or qemu.
+    #[prost(string, tag = "57")]
+    pub hypervisor: ::prost::alloc::string::String,
+    /// Unset unless its primary node reports a guest with a specification.
+    #[prost(message, optional, tag = "58")]
+    pub running: ::core::option::Option<RunningGuest>,
+}
+/// The properties of an instance's running guest.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunningGuest {
+    #[prost(uint64, tag = "1")]
+    pub memory_mib: u64,
+    #[prost(uint32, tag = "2")]
+    pub vcpus: u32,
+    /// Unset for the fake hypervisor.
+    #[prost(message, optional, tag = "3")]
+    pub machine: ::core::option::Option<GuestMachine>,
+    /// The overrides of this start.
+    #[prost(map = "string, string", tag = "4")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "5")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The changes that wait for the next start.
+    #[prost(message, repeated, tag = "6")]
+    pub pending: ::prost::alloc::vec::Vec<PendingChange>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingChange {
+    /// Named like a list field, for example be/maxmem or disk/3.
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub running: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub configured: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NicInfo {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub mac: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "4")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub network: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub network_uuid: ::core::option::Option<::prost::alloc::string::String>,
+    /// Without the parameters that have their built-in value.
+    #[prost(message, repeated, tag = "7")]
+    pub params: ::prost::alloc::vec::Vec<Parameter>,
+    /// port:N for a root port, or bus:N for a slot of the root bus.
+    #[prost(string, tag = "8")]
+    pub slot: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskInfo {
+    /// The disk's name, or its index if it has none.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// The name of its volume on the primary node, which changes in a failover.
     #[prost(string, tag = "2")]
     pub uuid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub size_mib: u64,
     #[prost(message, repeated, tag = "4")]
     pub mirrors: ::prost::alloc::vec::Vec<MirrorInfo>,
+    /// The disk's own UUID, which never changes.
+    #[prost(string, tag = "5")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "6")]
+    pub given_name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "7")]
+    pub pool: ::prost::alloc::string::String,
+    /// The serial number that the guest sees.
+    #[prost(string, tag = "8")]
+    pub serial: ::prost::alloc::string::String,
+    /// As in NicInfo.
+    #[prost(string, tag = "9")]
+    pub slot: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "10")]
+    pub params: ::prost::alloc::vec::Vec<Parameter>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorInfo {

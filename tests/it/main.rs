@@ -33,6 +33,7 @@ mod input;
 mod instances;
 mod keeper;
 mod mirrors;
+mod model;
 mod netns;
 mod network;
 mod node_commands;

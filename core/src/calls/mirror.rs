@@ -5,10 +5,9 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Guest;
 use crate::{
-    hypervisor::{Accel, NicMode},
     names::{InstanceName, NodeName},
+    spec::GuestSpec,
 };
 
 /// The current status of a mirror.
@@ -143,30 +142,26 @@ impl MirrorCall {
     }
 }
 
-/// The parameters with which a guest's process was started. The configuration may have changed since, for its next
-/// start.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
-    /// Memory in MiB.
-    pub memory_mib: u64,
-    pub vcpus: u32,
-    /// Who computes; unset where the node does not know.
-    pub accel: Option<Accel>,
-    /// How its network card is connected; unset where the node does not know.
-    pub nic: Option<NicMode>,
+/// The limits of a live migration; 0 keeps QEMU's own.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MigrationLimits {
+    pub bandwidth_mib_s: u32,
+    pub downtime_ms: u32,
 }
 
 /// A call about live migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "migration")]
 pub enum MigrationCall {
-    /// Asks what a guest was started with: the one that takes its state must be the same. The output has it.
+    /// Queries the specification of a running guest, into [`super::Output::running`].
     Machine { instance: Uuid, name: InstanceName },
     /// Makes a guest that waits for the state of another; the output has its port. Once it has the state it is paused.
     Receive {
-        /// The guest as it will be here: what its process is started with is filled in from the output of
-        /// [`MigrationCall::Machine`].
-        guest: Guest,
+        /// Replaced by the output of [`MigrationCall::Machine`]: see [`GuestSpec::continue_from`].
+        guest: Box<GuestSpec>,
+        /// Accepts a guest that mirrors a host CPU of another model.
+        #[serde(default)]
+        ignore_cpu_mismatch: bool,
         /// The only node that may send it.
         peer: NodeName,
         /// The receiving node's address.
@@ -183,6 +178,8 @@ pub enum MigrationCall {
         port: Option<u16>,
         /// That node sees the same disks; else each must have a mirror there that is in sync.
         sees_disks: bool,
+        #[serde(default)]
+        limits: MigrationLimits,
     },
     /// Sends the last of the state; the guest is not here any more.
     Finish { instance: Uuid, name: InstanceName },

@@ -8,15 +8,16 @@ use uuid::Uuid;
 use crate::{
     certificates::Fingerprint,
     hooks::HooksVersion,
-    hypervisor::HypervisorParams,
+    hypervisor::HypervisorNeeds,
     master_address::MasterAddress,
-    names::{DiskName, InstanceName, NodeName, OsName},
+    names::NodeName,
+    spec::GuestSpec,
 };
 
 mod mirror;
 mod node;
 
-pub use mirror::{Machine, MigrationCall, MirrorCall, MirrorLink, MirrorStatus, Sync};
+pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
 pub use node::NodeCall;
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
@@ -33,25 +34,6 @@ impl AliveJobs {
     pub fn spares(&self, job: u64, tells_of_end: bool) -> bool {
         self.all.contains(&job) && (tells_of_end || !self.ending.contains(&job))
     }
-}
-
-/// A guest as the hypervisor sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guest {
-    pub uuid: Uuid,
-    pub name: InstanceName,
-    /// Memory in MiB.
-    pub memory_mib: u64,
-    pub vcpus: u32,
-    /// Name, file and size in MiB of each disk.
-    pub disks: Vec<(DiskName, Uuid, u64)>,
-    pub ip: Option<std::net::IpAddr>,
-    /// Its network card's address.
-    pub mac: String,
-    pub os: OsName,
-    pub hypervisor: HypervisorParams,
-    /// Grows each time that the instance changes its primary: of two guests of one instance the lower one is of the past.
-    pub generation: u64,
 }
 
 /// The location at which a disk image is read or written.
@@ -96,7 +78,7 @@ pub enum MasterCall {
         /// Its addresses, for its data certificate.
         addresses: Vec<std::net::IpAddr>,
         /// What it must be able to run; where it is not, the answer warns.
-        hypervisor: HypervisorParams,
+        hypervisor: HypervisorNeeds,
         /// Where it has scripts of the other version, the answer warns.
         hooks_version: HooksVersion,
     },
@@ -118,7 +100,7 @@ pub enum MasterCall {
         /// Where its daemon will serve.
         address: std::net::SocketAddr,
         /// What it must be able to run; where it is not, the answer warns.
-        hypervisor: HypervisorParams,
+        hypervisor: HypervisorNeeds,
     },
     /// Makes a node's new key, signs it, installs it.
     CertificateRenew { node: NodeName },
@@ -177,8 +159,9 @@ pub struct Output {
     pub mirrors: BTreeMap<Uuid, MirrorStatus>,
     /// Copies that are the same as their disks, which is more than to miss no write.
     pub same: BTreeSet<Uuid>,
-    /// What guests were started with, by the instance's uuid.
-    pub machines: BTreeMap<Uuid, Machine>,
+    /// The specification of a running guest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running: Option<Box<GuestSpec>>,
     /// What the operator should know although the call was carried out.
     // Missing in answers that release 5759b74 journaled.
     #[serde(default)]

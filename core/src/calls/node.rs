@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Guest, Machine, MigrationCall, MirrorCall, Output, Sync};
-use crate::{disk_template::DiskTemplate, names::InstanceName, text::size};
+use super::{MigrationCall, MirrorCall, Output, Sync};
+use crate::{devices::PoolName, names::InstanceName, spec::{DiskSpec, GuestSpec}, text::size};
 
 /// A call that a node carries out; each may come twice and then gives the same answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,8 +16,7 @@ pub enum NodeCall {
         disk: Uuid,
         /// Size in MiB.
         size_mib: u64,
-        /// Says where the node keeps it.
-        template: DiskTemplate,
+        pool: PoolName,
     },
     /// Removes a disk's file.
     DiskRemove { disk: Uuid },
@@ -28,9 +27,20 @@ pub enum NodeCall {
         /// Names the disk.
         disk: Uuid,
     },
+    /// Opens a new disk's volume in a running guest, without a device: see [`DiskSpec::slot`]. Does nothing if the guest is
+    /// down or has it open already.
+    DiskOpen { instance: Uuid, name: InstanceName, disk: DiskSpec },
+    /// Stops the mirrors of a disk and closes its volume. Fails, without a change, if the guest has a device for it. Does
+    /// nothing if the guest is down or does not have it open.
+    DiskClose {
+        instance: Uuid,
+        name: InstanceName,
+        /// The volume's name.
+        disk: Uuid,
+    },
     GuestStart {
         /// All that the hypervisor must know.
-        guest: Guest,
+        guest: Box<GuestSpec>,
         /// `--force`.
         force: bool,
         /// It does not compute until [`NodeCall::GuestResume`]: its mirrors come first.
@@ -54,14 +64,14 @@ pub enum NodeCall {
     /// Installs an OS definition on a guest's disks; the guest is down.
     OsCreate {
         /// The guest, with its disks and OS.
-        guest: Guest,
+        guest: Box<GuestSpec>,
         /// The disks hold an older system.
         reinstall: bool,
     },
     /// Tells an OS definition that its instance has another name; the guest is down.
     OsRename {
         /// The guest, with its new name.
-        guest: Guest,
+        guest: Box<GuestSpec>,
         old_name: InstanceName,
     },
     /// Gives a disk's file another size; nothing uses it, and what is cut off holds no data.
@@ -104,6 +114,8 @@ impl NodeCall {
             NodeCall::DiskRemove { disk } => format!("remove disk {disk}"),
             NodeCall::DiskAbsent { disk } => format!("verify that disk {disk} is absent"),
             NodeCall::DiskPresent { disk } => format!("verify that disk {disk} exists"),
+            NodeCall::DiskOpen { name, disk, .. } => format!("open disk {} in {name}", disk.volume.name),
+            NodeCall::DiskClose { name, disk, .. } => format!("close disk {disk} in {name}"),
             NodeCall::GuestStart { guest, .. } => format!("start {}", guest.name),
             NodeCall::GuestResume { name, .. } => format!("resume {name}"),
             NodeCall::GuestStop { name, .. } => format!("stop {name}"),
@@ -135,7 +147,9 @@ impl NodeCall {
             | NodeCall::DiskRemove { disk }
             | NodeCall::DiskAbsent { disk }
             | NodeCall::DiskPresent { disk }
+            | NodeCall::DiskClose { disk, .. }
             | NodeCall::DiskResize { disk, .. } => Some(*disk),
+            NodeCall::DiskOpen { disk, .. } => Some(disk.volume.name),
             NodeCall::GuestStart { guest, .. }
             | NodeCall::OsCreate { guest, .. }
             | NodeCall::OsRename { guest, .. } => Some(guest.uuid),
@@ -171,17 +185,17 @@ impl NodeCall {
             }
             NodeCall::Migration(MigrationCall::Send { instance, port: at, .. }) => *at = port(instance),
             NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
-                let running = outputs.iter().rev().find_map(|output| output.machines.get(&guest.uuid));
-                if let Some(Machine { memory_mib, vcpus, accel, nic }) = running.cloned() {
-                    (guest.memory_mib, guest.vcpus) = (memory_mib, vcpus);
-                    guest.hypervisor.accel = accel.unwrap_or(guest.hypervisor.accel);
-                    guest.hypervisor.nic = nic.unwrap_or_else(|| guest.hypervisor.nic.clone());
+                let mut running = outputs.iter().rev().filter_map(|output| output.running.as_deref());
+                if let Some(running) = running.find(|running| running.uuid == guest.uuid) {
+                    guest.continue_from(running);
                 }
             }
             NodeCall::DiskCreate { .. }
             | NodeCall::DiskRemove { .. }
             | NodeCall::DiskAbsent { .. }
             | NodeCall::DiskPresent { .. }
+            | NodeCall::DiskOpen { .. }
+            | NodeCall::DiskClose { .. }
             | NodeCall::GuestStart { .. }
             | NodeCall::GuestResume { .. }
             | NodeCall::GuestStop { .. }

@@ -61,6 +61,10 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
+pub use crate::{
+    amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
+    change::{Change, IpChange},
+};
 pub use full_names::KnownName;
 pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
@@ -211,10 +215,8 @@ pub struct PendingNode {
 /// Values that the driver generates at submission and records with the job, so that the engine generates none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SubmitContext {
-    /// As many as any operation needs.
-    pub uuids: Vec<Uuid>,
-    /// A MAC address no instance has.
-    pub mac: String,
+    /// The random value from which the job derives all its UUIDs and MAC addresses.
+    pub seed: Uuid,
     /// The host that OP_ADD_NODE names, where it is pending.
     pub pending: Option<PendingNode>,
     /// The cluster that OP_INIT_CLUSTER would make.
@@ -225,9 +227,6 @@ pub struct SubmitContext {
     /// What the node that the operation is about says of its host, where that is known.
     pub node_facts: Option<NodeFacts>,
 }
-
-/// How many uuids [`SubmitContext`] holds.
-pub const SUBMIT_UUIDS: usize = 6;
 
 /// The inputs available to an operation's check and plan.
 #[derive(Debug, Clone, Copy)]
@@ -396,20 +395,19 @@ operations! {
     cluster::rename::ClusterRename,
     cluster::verify::ClusterVerify,
     backup::remove::BackupRemove,
+    cluster::os_modify::OsModify,
 }
 
+pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
-pub use instance::bounds::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX};
 pub use instance::import::{ImportSource, Omitted};
-pub use instance::modify::IpChange;
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
 pub use job::repair::Repair;
-pub use network::modify::Change;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use prepare::{JobFacts, cluster_for};

@@ -27,6 +27,13 @@ pub struct ClusterInit {
     pub hooks_version: HooksVersion,
     /// Taken by a job of its own, once there is a cluster.
     pub master_address: Option<MasterAddress>,
+    #[serde(default, skip_serializing_if = "DefaultsChange::is_empty")]
+    pub defaults: DefaultsChange,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ganeti_compat: bool,
+    /// The allowed directories for paths in hypervisor parameters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_paths: Vec<FilePath>,
 }
 
 /// The result of the check: the cluster that was generated at submission, and its only node.

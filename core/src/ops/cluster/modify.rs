@@ -49,8 +49,10 @@ pub struct ClusterModify {
     pub master_required: Option<bool>,
     /// `hook_timeout_max` in milliseconds.
     pub timeout_max_ms: Option<u64>,
-    pub accel: Option<Accel>,
-    pub nic: Option<NicMode>,
+    #[serde(default, skip_serializing_if = "DefaultsChange::is_empty")]
+    pub defaults: DefaultsChange,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ganeti_compat: Option<bool>,
     /// The command that makes sure that a node is off; empty for none.
     pub fence_command: Option<String>,
     /// [`Cluster::resume_limit_ms`].

@@ -19,9 +19,14 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskGrow {
     pub instance: InstanceName,
-    pub disk: DiskName,
-    /// By so many MiB.
+    pub disk: DeviceRef,
+    /// The amount to add, or with `absolute` the new size.
     pub by_mib: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub absolute: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_ipolicy: bool,
 }
 
 #[derive(Debug)]

@@ -24,7 +24,7 @@ use crate::{
 pub struct DisksRecreate {
     pub instance: InstanceName,
     /// Which disks; empty for all.
-    pub disks: BTreeSet<DiskName>,
+    pub disks: Vec<DeviceRef>,
     /// Its primary node afterwards, and its secondary; empty where its nodes stay.
     pub nodes: Vec<NodeName>,
 }

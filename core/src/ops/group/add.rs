@@ -20,6 +20,8 @@ pub struct GroupAdd {
     pub name: GroupName,
     /// Whether its nodes get new instances.
     pub alloc_policy: AllocPolicy,
+    #[serde(default, skip_serializing_if = "PolicyChange::is_empty")]
+    pub ipolicy: PolicyChange,
 }
 
 impl Operation for GroupAdd {

@@ -21,6 +21,8 @@ pub struct GroupModify {
     pub name: GroupName,
     /// Whether its nodes get new instances.
     pub alloc_policy: Option<AllocPolicy>,
+    #[serde(default, skip_serializing_if = "PolicyChange::is_empty")]
+    pub ipolicy: PolicyChange,
 }
 
 /// The group before and after.

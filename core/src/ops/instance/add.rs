@@ -30,32 +30,39 @@ use crate::{
 /// The operation that creates an instance. In an import, values that are 0 or absent are taken from the export.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceAdd {
-    /// The new instance's name.
     pub name: InstanceName,
     /// The node that it runs on.
     pub primary: NodeName,
-    /// The node that has the copies; for the template `mirror` alone.
+    /// The node that has the replicas; only for the template `mirror`.
     pub secondary: Option<NodeName>,
-    /// How its disks are kept.
     pub template: DiskTemplate,
-    /// Size of `sda` in MiB.
-    pub disk_size_mib: u64,
-    /// Size of `sdb` in MiB; 0 for none.
-    pub swap_size_mib: u64,
-    /// Memory in MiB.
-    pub memory_mib: u64,
-    pub vcpus: u32,
-    /// Its address, where one is defined.
-    pub ip: Option<IpAddr>,
-    /// The network that it is in.
-    pub network: Option<NetworkName>,
-    /// Its address is the first of its network that nobody has.
-    pub ip_pool: bool,
+    /// In an import, each item overrides the exported disk at its index.
+    pub disks: Vec<DiskSettings>,
+    /// Empty for one default NIC. In an import, each item overrides the exported NIC at its index.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nics: Vec<NicSettings>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_nics: bool,
     /// The OS definition; `none` makes empty disks.
     pub os: Option<OsName>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub hv: ParamChange<HvParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub be: ParamChange<BeParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params: ParamChange<OsParams>,
+    /// Accepts a variant that the OS definition does not list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_ipolicy: bool,
+    /// Leaves the disks empty and the instance down.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_install: bool,
     /// Leaves it down.
     pub no_start: bool,
-    /// Its copies are brought in sync later, while the guest computes.
+    /// Syncs its replicas later, while the guest runs.
     pub no_wait_for_sync: bool,
     pub tags: Tags,
     /// The export to take the disks from.

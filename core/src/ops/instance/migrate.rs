@@ -25,6 +25,12 @@ pub struct InstanceMigrate {
     pub instance: InstanceName,
     /// Where it goes; for one that has no secondary, as it can go to any node.
     pub node: Option<NodeName>,
+    /// Migrates a guest with `cpu_type=host` between different CPU models.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_cpu_mismatch: bool,
+    /// Fails over an instance that cannot be migrated, because it is down or its hypervisor cannot migrate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_failover: bool,
 }
 
 #[derive(Debug)]

@@ -18,27 +18,68 @@ use crate::{
     },
 };
 
-/// A change of an instance's IP address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum IpChange {
-    /// It gets this one.
-    Set(IpAddr),
-    Clear,
-    /// It gets the first of its network that nobody has.
-    Pool,
+impl InstanceModify {
+    /// Returns a modification that changes nothing yet.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceModify {
+            instance,
+            disks: Vec::new(),
+            nics: Vec::new(),
+            os: None,
+            hv: ParamChange::default(),
+            be: ParamChange::default(),
+            os_params: ParamChange::default(),
+            force_variant: false,
+            ignore_ipolicy: false,
+            template: None,
+            secondary: None,
+            no_wait_for_sync: false,
+            offline: None,
+            expected_networks: Vec::new(),
+        }
+    }
 }
 
 /// The operation that modifies an instance. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceModify {
     pub instance: InstanceName,
-    /// Memory in MiB.
-    pub memory_mib: Option<u64>,
-    pub vcpus: Option<u32>,
-    pub ip: Option<IpChange>,
-    /// Its network; to be named with each new address of an instance that is in one, since that network is locked.
-    pub network: Option<Change<NetworkName>>,
+    /// Applied in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<DeviceChange<DiskSettings>>,
+    /// Applied in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nics: Vec<DeviceChange<NicSettings>>,
+    /// The OS definition; nothing is reinstalled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub os: Option<OsName>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub hv: ParamChange<HvParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub be: ParamChange<BeParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params: ParamChange<OsParams>,
+    /// Accepts a variant that the OS definition does not list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_ipolicy: bool,
+    /// Converts all disks between `file` and `mirror`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<DiskTemplate>,
+    /// The secondary node of a conversion to `mirror`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secondary: Option<NodeName>,
+    /// Leaves the new replicas of a conversion to be synced later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_wait_for_sync: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offline: Option<bool>,
+    /// The networks that the instance's NICs were in at submission. Locks are taken before the instance is read, so the
+    /// master fills this in for changes that give such a NIC an address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expected_networks: Vec<NetworkName>,
 }
 
 impl InstanceModify {

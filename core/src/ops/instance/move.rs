@@ -22,6 +22,9 @@ use crate::{
 pub struct InstanceMove {
     pub instance: InstanceName,
     pub node: NodeName,
+    /// Seconds to wait for a clean shutdown; 0 forces it at once; default 120.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_timeout_s: Option<u32>,
 }
 
 #[derive(Debug)]

@@ -23,6 +23,12 @@ pub struct InstanceReinstall {
     /// For dry runs only: checks an instance that is up as if it had been shut down first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_shutdown: bool,
+    /// Stored with the instance.
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params: ParamChange<OsParams>,
+    /// Accepts a variant that the OS definition does not list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_variant: bool,
 }
 
 impl InstanceReinstall {

@@ -27,6 +27,9 @@ pub struct InstanceShutdown {
     pub timeout_s: Option<u32>,
     /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
     pub fenced: bool,
+    /// Accepts an instance that is marked offline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 #[derive(Debug)]

@@ -22,6 +22,11 @@ pub struct InstanceStart {
     pub instance: InstanceName,
     /// `--force`.
     pub force: bool,
+    /// Parameters for this start only.
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub hv: ParamChange<HvParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub be: ParamChange<BeParams>,
 }
 
 impl Operation for InstanceStart {

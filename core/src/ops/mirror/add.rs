@@ -21,7 +21,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorAdd {
     pub instance: InstanceName,
-    pub disk: DiskName,
+    pub disk: DeviceRef,
     /// The node that gets the copy.
     pub node: NodeName,
 }

@@ -22,7 +22,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorRemove {
     pub instance: InstanceName,
-    pub disk: DiskName,
+    pub disk: DeviceRef,
     /// DISK_ID of the copy.
     pub disk_id: u32,
 }

@@ -24,8 +24,11 @@ pub struct NetworkConnect {
     pub network: NetworkName,
     pub group: GroupName,
     pub mode: LinkMode,
-    /// An interface of each node of the group.
+    /// A bridge on each node of the group, or a routing table; empty for the main table.
     pub link: String,
+    /// The NIC parameter `vlan`, in canonical form.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub vlan: String,
 }
 
 /// The network as it was, and the group.

@@ -9,6 +9,7 @@ use super::{
     allocation,
 };
 use crate::{
+    change::Change,
     edit::Edit,
     locks::{LockName, Locks},
     model::Cluster,
@@ -19,24 +20,6 @@ use crate::{
         examples, hooks,
     },
 };
-
-/// A change of an optional value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Change<T> {
-    Set(T),
-    Clear,
-}
-
-impl<T: Clone> Change<T> {
-    fn apply(change: &Option<Change<T>>, before: &Option<T>) -> Option<T> {
-        match change {
-            None => before.clone(),
-            Some(Change::Set(value)) => Some(value.clone()),
-            Some(Change::Clear) => None,
-        }
-    }
-}
 
 /// The operation that modifies a network. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

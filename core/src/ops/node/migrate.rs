@@ -20,6 +20,9 @@ pub struct NodeMigrate {
     pub name: NodeName,
     /// What can't leave stays, and is told; else nothing leaves then.
     pub ignore_unmovable: bool,
+    /// Passed on to each migration.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_cpu_mismatch: bool,
 }
 
 impl Operation for NodeMigrate {

@@ -1,0 +1,112 @@
+//! The cluster's defaults for parameters, and the layers from which an instance inherits.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Cluster, Instance, Nic};
+use crate::{
+    ipolicy::InstancePolicy,
+    names::OsName,
+    networks::Connection,
+    params::{
+        BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, resolve,
+    },
+};
+
+/// Most OS definitions and variants with defaults of their own: the cluster's record is written with every commit.
+pub const OS_DEFAULTS_MAX: usize = 128;
+
+/// The values that instances inherit unless they set their own, and the limits on instances.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Defaults {
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub hv: Overrides<HvParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub be: Overrides<BeParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub nic: Overrides<NicParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub disk: Overrides<DiskParams>,
+    /// By OS name, with or without a variant.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub os: BTreeMap<OsName, OsDefaults>,
+    #[serde(skip_serializing_if = "InstancePolicy::is_empty")]
+    pub ipolicy: InstancePolicy,
+}
+
+/// The defaults for the instances of one OS definition or variant.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OsDefaults {
+    pub hv: Overrides<HvParams>,
+    pub params: Overrides<OsParams>,
+}
+
+/// Layers of parameters, the first being the lowest.
+pub type Layers<'a, T> = Vec<(Layer, &'a Overrides<T>)>;
+
+fn flatten<T: Params>(layers: &Layers<'_, T>) -> T {
+    resolve(&layers.iter().map(|(_, layer)| *layer).collect::<Vec<_>>())
+}
+
+impl Defaults {
+    /// Iterates over the defaults of an OS, and then those of its variant.
+    fn of_os<'a>(&'a self, os: &OsName) -> impl Iterator<Item = &'a OsDefaults> + use<'a> {
+        let of_base = os.variant().and_then(|_| self.os.get(&os.base()));
+        of_base.into_iter().chain(self.os.get(os))
+    }
+
+    pub fn hv_layers<'a>(&'a self, instance: &'a Instance) -> Layers<'a, HvParams> {
+        let of_os = self.of_os(&instance.os).map(|os| (Layer::Os, &os.hv));
+        let own = (Layer::Instance, &instance.params.hv);
+        std::iter::once((Layer::Cluster, &self.hv)).chain(of_os).chain([own]).collect()
+    }
+
+    pub fn be_layers<'a>(&'a self, instance: &'a Instance) -> Layers<'a, BeParams> {
+        vec![(Layer::Cluster, &self.be), (Layer::Instance, &instance.params.be)]
+    }
+
+    pub fn os_layers<'a>(&'a self, instance: &'a Instance) -> Layers<'a, OsParams> {
+        let of_os = self.of_os(&instance.os).map(|os| (Layer::Os, &os.params));
+        of_os.chain([(Layer::Instance, &instance.params.os)]).collect()
+    }
+}
+
+impl Connection {
+    /// Returns the NIC parameters that the connection supplies.
+    pub fn params(&self) -> Overrides<NicParams> {
+        let pairs = [("mode", self.mode.as_str()), ("link", &self.link), ("vlan", &self.vlan)];
+        Overrides::from_pairs(pairs).expect("connections are validated as NIC parameters")
+    }
+}
+
+impl Cluster {
+    /// Returns an instance's effective hypervisor parameters.
+    pub fn hv_of(&self, instance: &Instance) -> HvParams {
+        flatten(&self.defaults.hv_layers(instance))
+    }
+
+    /// Returns an instance's effective backend parameters.
+    pub fn be_of(&self, instance: &Instance) -> BeParams {
+        resolve(&[&self.defaults.be, &instance.params.be])
+    }
+
+    /// Returns an instance's effective OS parameters.
+    pub fn os_params_of(&self, instance: &Instance) -> Overrides<OsParams> {
+        self.defaults.os_layers(instance).iter().fold(Overrides::default(), |all, (_, layer)| all.under(layer))
+    }
+
+    /// Returns the layer above the cluster's for a NIC: its network's connection on the primary node, or its own.
+    pub fn nic_layer(&self, instance: &Instance, nic: &Nic) -> (Layer, Overrides<NicParams>) {
+        match self.connection_of(&instance.primary, nic) {
+            Some(connection) => (Layer::Network, connection.params()),
+            None => (Layer::Instance, nic.params.clone()),
+        }
+    }
+
+    /// Returns a NIC's effective parameters.
+    pub fn nic_params_of(&self, instance: &Instance, nic: &Nic) -> NicParams {
+        resolve(&[&self.defaults.nic, &self.nic_layer(instance, nic).1])
+    }
+}

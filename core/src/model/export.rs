@@ -1,0 +1,70 @@
+//! Exports of instances.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::InstanceParams;
+use crate::{
+    devices::{DeviceName, Mac, Slot},
+    names::{InstanceName, NetworkName, NodeName, OsName},
+    params::{DiskParams, NicParams, Overrides},
+    tags::Tags,
+};
+
+/// A saved copy of an instance's disks on a node, with the description that an import restores.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Export {
+    /// Names the directory on the node.
+    pub uuid: Uuid,
+    /// The instance that was exported.
+    pub instance: InstanceName,
+    /// The node that has it.
+    pub node: NodeName,
+    /// The directory on that node.
+    pub path: String,
+    pub disks: Vec<ExportedDisk>,
+    /// The instance's own parameters, and its effective `maxmem` and `vcpus`.
+    pub params: InstanceParams,
+    pub os: OsName,
+    /// Milliseconds since 1970.
+    pub created_ms: u64,
+    /// Whether the guest was down while it was copied.
+    pub did_shutdown: bool,
+    /// `None` in exports of releases before 0.2.0, which saved neither NICs nor tags.
+    #[serde(default)]
+    pub nics: Option<Vec<ExportedNic>>,
+    #[serde(default)]
+    pub tags: Tags,
+}
+
+impl Export {
+    /// Returns the image file of the disk at an index: `sda.raw`, `sdb.raw` and so on.
+    pub fn image(index: usize) -> String {
+        format!("sd{}.raw", ('a'..='z').nth(index).expect("an instance has at most 16 disks"))
+    }
+}
+
+/// A disk of an exported instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportedDisk {
+    pub name: Option<DeviceName>,
+    pub slot: Slot,
+    pub size_mib: u64,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub params: Overrides<DiskParams>,
+}
+
+/// A NIC of an exported instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportedNic {
+    pub name: Option<DeviceName>,
+    pub slot: Slot,
+    pub mac: Mac,
+    pub ip: Option<IpAddr>,
+    /// The UUID finds a network that was renamed since, and the name one that was recreated.
+    pub network: Option<(Uuid, NetworkName)>,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub params: Overrides<NicParams>,
+}

@@ -1,0 +1,186 @@
+//! An instance, with its disks, their replicas, and its NICs.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    devices::{Device, DeviceName, Mac, Slot, VolumeRef},
+    disk_template::DiskTemplate,
+    names::{InstanceName, NodeName, OsName},
+    params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides},
+    tags::Tags,
+};
+
+/// The sync state of a disk replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CopyState {
+    /// Holds what the primary's file holds.
+    Consistent,
+    /// Never was complete.
+    Inconsistent,
+    /// Was complete once and missed writes since.
+    Stale,
+}
+
+impl CopyState {
+    /// The state as lists show it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            CopyState::Consistent => "consistent",
+            CopyState::Inconsistent => "inconsistent",
+            CopyState::Stale => "stale",
+        }
+    }
+}
+
+/// A replica of a disk on the secondary node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mirror {
+    /// DISK_ID: a number within the instance, never used twice.
+    pub id: u32,
+    pub node: NodeName,
+    pub volume: VolumeRef,
+    pub state: CopyState,
+}
+
+/// A disk of an instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// The disk's UUID. It never changes, whereas the volume does when the instance changes its primary.
+    pub id: Uuid,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<DeviceName>,
+    pub slot: Slot,
+    /// The volume that the primary node uses.
+    pub volume: VolumeRef,
+    pub size_mib: u64,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub params: Overrides<DiskParams>,
+    /// The replicas on the secondary node.
+    pub mirrors: Vec<Mirror>,
+}
+
+impl Disk {
+    /// Returns the serial number that the guest sees: the start of the UUID, cut to virtio's 20 characters.
+    pub fn serial(&self) -> String {
+        self.id.simple().to_string().chars().take(20).collect()
+    }
+}
+
+/// A NIC of an instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Nic {
+    /// The NIC's UUID.
+    pub id: Uuid,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<DeviceName>,
+    pub slot: Slot,
+    pub mac: Mac,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip: Option<IpAddr>,
+    /// The UUID of the network that contains its address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<Uuid>,
+    /// Empty while it is in a network.
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub params: Overrides<NicParams>,
+}
+
+impl Device for Disk {
+    const KIND: &'static str = "disk";
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn name(&self) -> Option<&DeviceName> {
+        self.name.as_ref()
+    }
+
+    fn slot(&self) -> Slot {
+        self.slot
+    }
+}
+
+impl Device for Nic {
+    const KIND: &'static str = "NIC";
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn name(&self) -> Option<&DeviceName> {
+        self.name.as_ref()
+    }
+
+    fn slot(&self) -> Slot {
+        self.slot
+    }
+}
+
+/// The hypervisor, backend and OS parameters that an instance sets itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InstanceParams {
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub hv: Overrides<HvParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub be: Overrides<BeParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub os: Overrides<OsParams>,
+}
+
+/// A virtual machine, as it is configured.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Instance {
+    /// Stays the same when the instance is renamed.
+    pub uuid: Uuid,
+    pub name: InstanceName,
+    /// The node that it runs on.
+    pub primary: NodeName,
+    pub template: DiskTemplate,
+    pub disks: Vec<Disk>,
+    pub nics: Vec<Nic>,
+    pub params: InstanceParams,
+    pub tags: Tags,
+    pub os: OsName,
+    /// The admin state: whether its guest should run.
+    pub up: bool,
+    /// Whether it is down and may not be started (`gnt-instance modify --offline`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub offline: bool,
+    /// Milliseconds since 1970.
+    pub created_ms: u64,
+    /// The submission time of the last job that changed it.
+    pub modified_ms: u64,
+    /// Starts at 1, and grows with each job that changes it.
+    pub serial: u32,
+    /// The next replica's DISK_ID.
+    pub next_mirror_id: u32,
+    /// Grows each time that the instance changes its primary.
+    pub generation: u64,
+}
+
+impl Instance {
+    /// The nodes that have replicas, each once, by name (one at most by today's rules).
+    pub fn secondaries(&self) -> Vec<NodeName> {
+        let mut nodes: Vec<NodeName> =
+            self.disks.iter().flat_map(|disk| disk.mirrors.iter().map(|m| m.node.clone())).collect();
+        nodes.sort();
+        nodes.dedup();
+        nodes
+    }
+
+    /// Returns the size of the disk at an index in MiB, or 0 if there is none.
+    pub fn disk_size_mib(&self, index: usize) -> u64 {
+        self.disks.get(index).map_or(0, |disk| disk.size_mib)
+    }
+
+    /// Returns the address of NIC 0, which is the instance's address in the interfaces that know only one.
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.nics.first()?.ip
+    }
+}

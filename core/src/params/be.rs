@@ -1,0 +1,34 @@
+//! Backend parameters (`-B`): the resources of an instance.
+
+use super::{Count, Memory, table::params};
+use crate::amounts::VCPUS_MAX;
+
+params! {
+    /// The resolved backend parameters of an instance.
+    BeParams, kind: "backend", others: &[], aliases: &[("memory", &["maxmem", "minmem"])],
+    complete: |be| be.minmem = Some(be.minmem.map_or(be.maxmem, |minmem| minmem.min(be.maxmem)));
+
+    /// Memory of the guest.
+    maxmem: Memory = "128", AtStart;
+    /// Least memory that the guest needs; it defaults to `maxmem` and never exceeds it. Only recorded: guests have no
+    /// balloon device.
+    minmem: Option<Memory> = "", Immediately;
+    /// Number of vCPUs.
+    vcpus: Count<1, VCPUS_MAX> = "1", AtStart;
+    /// Turns each migration into a failover.
+    always_failover: bool = "False", AtMigration;
+    /// Counts the instance in the N+1 check of `gnt-cluster verify`, and lets balancing tools move it.
+    auto_balance: bool = "True", Immediately;
+    /// Share of a node's disk throughput that placement tools charge to the instance.
+    spindle_use: Count<0, 1024> = "1", Immediately;
+}
+
+impl BeParams {
+    pub fn memory_mib(&self) -> u64 {
+        self.maxmem.0
+    }
+
+    pub fn minmem_mib(&self) -> u64 {
+        self.minmem.unwrap_or(self.maxmem).0
+    }
+}

@@ -1,0 +1,132 @@
+//! Hypervisor parameters (`-H`), named as those of Ganeti's `kvm`.
+
+use super::{
+    Accel, BootOrder, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, HostPath, KvmFlag, Line,
+    MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior, ScsiController, Support,
+    hv_values::KvmExtra, table::params,
+};
+use crate::amounts::VCPUS_MAX;
+
+params! {
+    /// The resolved hypervisor parameters of an instance.
+    HvParams, kind: "hypervisor", others: OTHERS, aliases: &[], complete: |_| ();
+
+    /// QEMU accelerator. `auto` uses KVM where the node supports it, and TCG elsewhere.
+    accel: Accel = "auto", AtStart;
+    /// Overrides `accel`: `enabled` is KVM, and `disabled` is TCG.
+    kvm_flag: Option<KvmFlag> = "", AtStart;
+    /// QEMU machine type. `q35` and `pc` stand for the node's newest version, which a running guest then keeps.
+    machine_version: MachineVersion = "q35", AtStart;
+    /// First PCI slot for disks and NICs on `pc` machine types.
+    kvm_pci_reservations: Count<12, 30> = "12", AtStart;
+    /// CPU model, optionally with flags. `auto` is `host` with KVM and `qemu64` with TCG; `host` with TCG is `max`.
+    cpu_type: CpuType = "auto", AtStart;
+    /// Number of CPU sockets; 0 lets QEMU derive it.
+    cpu_sockets: Count<0, VCPUS_MAX> = "0", AtStart;
+    /// Cores per socket; 0 lets QEMU derive it.
+    cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart;
+    /// Threads per core; 0 lets QEMU derive it.
+    cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart;
+    /// Kernel on the node to boot. It takes precedence over `boot_order` and over the kernel of the OS definition.
+    kernel_path: Option<HostPath> = "", AtStart;
+    /// Initial RAM disk on the node, for `kernel_path`.
+    initrd_path: Option<HostPath> = "", AtStart;
+    /// Root device, passed to `kernel_path` as `root=`.
+    root_path: Line = "/dev/vda1", AtStart;
+    /// Further kernel arguments. Any other value than the default is also appended to those of an OS definition's kernel.
+    kernel_args: Line = "ro", AtStart;
+    /// Device to boot from. `network` also bypasses the kernel of the OS definition.
+    boot_order: BootOrder = "disk", AtStart;
+    /// Gives the guest a serial port, which `gnt-instance console` needs.
+    serial_console: bool = "True", AtStart;
+    /// Baud rate, passed to `kernel_path` as `console=ttyS0,SPEED`.
+    serial_speed: Count<75, 460_800> = "38400", AtStart;
+    /// Device model of all disks.
+    disk_type: DiskType = "paravirtual", AtStart;
+    /// SCSI controller for `disk_type=scsi-hd`.
+    scsi_controller_type: ScsiController = "lsi", AtStart;
+    /// Use of the node's page cache. `none` is direct I/O.
+    disk_cache: DiskCache = "writeback", AtStart;
+    /// Asynchronous I/O interface. `native` needs `disk_cache=none`.
+    disk_aio: DiskAio = "threads", AtStart;
+    /// Handling of the guest's TRIM requests. `unmap` frees the space.
+    disk_discard: DiskDiscard = "unmap", AtStart;
+    /// Device model of all NICs.
+    nic_type: NicType = "paravirtual", AtStart;
+    /// Moves the packet processing of bridged and routed paravirtual NICs into the node's kernel.
+    vhost_net: bool = "False", AtStart;
+    /// Queue pairs of each bridged or routed paravirtual NIC.
+    virtio_net_queues: Count<1, 16> = "1", AtStart;
+    /// Effect of a reboot from within the guest. `exit` leaves it shut down.
+    reboot_behavior: RebootBehavior = "reboot", AtStart;
+    /// Bandwidth limit of a live migration in MiB/s; 0 keeps QEMU's limit.
+    migration_bandwidth: Count<0, 1_000_000> = "0", AtMigration, cluster_only;
+    /// Longest pause at the end of a live migration in milliseconds; 0 keeps QEMU's limit.
+    migration_downtime: Count<0, 2_000_000> = "0", AtMigration;
+}
+
+const fn ignored<T: ParamValue>(name: &'static str, default: &'static str, why: &'static str) -> ParamDef {
+    ParamDef::new::<T>(name, default, Support::Ignored, why)
+}
+
+const fn fixed<T: ParamValue>(name: &'static str, default: &'static str, why: &'static str) -> ParamDef {
+    ParamDef::new::<T>(name, default, Support::Fixed, why)
+}
+
+const SANDBOXED: &str = "each guest runs in a sandbox, as a user of its own";
+const NO_SCREEN: &str = "guests have no screen yet";
+const NO_CDROM: &str = "guests have no CD-ROM drive yet";
+const NO_SPICE: &str = "SPICE is not supported";
+
+const OTHERS: &[ParamDef] = &[
+    ignored::<Line>("kvm_path", "/usr/bin/kvm", "nodes run qemu-system-x86_64 from their PATH"),
+    ignored::<Line>("security_model", "none", SANDBOXED),
+    ignored::<Line>("security_domain", "", SANDBOXED),
+    ignored::<bool>("use_chroot", "False", SANDBOXED),
+    ignored::<bool>("user_shutdown", "False", "a shutdown from within the guest is always detected"),
+    ignored::<Count<1, 65_535>>("migration_port", "8102", "each migration uses a free port"),
+    ignored::<Line>("migration_caps", "", "migration capabilities are not configurable"),
+    ignored::<KvmExtra>("kvm_extra", "", "every guest has a random number generator"),
+    fixed::<bool>("acpi", "True", "a clean shutdown needs ACPI"),
+    fixed::<bool>("vnet_hdr", "True", "tap devices always use virtio headers"),
+    fixed::<Line>("migration_mode", "live", "migrations are always live"),
+    fixed::<Line>("mem_path", "", "file-backed memory is not supported"),
+    fixed::<Line>("cpu_mask", "all", "CPU pinning is not supported"),
+    fixed::<Line>("soundhw", "", "guests have no sound card"),
+    fixed::<Line>("usb_devices", "", "USB devices are not supported"),
+    fixed::<Line>("floppy_image_path", "", "guests have no floppy drive"),
+    fixed::<bool>("use_guest_agent", "False", "the guest agent is not supported yet"),
+    fixed::<Line>("cdrom_image_path", "", NO_CDROM),
+    fixed::<Line>("cdrom2_image_path", "", NO_CDROM),
+    fixed::<Line>("cdrom_disk_type", "", NO_CDROM),
+    fixed::<Line>("vga", "", NO_SCREEN),
+    fixed::<Line>("keymap", "", NO_SCREEN),
+    fixed::<Line>("usb_mouse", "", NO_SCREEN),
+    fixed::<Line>("vnc_bind_address", "", NO_SCREEN),
+    fixed::<Line>("vnc_password_file", "", NO_SCREEN),
+    fixed::<bool>("vnc_tls", "False", NO_SCREEN),
+    fixed::<Line>("vnc_x509_path", "", NO_SCREEN),
+    fixed::<bool>("vnc_x509_verify", "False", NO_SCREEN),
+    fixed::<Line>("spice_bind", "", NO_SPICE),
+    fixed::<Line>("spice_ip_version", "0", NO_SPICE),
+    fixed::<Line>("spice_password_file", "", NO_SPICE),
+    fixed::<Line>("spice_image_compression", "", NO_SPICE),
+    fixed::<Line>("spice_jpeg_wan_compression", "", NO_SPICE),
+    fixed::<Line>("spice_zlib_glz_wan_compression", "", NO_SPICE),
+    fixed::<Line>("spice_streaming_video", "", NO_SPICE),
+    fixed::<bool>("spice_playback_compression", "True", NO_SPICE),
+    fixed::<bool>("spice_use_tls", "False", NO_SPICE),
+    fixed::<Line>("spice_tls_ciphers", "HIGH:-DES:-3DES:-EXPORT:-DH", NO_SPICE),
+    fixed::<bool>("spice_use_vdagent", "True", NO_SPICE),
+];
+
+impl HvParams {
+    /// Returns the requested accelerator: `kvm_flag` if it is set, else `accel`.
+    pub fn accelerator(&self) -> Accel {
+        match self.kvm_flag {
+            Some(KvmFlag::Enabled) => Accel::Kvm,
+            Some(KvmFlag::Disabled) => Accel::Tcg,
+            None => self.accel,
+        }
+    }
+}

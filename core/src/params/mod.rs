@@ -1,0 +1,44 @@
+//! Hypervisor, backend, disk, NIC and OS parameters: strings at the edges, types inside, and one table row each.
+//!
+//! # Adding a parameter
+//!
+//! 1. Add its row to `hv.rs`, `be.rs`, `disk.rs` or `nic.rs`.
+//! 2. Use it. The node daemon destructures [`HvParams`] without `..`, so an unused row fails the build.
+//! 3. Regenerate `docs/parameters.md` and `docs/hooks/reference.md`; the tests that compare them print how.
+//!
+//! Parsing, validation, `info`, list fields, hook and OS variables, exports, gRPC, the remote API and the console all
+//! iterate over [`Params::TABLE`].
+//!
+//! A default must describe the behaviour from before its row existed, and must never change: the store and the
+//! specification of a running guest omit values that equal it.
+
+mod be;
+mod disk;
+mod error;
+mod hv;
+mod hv_values;
+mod layers;
+mod nic;
+mod os;
+mod overrides;
+pub mod syntax;
+mod table;
+#[cfg(test)]
+mod tests;
+mod value;
+
+pub use be::BeParams;
+pub use disk::{AccessMode, DiskParams};
+pub use error::ParamError;
+pub(crate) use error::shown;
+pub use hv::HvParams;
+pub use hv_values::{
+    Accel, BootOrder, Chipset, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, KvmFlag, MachineVersion,
+    NicType, RebootBehavior, ScsiController,
+};
+pub use layers::{Layer, Setting, resolve, settings};
+pub use nic::{Link, NicMode, NicParams, Vlan};
+pub use os::OsParams;
+pub use overrides::{Overrides, ParamChange, RESET};
+pub use table::{Applies, ParamDef, ParamSet, Params, Support};
+pub use value::{Count, HostPath, Line, Memory, ParamValue, ValueKind};

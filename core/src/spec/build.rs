@@ -1,0 +1,80 @@
+//! Builds the specification of a guest from the configuration.
+
+use super::{DiskSpec, GuestSpec, NicSpec, SPARE_PORTS, StartParams};
+use crate::{
+    devices::{PORTS_MAX, Slot},
+    model::{Cluster, Disk, Instance, Nic},
+    params::{NicMode, NicParams, resolve},
+};
+
+impl DiskSpec {
+    /// Describes a configured disk.
+    pub fn of(cluster: &Cluster, disk: &Disk) -> Self {
+        DiskSpec {
+            id: disk.id,
+            name: disk.name.clone(),
+            slot: Some(disk.slot),
+            serial: disk.serial(),
+            volume: disk.volume.clone(),
+            size_mib: disk.size_mib,
+            params: resolve(&[&cluster.defaults.disk, &disk.params]),
+        }
+    }
+}
+
+/// Returns the parameters with which the node connects a NIC. They are its effective ones, except where releases before
+/// 0.2.0 put the cluster's mode before the network's: guests must not lose their connection in an upgrade.
+fn connected(cluster: &Cluster, instance: &Instance, nic: &Nic) -> NicParams {
+    let effective = cluster.nic_params_of(instance, nic);
+    if nic.network.is_none() {
+        return effective;
+    }
+    let default: NicParams = resolve(&[&cluster.defaults.nic]);
+    let is_routed_by_hooks = effective.mode == NicMode::Routed && nic.slot.port().is_none();
+    if !default.mode.has_tap() || is_routed_by_hooks { default } else { effective }
+}
+
+impl NicSpec {
+    /// Describes a configured NIC; `None` if the guest does not get it.
+    pub fn of(cluster: &Cluster, instance: &Instance, nic: &Nic) -> Option<Self> {
+        let params = connected(cluster, instance, nic);
+        let Nic { id, name, slot, mac, ip, network, params: _ } = nic.clone();
+        (params.mode != NicMode::None).then_some(NicSpec { id, name, slot, mac, ip, network, params })
+    }
+}
+
+impl GuestSpec {
+    /// Describes the guest that the instance gets at its next start.
+    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
+        GuestSpec::for_start(cluster, instance, &StartParams::default())
+    }
+
+    /// Describes the guest of one start.
+    pub fn for_start(cluster: &Cluster, instance: &Instance, once: &StartParams) -> Self {
+        let hv_layers = cluster.defaults.hv_layers(instance);
+        let hv_layers: Vec<_> = hv_layers.iter().map(|(_, layer)| *layer).chain([&once.hv]).collect();
+        let slots = instance.disks.iter().map(|disk| disk.slot).chain(instance.nics.iter().map(|nic| nic.slot));
+        let ports_used = slots.filter_map(Slot::port).max().map_or(0, |last| last + 1);
+        let mut spec = GuestSpec {
+            uuid: instance.uuid,
+            name: instance.name.clone(),
+            generation: instance.generation,
+            hypervisor: cluster.hypervisor,
+            os: instance.os.clone(),
+            os_params: cluster.os_params_of(instance),
+            be: resolve(&[&cluster.defaults.be, &instance.params.be, &once.be]),
+            hv: resolve(&hv_layers),
+            once: once.clone(),
+            ports: (ports_used + SPARE_PORTS).min(PORTS_MAX),
+            disks: instance.disks.iter().map(|disk| DiskSpec::of(cluster, disk)).collect(),
+            nics: instance.nics.iter().filter_map(|nic| NicSpec::of(cluster, instance, nic)).collect(),
+            tags: instance.tags.clone(),
+            path_roots: Vec::new(),
+            machine: None,
+        };
+        if !cluster.allowed.directories.is_empty() && !spec.paths().is_empty() {
+            spec.path_roots = cluster.allowed.directories.iter().cloned().collect();
+        }
+        spec
+    }
+}

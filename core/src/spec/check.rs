@@ -1,0 +1,100 @@
+//! Checks of a guest's parameters against each other and against its devices.
+
+use super::GuestSpec;
+use crate::{
+    devices::Slot,
+    node_access::FilePath,
+    params::{
+        Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params, ScsiController, ValueKind,
+    },
+};
+
+/// The last slot of a PCI bus.
+const PCI_SLOT_LAST: u32 = 31;
+
+fn wrong(name: &str, value: &str, accepted: &str) -> Result<(), ParamError> {
+    Err(ParamError::value(HvParams::NAME, name, value, accepted))
+}
+
+impl HvParams {
+    /// Returns the parameters that name a file on the node, with their values.
+    fn paths(&self) -> Vec<(&'static str, String)> {
+        let paths = self.entries().filter(|(def, path)| def.kind == ValueKind::Path && !path.is_empty());
+        paths.map(|(def, path)| (def.name, path)).collect()
+    }
+
+    /// Checks the parameters against each other, and each path against the allowed directories.
+    pub fn check<'a>(&self, roots: impl Iterator<Item = &'a FilePath> + Clone) -> Result<(), ParamError> {
+        if self.disk_aio == DiskAio::Native && self.disk_cache != DiskCache::None {
+            return wrong("disk_aio", "native", "threads or io_uring, unless disk_cache=none");
+        }
+        for (name, path) in self.paths() {
+            if !roots.clone().any(|root| std::path::Path::new(&path).starts_with(root.as_str())) {
+                let listed: Vec<&str> = roots.map(FilePath::as_str).collect();
+                let listed = if listed.is_empty() { "there are none".to_owned() } else { listed.join(", ") };
+                let advice = "an admin can add one with gnt-cluster modify --allow-path DIRECTORY";
+                return wrong(name, &path, &format!("a path below an allowed directory ({listed}); {advice}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl GuestSpec {
+    /// Returns the parameters that name a file on the node, with their values.
+    pub fn paths(&self) -> Vec<(&'static str, String)> {
+        self.hv.paths()
+    }
+
+    /// Refuses a guest that QEMU could not start. `roots` are the cluster's allowed directories.
+    pub fn check<'a>(&self, roots: impl Iterator<Item = &'a FilePath> + Clone) -> Result<(), ParamError> {
+        self.hv.check(roots)?;
+        self.check_topology()?;
+        self.check_addresses()?;
+        for (index, nic) in self.nics.iter().enumerate() {
+            nic.params.check().map_err(|why| ParamError(format!("NIC {index}: {why}")))?;
+            if nic.params.mode == NicMode::Routed && nic.ip.is_none() {
+                let why = ParamError::value("NIC", "mode", "routed", "ip=ADDRESS with it");
+                return Err(ParamError(format!("NIC {index}: {why}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_topology(&self) -> Result<(), ParamError> {
+        let (hv, vcpus) = (&self.hv, self.be.vcpus.0);
+        let parts = [hv.cpu_sockets.0, hv.cpu_cores.0, hv.cpu_threads.0];
+        let product: u32 = parts.iter().filter(|count| **count > 0).product();
+        let fits = if parts.contains(&0) { vcpus.is_multiple_of(product) } else { vcpus == product };
+        if fits {
+            return Ok(());
+        }
+        let [sockets, cores, threads] = parts;
+        Err(ParamError(format!(
+            "invalid hypervisor parameters cpu_sockets={sockets}, cpu_cores={cores}, cpu_threads={threads}: expected \
+             counts that multiply to vcpus={vcpus}, where 0 is derived from the others"
+        )))
+    }
+
+    fn check_addresses(&self) -> Result<(), ParamError> {
+        let (hv, count) = (&self.hv, self.disks.len());
+        let chipset = hv.machine_version.chipset();
+        let (name, value, count_max) = match (hv.disk_type, chipset, hv.scsi_controller_type) {
+            (DiskType::Ide, Chipset::Q35, _) => ("disk_type", "ide", 6),
+            (DiskType::Ide, Chipset::Pc, _) => ("disk_type", "ide", 4),
+            (DiskType::ScsiHd, _, ScsiController::Lsi) => ("scsi_controller_type", "lsi", 7),
+            (DiskType::ScsiHd | DiskType::Paravirtual, _, _) => ("", "", count),
+        };
+        if count > count_max {
+            return wrong(name, value, &format!("another type for {count} disks: this one takes {count_max}"));
+        }
+        let first = hv.kvm_pci_reservations.0;
+        let last_port = self.slots().filter_map(Slot::port).max().map_or(0, u32::from);
+        if chipset == Chipset::Pc && first + last_port > PCI_SLOT_LAST {
+            let accepted =
+                format!("q35, because the disks and NICs do not fit between kvm_pci_reservations={first} and slot 31");
+            return wrong("machine_version", hv.machine_version.as_str(), &accepted);
+        }
+        Ok(())
+    }
+}

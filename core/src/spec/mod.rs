@@ -1,0 +1,155 @@
+//! The complete description of a guest.
+//!
+//! The master builds a [`GuestSpec`] for each start. The node saves it with the running guest, and derives QEMU's
+//! command line from it alone. A migration sends the saved one, so the target builds the same machine whatever the
+//! configuration says by then. Its differences from the configuration are the pending changes.
+
+mod build;
+mod check;
+mod pending;
+#[cfg(test)]
+mod tests;
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use pending::PendingChange;
+
+use crate::{
+    devices::{BUS_SLOT_FIRST, DeviceName, Mac, Slot, VolumeRef},
+    hypervisor::HypervisorKind,
+    names::{InstanceName, OsName},
+    node_access::FilePath,
+    params::{Accel, BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides},
+    tags::Tags,
+};
+
+/// Root ports that a guest has beyond those in use, for devices that are plugged in while it runs.
+pub const SPARE_PORTS: u8 = 4;
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A guest, with every parameter resolved and a fixed address for every device.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuestSpec {
+    pub uuid: Uuid,
+    pub name: InstanceName,
+    /// Grows each time that the instance changes its primary: of two guests of one instance, the lower one is stale.
+    pub generation: u64,
+    pub hypervisor: HypervisorKind,
+    pub os: OsName,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub os_params: Overrides<OsParams>,
+    pub be: BeParams,
+    /// As requested: `auto` and unversioned machine types are resolved in [`GuestSpec::machine`].
+    pub hv: HvParams,
+    /// The overrides of this start, which `be` and `hv` include.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub once: StartParams,
+    /// Number of root ports.
+    pub ports: u8,
+    pub disks: Vec<DiskSpec>,
+    /// Without NICs whose mode is `none`.
+    pub nics: Vec<NicSpec>,
+    /// For the site's script that sets up tap devices.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tags: Tags,
+    /// The allowed directories, if `hv` has a path. The node checks that no symbolic link leads out of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path_roots: Vec<FilePath>,
+    /// Set by the node that first starts the guest, and kept through migrations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<Machine>,
+}
+
+/// Parameters that apply to one start (`gnt-instance start -H`, `-B`).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartParams {
+    pub hv: Overrides<HvParams>,
+    pub be: Overrides<BeParams>,
+}
+
+/// The properties of a guest that depend on the node that started it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Machine {
+    /// `kvm` or `tcg`.
+    pub accel: Accel,
+    /// The versioned machine type, such as `pc-q35-7.2`.
+    pub machine_type: String,
+    /// QEMU's CPU model, with its flags.
+    pub cpu: String,
+    /// The model name of the node's CPU, if the guest's CPU mirrors it.
+    pub host_cpu: Option<String>,
+}
+
+/// A disk of a guest.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskSpec {
+    pub id: Uuid,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<DeviceName>,
+    /// `None` for a disk that was added while the guest runs. Its volume is open, so that it is mirrored, exported and
+    /// migrated like the others, but the guest has no device for it until its next start.
+    pub slot: Option<Slot>,
+    /// Empty for a guest that a release before 0.2.0 started.
+    pub serial: String,
+    pub volume: VolumeRef,
+    pub size_mib: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub params: DiskParams,
+}
+
+/// A NIC of a guest.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NicSpec {
+    pub id: Uuid,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<DeviceName>,
+    pub slot: Slot,
+    pub mac: Mac,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip: Option<IpAddr>,
+    /// The UUID of its network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<Uuid>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub params: NicParams,
+}
+
+impl GuestSpec {
+    /// Iterates over the addresses of all devices.
+    pub fn slots(&self) -> impl Iterator<Item = Slot> {
+        self.disks.iter().filter_map(|disk| disk.slot).chain(self.nics.iter().map(|nic| nic.slot))
+    }
+
+    /// Returns the root bus slot of the random number generator: after all disks and NICs on that bus, where QEMU put it
+    /// when releases before 0.2.0 gave no addresses.
+    pub fn rng_slot(&self) -> u8 {
+        let after = |slot| if let Slot::Bus(number) = slot { Some(number + 1) } else { None };
+        self.slots().filter_map(after).max().unwrap_or(BUS_SLOT_FIRST)
+    }
+
+    /// Turns the specification that was planned for a migration's target into that of the running guest. Only the parts that
+    /// belong to the node remain: the generation, the volumes, and the links that networks have in its group.
+    pub fn continue_from(&mut self, running: &GuestSpec) {
+        let planned = std::mem::replace(self, running.clone());
+        self.generation = planned.generation;
+        for disk in &mut self.disks {
+            if let Some(there) = planned.disks.iter().find(|there| there.id == disk.id) {
+                disk.volume = there.volume.clone();
+            }
+        }
+        for nic in self.nics.iter_mut().filter(|nic| nic.network.is_some()) {
+            let is_same = |there: &&NicSpec| {
+                (there.id, there.network, there.params.mode) == (nic.id, nic.network, nic.params.mode)
+            };
+            if let Some(there) = planned.nics.iter().find(is_same) {
+                nic.params = there.params.clone();
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Changes that wait for a guest's next start.
+
+use super::{GuestSpec, NicSpec};
+use crate::params::{Applies, Params, Support};
+
+/// A difference between a running guest and its configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PendingChange {
+    /// Named like a list field: `be/maxmem`, `hv/cpu_type`, `disk/3`, `nic/1` or `nic.link/0`.
+    pub field: String,
+    /// `absent` for a device that the guest does not have.
+    pub running: String,
+    pub configured: String,
+}
+
+fn change(field: String, running: &str, configured: &str) -> Option<PendingChange> {
+    (running != configured).then(|| PendingChange { field, running: running.into(), configured: configured.into() })
+}
+
+fn of_params<T: Params>(running: &T, configured: &T, field: impl Fn(&str) -> String) -> Vec<PendingChange> {
+    let rows = running.entries().zip(configured.values());
+    let rows = rows.filter(|((def, _), _)| def.support == Support::Honoured(Applies::AtStart));
+    rows.filter_map(|((def, running), configured)| change(field(def.name), &running, &configured)).collect()
+}
+
+fn of_nic(index: usize, running: &NicSpec, configured: &NicSpec) -> Vec<PendingChange> {
+    let field = |name: &str| format!("nic.{name}/{index}");
+    let ip = |nic: &NicSpec| nic.ip.map(|ip| ip.to_string()).unwrap_or_default();
+    let mut changes = of_params(&running.params, &configured.params, field);
+    changes.extend(change(field("mac"), &running.mac.to_string(), &configured.mac.to_string()));
+    // The node uses the address only when it sets up a tap device.
+    if running.params.mode.has_tap() {
+        changes.extend(change(field("ip"), &ip(running), &ip(configured)));
+    }
+    changes
+}
+
+impl GuestSpec {
+    /// Lists what a start with the `configured` specification would change about this running guest.
+    pub fn pending(&self, configured: &GuestSpec) -> Vec<PendingChange> {
+        let mut changes = of_params(&self.be, &configured.be, |name| format!("be/{name}"));
+        changes.extend(of_params(&self.hv, &configured.hv, |name| format!("hv/{name}")));
+        for (index, disk) in configured.disks.iter().enumerate() {
+            match self.disks.iter().find(|running| running.id == disk.id && running.slot.is_some()) {
+                Some(running) => {
+                    changes.extend(of_params(&running.params, &disk.params, |name| format!("disk.{name}/{index}")));
+                }
+                None => changes.extend(change(format!("disk/{index}"), "absent", "present")),
+            }
+        }
+        for (index, nic) in configured.nics.iter().enumerate() {
+            match self.nics.iter().find(|running| running.id == nic.id) {
+                Some(running) => changes.extend(of_nic(index, running, nic)),
+                None => changes.extend(change(format!("nic/{index}"), "absent", "present")),
+            }
+        }
+        let removed = self.nics.iter().filter(|running| configured.nics.iter().all(|nic| nic.id != running.id));
+        changes.extend(removed.filter_map(|nic| change(format!("nic/{}", nic.mac), "present", "absent")));
+        changes
+    }
+}

@@ -1,0 +1,1 @@
+//! Instances with several disks and NICs, and their parameters.
