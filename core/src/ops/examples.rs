@@ -5,19 +5,27 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use uuid::Uuid;
 
-use super::{InstanceAdd, PendingNode, SUBMIT_UUIDS, SubmitContext};
+use super::{InstanceAdd, PendingNode, SubmitContext};
 use crate::{
     certificates::ClientRole,
+    devices::{
+        BUS_SLOT_FIRST, DeviceChange, DeviceName, DeviceRef, DeviceSettings, DiskSettings, Mac, Slot,
+        VolumeRef, parse_indexed,
+    },
     disk_template::DiskTemplate,
     facts::NodeFacts,
     groups::{AllocPolicy, Group},
     hooks::HookPolicy,
-    hypervisor::{HypervisorKind, HypervisorParams, NicMode},
+    hypervisor::HypervisorKind,
     master_address::MasterAddress,
-    model::{Client, Cluster, CopyState, Disk, Export, Instance, Mirror, Node},
-    names::{ClientName, ClusterName, DiskName, GroupName, InstanceName, NetworkName, NodeName, OsName},
+    model::{
+        Client, Cluster, CopyState, Defaults, Disk, Export, ExportedDisk, Instance, InstanceParams, Mirror,
+        Nic, Node,
+    },
+    names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{Connection, LinkMode, MacPrefix, Network, Subnet},
     node_access::NodeAccess,
+    params::{Overrides, ParamChange, ParamSet},
     tags::{Tag, TagObject, Tagged, Tags},
 };
 
@@ -50,6 +58,31 @@ pub(crate) fn instance_name(text: &str) -> InstanceName {
     InstanceName::parse(text).expect("examples use good names")
 }
 
+/// Parses a list of parameters, such as that of `-B`.
+pub(crate) fn params<T: ParamSet>(list: &str) -> ParamChange<T> {
+    ParamChange::parse(list).expect("examples use valid parameters")
+}
+
+/// Parses a list of parameters into a layer.
+pub(crate) fn overrides<T: ParamSet>(list: &str) -> Overrides<T> {
+    Overrides::default().changed(&params(list)).expect("examples use few parameters")
+}
+
+/// Parses the `--disk` or `--net` values of an addition.
+pub(crate) fn devices<S: DeviceSettings>(texts: &[&str]) -> Vec<S> {
+    parse_indexed(texts).expect("examples use valid settings")
+}
+
+/// Parses the `--disk` or `--net` values of a modification.
+pub(crate) fn device_changes<S: DeviceSettings>(texts: &[&str]) -> Vec<DeviceChange<S>> {
+    texts.iter().map(|text| DeviceChange::parse(text).expect("examples use valid changes")).collect()
+}
+
+/// Parses a reference to a disk or a NIC.
+pub(crate) fn device(text: &str) -> DeviceRef {
+    DeviceRef::parse(text).expect("examples use valid references")
+}
+
 /// Existing things have small uuids, fresh ones large ones.
 fn uuid(number: u32) -> Uuid {
     Uuid::from_u128(u128::from(number))
@@ -73,40 +106,83 @@ fn node(number: u8) -> Node {
     }
 }
 
-/// A disk with its file's uuid and, where there is a copy, that copy on node3.
-fn disk(name: DiskName, file: u32, size_mib: u64, copy: Option<(u32, CopyState)>) -> Disk {
-    let mirror =
-        |(id, state): (u32, CopyState)| Mirror { id, node: node_name("node3"), uuid: uuid(file + 1), state };
-    Disk { name, uuid: uuid(file), size_mib, mirrors: copy.map(mirror).into_iter().collect() }
+/// The names of the disks of released versions, by index.
+const DISK_NAMES: [&str; 2] = ["sda", "sdb"];
+
+fn bus_slot(index: usize) -> Slot {
+    Slot::Bus(BUS_SLOT_FIRST + u8::try_from(index).expect("examples have few devices"))
 }
 
+fn resources(memory_mib: u64, vcpus: u32) -> InstanceParams {
+    InstanceParams {
+        be: overrides(&format!("maxmem={memory_mib},vcpus={vcpus}")),
+        ..InstanceParams::default()
+    }
+}
+
+/// Builds an instance in the form that those of released versions have. Each disk is the number of its volume, its size,
+/// and the state of its replica on node3, if it has one.
 fn instance(
     name: &str,
     number: u8,
     primary: &str,
     template: DiskTemplate,
-    disks: Vec<Disk>,
+    disks: &[(u32, u64, Option<CopyState>)],
     up: bool,
 ) -> Instance {
-    let copies = disks.iter().map(|disk| disk.mirrors.len()).sum::<usize>();
+    let own = uuid(100 + u32::from(number));
+    let volume = |number| VolumeRef::new(template, uuid(number));
+    let mut next_mirror_id = 1;
+    let disk = |(index, &(file, size_mib, replica)): (usize, &(u32, u64, Option<CopyState>))| {
+        let mirror = replica.map(|state| {
+            next_mirror_id += 1;
+            Mirror { id: next_mirror_id - 1, node: node_name("node3"), volume: volume(file + 1), state }
+        });
+        Disk {
+            id: Uuid::new_v5(&own, DISK_NAMES[index].as_bytes()),
+            name: DeviceName::parse(DISK_NAMES[index]),
+            slot: bus_slot(index),
+            volume: volume(file),
+            size_mib,
+            params: Overrides::default(),
+            mirrors: mirror.into_iter().collect(),
+        }
+    };
+    let nic = Nic {
+        id: Uuid::new_v5(&own, b"nic0"),
+        name: None,
+        slot: bus_slot(disks.len()),
+        mac: Mac([0xaa, 0, 0, 0, 0, number]),
+        ip: None,
+        network: None,
+        params: Overrides::default(),
+    };
     Instance {
-        uuid: uuid(100 + u32::from(number)),
+        uuid: own,
         name: instance_name(name),
         primary: node_name(primary),
         template,
-        disks,
-        memory_mib: 256,
-        vcpus: 1,
-        ip: None,
-        mac: format!("aa:00:00:00:00:{number:02x}"),
-        network: None,
+        disks: disks.iter().enumerate().map(disk).collect(),
+        nics: vec![nic],
+        params: resources(256, 1),
         tags: Tags::default(),
         os: OsName::parse("none").expect("examples use good names"),
         up,
+        offline: false,
         created_ms: 1_700_000_000_000,
-        next_mirror_id: 1 + u32::try_from(copies).expect("a handful"),
+        modified_ms: 1_700_000_000_000,
+        serial: 1,
+        next_mirror_id,
         generation: 0,
     }
+}
+
+/// Returns the cluster with one instance changed, and its indexes updated.
+pub(crate) fn with_instance(mut cluster: Cluster, name: &str, change: impl FnOnce(&mut Instance)) -> Cluster {
+    let mut instance = cluster.instances[&instance_name(name)].clone();
+    change(&mut instance);
+    cluster.instances.insert(instance_name(name), instance);
+    cluster
 }
 
 /// The examples' cluster with virtual machines; all nodes see the disks of `web1`, which is up or down.
@@ -114,13 +190,16 @@ pub fn shared(up: bool) -> Cluster {
     let mut cluster = in_sync("mail1");
     let web = cluster.instances.get_mut(&instance_name("web1")).expect("it is an example");
     (web.template, web.up) = (DiskTemplate::SharedFile, up);
+    for disk in &mut web.disks {
+        disk.volume = VolumeRef::new(DiskTemplate::SharedFile, disk.volume.name);
+    }
     cluster
 }
 
 /// The examples' cluster with virtual machines, and all copies of an instance hold what its disks hold.
 pub fn in_sync(name: &str) -> Cluster {
     let mut cluster = cluster();
-    cluster.hypervisor.kind = HypervisorKind::Qemu;
+    cluster.hypervisor = HypervisorKind::Qemu;
     let instance = cluster.instances.get_mut(&instance_name(name)).expect("it is an example");
     for copy in instance.disks.iter_mut().flat_map(|disk| &mut disk.mirrors) {
         copy.state = CopyState::Consistent;
@@ -139,18 +218,23 @@ pub fn fenced(name: &str) -> Cluster {
 
 /// An export with a disk of 128 MiB and one of 64 MiB.
 pub(crate) fn export(instance: &str, node: &str) -> Export {
+    let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
+        name: DeviceName::parse(DISK_NAMES[index]),
+        slot: bus_slot(index),
+        size_mib,
+        params: Overrides::default(),
+    };
     Export {
         uuid: uuid(300),
         instance: instance_name(instance),
         node: node_name(node),
         path: format!("/srv/exports/{instance}"),
-        disks: vec![(DiskName::Sda, 128), (DiskName::Sdb, 64)],
-        memory_mib: 512,
-        vcpus: 2,
+        disks: [128, 64].into_iter().enumerate().map(disk).collect(),
+        params: resources(512, 2),
         os: OsName::parse("debian").expect("examples use good names"),
         created_ms: 1_700_000_000_000,
         did_shutdown: true,
-        nic: None,
+        nics: None,
         tags: Tags::default(),
     }
 }
@@ -167,7 +251,9 @@ pub fn new_cluster() -> Cluster {
         serial: 7,
         master: node_name("node1"),
         hooks: HookPolicy::default(),
-        hypervisor: HypervisorParams::default(),
+        hypervisor: HypervisorKind::default(),
+        defaults: Defaults::default(),
+        ganeti_compat: false,
         fence_command: None,
         master_address: None,
         resume_limit_ms: crate::model::RESUME_LIMIT_DEFAULT_MS,
@@ -188,22 +274,17 @@ pub fn new_cluster() -> Cluster {
 pub fn cluster() -> Cluster {
     let mut cluster = new_cluster();
     cluster.nodes.extend([2, 3].map(node).map(|node| (node.name.clone(), node)));
-    let web_disks = vec![disk(DiskName::Sda, 200, 128, None), disk(DiskName::Sdb, 202, 64, None)];
-    let web = Instance {
-        memory_mib: 512,
-        vcpus: 2,
-        ip: Some(IpAddr::from([198, 51, 100, 1])),
+    let mut web = Instance {
+        params: resources(512, 2),
         os: OsName::parse("debian").expect("examples use good names"),
-        ..instance("web1", 1, "node1", DiskTemplate::File, web_disks, true)
+        ..instance("web1", 1, "node1", DiskTemplate::File, &[(200, 128, None), (202, 64, None)], true)
     };
-    let mail_disks = vec![
-        disk(DiskName::Sda, 210, 256, Some((1, CopyState::Stale))),
-        disk(DiskName::Sdb, 212, 32, Some((2, CopyState::Stale))),
-    ];
-    let mail = instance("mail1", 2, "node2", DiskTemplate::Mirror, mail_disks, true);
-    let db_disks = vec![disk(DiskName::Sda, 220, 512, Some((1, CopyState::Consistent)))];
-    let db = instance("db1", 3, "node1", DiskTemplate::Mirror, db_disks, false);
-    let null = instance("null1", 4, "node1", DiskTemplate::Diskless, Vec::new(), true);
+    web.nics[0].ip = Some(IpAddr::from([198, 51, 100, 1]));
+    let (stale, consistent) = (Some(CopyState::Stale), Some(CopyState::Consistent));
+    let mail =
+        instance("mail1", 2, "node2", DiskTemplate::Mirror, &[(210, 256, stale), (212, 32, stale)], true);
+    let db = instance("db1", 3, "node1", DiskTemplate::Mirror, &[(220, 512, consistent)], false);
+    let null = instance("null1", 4, "node1", DiskTemplate::Diskless, &[], true);
     cluster.instances =
         [web, mail, db, null].map(|instance| (instance.name.clone(), instance)).into_iter().collect();
     let export = export("web1", "node2");
@@ -225,16 +306,18 @@ pub fn cluster() -> Cluster {
 /// `old`.
 pub fn networked() -> Cluster {
     let mut cluster = cluster();
-    cluster.hypervisor.nic = NicMode::Bridge("br0".to_owned());
+    cluster.defaults.nic = overrides("mode=bridged,link=br0");
     let first = Group::first(cluster.uuid).uuid;
     let [rack, spare] = [("rack2", 600), ("spare", 601)].map(|(name, number)| Group {
         uuid: uuid(number),
         name: group_name(name),
         alloc_policy: AllocPolicy::Preferred,
+        ipolicy: Default::default(),
         tags: Tags::default(),
     });
     cluster.nodes.get_mut(&node_name("node3")).expect("it is an example").group = rack.uuid;
-    let bridge = |link: &str| Connection { mode: LinkMode::Bridged, link: link.to_owned() };
+    let bridge =
+        |link: &str| Connection { mode: LinkMode::Bridged, link: link.to_owned(), vlan: String::new() };
     let lan = Network {
         uuid: uuid(610),
         name: network_name("lan"),
@@ -258,9 +341,10 @@ pub fn networked() -> Cluster {
         ..lan.clone()
     };
     for (name, last) in [("web1", 1), ("mail1", 7)] {
-        let before = cluster.instances[&instance_name(name)].clone();
-        let ip = Some(IpAddr::from([198, 51, 100, last]));
-        cluster.instances.insert(instance_name(name), Instance { network: Some(lan.uuid), ip, ..before });
+        cluster = with_instance(cluster, name, |instance| {
+            instance.nics[0].network = Some(lan.uuid);
+            instance.nics[0].ip = Some(IpAddr::from([198, 51, 100, last]));
+        });
     }
     cluster.groups.extend([rack, spare].map(|group| (group.uuid, group)));
     cluster.networks = [lan, lab].map(|network| (network.uuid, network)).into();
@@ -332,7 +416,8 @@ pub fn second_copy(name: &str) -> Cluster {
         for copy in disk.mirrors.clone() {
             let id = instance.next_mirror_id;
             instance.next_mirror_id += 1;
-            disk.mirrors.push(Mirror { id, uuid: uuid(500 + id), state: CopyState::Inconsistent, ..copy });
+            let volume = VolumeRef::new(instance.template, uuid(500 + id));
+            disk.mirrors.push(Mirror { id, volume, state: CopyState::Inconsistent, ..copy });
         }
     }
     cluster
@@ -355,10 +440,7 @@ pub fn node_facts() -> NodeFacts {
 /// SubmitContext values, as a driver draws them at submit.
 pub fn context() -> SubmitContext {
     SubmitContext {
-        uuids: (0..SUBMIT_UUIDS)
-            .map(|index| Uuid::from_u128(u128::MAX - u128::try_from(index).expect("small")))
-            .collect(),
-        mac: "aa:00:00:ff:ff:01".to_owned(),
+        seed: Uuid::max(),
         pending: None,
         new_cluster: None,
         now_ms: 1_800_000_000_000,
@@ -376,21 +458,23 @@ pub fn context_pending(name: &str) -> SubmitContext {
     }
 }
 
-/// The addition of `new1` on node2.
+/// The addition of `new1` on node2, with a disk `sda` of 1 GiB if the template has disks.
 pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> InstanceAdd {
     InstanceAdd {
         name: instance_name("new1"),
         primary: node_name("node2"),
         secondary: secondary.map(node_name),
         template,
-        disk_size_mib: 1024,
-        swap_size_mib: 0,
-        memory_mib: 128,
-        vcpus: 1,
-        ip: None,
-        network: None,
-        ip_pool: false,
+        disks: DiskSettings::from_short_form(template.has_disks().then_some(1024), None),
+        nics: Vec::new(),
+        no_nics: false,
         os: Some(OsName::parse("none").expect("examples use good names")),
+        hv: ParamChange::default(),
+        be: ParamChange::default(),
+        os_params: ParamChange::default(),
+        force_variant: false,
+        ignore_ipolicy: false,
+        no_install: false,
         no_start: false,
         no_wait_for_sync: false,
         tags: Tags::default(),

@@ -3,7 +3,7 @@
 
 use uuid::Uuid;
 
-use super::{ImportSource, Op};
+use super::{ImportSource, InstanceModify, Op};
 use crate::{
     model::Cluster,
     names::{InstanceName, NodeName},
@@ -19,6 +19,8 @@ pub enum KnownName<'a> {
     Exported(&'a mut InstanceName),
     /// The export of an import, by such a name or by its UUID.
     Import(&'a mut ImportSource),
+    /// The instance and the new secondary of a modification, and the networks of the instance's NICs.
+    Modified(&'a mut InstanceModify),
     Node(&'a mut NodeName),
 }
 
@@ -42,6 +44,11 @@ impl KnownName<'_> {
                 }
                 source.expect_nics(cluster);
             }
+            KnownName::Modified(op) => {
+                KnownName::Instance(&mut op.instance).write_out(cluster);
+                op.secondary.iter_mut().for_each(|node| KnownName::Node(node).write_out(cluster));
+                op.expect_networks(cluster);
+            }
             KnownName::Node(name) => *name = name.meant(&cluster.nodes).unwrap_or(name).clone(),
         }
     }
@@ -57,7 +64,8 @@ impl KnownName<'_> {
 }
 
 impl Op {
-    /// Writes out the names of instances and nodes that the cluster has, and of the network and addresses that an import locks.
+    /// Writes out the names of instances and nodes that the cluster has, and records the networks and addresses
+    /// that an import or a modification must lock.
     pub fn write_out_names(&mut self, cluster: &Cluster) {
         self.known_names().into_iter().for_each(|name| name.write_out(cluster));
     }

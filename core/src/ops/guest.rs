@@ -1,39 +1,54 @@
-//! The guest specification of an instance, as it is sent to the hypervisor.
+//! Checks of an instance's parameters: that its guest can start with them, and that the instance policy allows them.
 
+use super::Refusal;
 use crate::{
-    calls::Guest,
-    hypervisor::{HypervisorParams, NicMode},
     model::{Cluster, Instance},
-    networks::LinkMode,
+    params::{BeParams, HvParams, Memory, ParamChange, ParamError, ParamValue, Params},
+    spec::GuestSpec,
 };
 
-/// The cluster's parameters; where guests have bridges, an instance of a network has that network's there.
-fn parameters(cluster: &Cluster, instance: &Instance) -> HypervisorParams {
-    let mut parameters = cluster.hypervisor.clone();
-    if let (NicMode::Bridge(bridge), Some(connection)) =
-        (&mut parameters.nic, cluster.connection_of(instance))
-    {
-        match connection.mode {
-            LinkMode::Bridged => bridge.clone_from(&connection.link),
-            // The site's scripts see to its routes.
-            LinkMode::Routed => {}
+/// Changes the instance's own hypervisor and backend parameters, and returns warnings about those without effect.
+pub(super) fn change_params(
+    cluster: &Cluster,
+    instance: &mut Instance,
+    hv: &ParamChange<HvParams>,
+    be: &ParamChange<BeParams>,
+) -> Result<Vec<String>, Refusal> {
+    hv.refuse_cluster_only()?;
+    be.refuse_cluster_only()?;
+    instance.params.hv = instance.params.hv.changed(hv)?;
+    instance.params.be = instance.params.be.changed(be)?;
+    // A minmem that was set earlier follows a lower maxmem; one that is set now must not be lowered silently.
+    if let Some(minmem) = be.get("minmem").and_then(Memory::parse) {
+        let maxmem = cluster.be_of(instance).maxmem;
+        if minmem > maxmem {
+            let accepted = format!("at most maxmem={}; memory=SIZE sets both", maxmem.show());
+            return Err(ParamError::value(BeParams::NAME, "minmem", &minmem.show(), &accepted).into());
         }
     }
-    parameters
+    Ok([hv.warnings(), be.warnings()].concat())
 }
 
-/// An instance as its hypervisor sees it.
-pub(super) fn spec(cluster: &Cluster, instance: &Instance) -> Guest {
-    Guest {
-        uuid: instance.uuid,
-        name: instance.name.clone(),
-        memory_mib: instance.memory_mib,
-        vcpus: instance.vcpus,
-        disks: instance.disks.iter().map(|disk| (disk.name, disk.uuid, disk.size_mib)).collect(),
-        ip: instance.ip,
-        mac: instance.mac.clone(),
-        os: instance.os.clone(),
-        hypervisor: parameters(cluster, instance),
-        generation: instance.generation,
+/// Refuses an instance whose guest could not be started.
+pub(super) fn check(cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
+    Ok(GuestSpec::of(cluster, instance).check(cluster.allowed.directories.iter())?)
+}
+
+/// Refuses violations of the policy of the primary node's group that the instance did not have `before`. With `ignore`, it
+/// returns them as warnings.
+pub(super) fn check_policy(
+    cluster: &Cluster,
+    before: Option<&Instance>,
+    after: &Instance,
+    ignore: bool,
+) -> Result<Vec<String>, Refusal> {
+    let old = before.map(|before| cluster.policy_violations(before)).unwrap_or_default();
+    let mut new = cluster.policy_violations(after);
+    new.retain(|violation| !old.contains(violation));
+    if new.is_empty() {
+        return Ok(new);
     }
+    let group = cluster.group_of(&after.primary).map_or("", |group| group.name.as_str());
+    let message = format!("{} violates the instance policy of group {group}: {}", after.name, new.join("; "));
+    if ignore { Ok(vec![message]) } else { Err(Refusal(format!("{message} (--ignore-ipolicy allows it)"))) }
 }

@@ -1,7 +1,8 @@
-//! Lookups of nodes, instances and groups by name. Each refuses an object that is unknown or unfit for the purpose.
+//! Lookups of nodes, instances, devices and groups by name. Each refuses an object that is unknown or unfit for the purpose.
 
 use super::Refusal;
 use crate::{
+    devices::{Device, DeviceRef},
     groups::{AllocPolicy, Group},
     model::{Cluster, Instance, Node},
     names::{self, GroupName, InstanceName, NodeName},
@@ -58,6 +59,19 @@ pub(super) fn node_for_instances<'a>(cluster: &'a Cluster, name: &NodeName) -> R
 pub(super) fn instance<'a>(cluster: &'a Cluster, name: &InstanceName) -> Result<&'a Instance, Refusal> {
     let known = || cluster.instances.keys().map(InstanceName::as_str);
     cluster.instances.get(name).ok_or_else(|| unknown("instance", name.as_str(), known()))
+}
+
+/// Returns the index of a disk or a NIC among the `devices` of an instance.
+pub(super) fn device<D: Device>(
+    instance: &InstanceName,
+    devices: &[D],
+    wanted: &DeviceRef,
+) -> Result<usize, Refusal> {
+    wanted.find(devices).ok_or_else(|| {
+        let labels: Vec<String> = devices.iter().enumerate().map(|(index, it)| it.label(index)).collect();
+        let known = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
+        Refusal(format!("instance {instance} has no {} {wanted}; it has {known}", D::KIND))
+    })
 }
 
 /// A group by its name, or a refusal with the nearest known name.

@@ -1,7 +1,7 @@
 //! The table of operations. Each operation has one file, one row in `operations!` and one protobuf message.
 //!
 //! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
-//! checks), `guest` (the guest specification), `plan` and `plan_parts` (steps and edits) and `hooks` (hook nodes and
+//! checks), `guest` (parameter and policy checks), `plan` and `plan_parts` (steps and edits) and `hooks` (hook nodes and
 //! variables). `prepare` checks and plans an operation for the engine.
 //!
 //! # Adding an operation
@@ -31,11 +31,13 @@ use uuid::Uuid;
 
 use crate::{
     calls::Call,
+    devices::Mac,
     facts::NodeFacts,
     hooks::{EnvError, HookPhase, HooksVersion},
     locks::Locks,
     model::Cluster,
     names::NodeName,
+    params::ParamError,
 };
 
 mod addresses;
@@ -202,6 +204,12 @@ impl From<EnvError> for Refusal {
     }
 }
 
+impl From<ParamError> for Refusal {
+    fn from(error: ParamError) -> Self {
+        Refusal(error.0)
+    }
+}
+
 /// A host that has requested to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingNode {
@@ -226,6 +234,19 @@ pub struct SubmitContext {
     pub repair: Option<Repair>,
     /// What the node that the operation is about says of its host, where that is known.
     pub node_facts: Option<NodeFacts>,
+}
+
+impl SubmitContext {
+    /// Derives a UUID from the seed. Position 0 is the seed itself.
+    pub fn uuid(&self, position: usize) -> Uuid {
+        if position == 0 { self.seed } else { Uuid::new_v5(&self.seed, position.to_string().as_bytes()) }
+    }
+
+    /// Derives a MAC address with Ganeti's default prefix from the seed.
+    pub fn mac(&self, position: usize) -> Mac {
+        let [.., d, e, f] = Uuid::new_v5(&self.seed, format!("mac{position}").as_bytes()).into_bytes();
+        Mac([0xaa, 0, 0, d, e, f])
+    }
 }
 
 /// The inputs available to an operation's check and plan.

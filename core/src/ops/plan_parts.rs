@@ -4,20 +4,21 @@
 use uuid::Uuid;
 
 use super::{
-    CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, guest, hooks, lookup, network::allocation,
+    CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, hooks, lookup, network::allocation,
 };
 use crate::{
     calls::{Call, Image, MasterCall, NodeCall},
+    devices::{PoolName, VolumeRef},
     disk_template::{DiskTemplate, Reach},
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Disk, Instance, Mirror, Node},
     names::{InstanceName, NodeName},
+    spec::GuestSpec,
 };
 
 /// Position of the uuid of a new instance, node, client or export.
 pub(super) const OBJECT: usize = 0;
-/// Position of the first new disk file's uuid; the others follow in the order in which the plan makes them. At most
-/// two disks with two files each are made.
+/// Position of the first UUID for new volumes and devices; the others follow it.
 pub(super) const FILES: usize = 1;
 
 /// How long a guest may take to shut down cleanly where the operator gives no limit.
@@ -40,9 +41,9 @@ pub(super) fn candidate_remove(node: &Node) -> Call {
     Call::Master(MasterCall::CandidateRemove { node: node.name.clone(), uuid: node.uuid })
 }
 
-/// A uuid drawn at submit.
+/// Returns the job's UUID at a position.
 pub(super) fn fresh_uuid(given: CheckInput<'_>, position: usize) -> Uuid {
-    *given.context.uuids.get(position).expect("the driver draws SUBMIT_UUIDS uuids for each job")
+    given.context.uuid(position)
 }
 
 /// An instance whose primary can be worked with, or a refusal.
@@ -92,7 +93,7 @@ pub(super) fn instance_nodes_and(given: CheckInput<'_>, instance: &Instance, mor
 
 /// Starts an instance's guest on its primary.
 pub(super) fn guest_start(cluster: &Cluster, instance: &Instance, force: bool) -> Call {
-    let guest = guest::spec(cluster, instance);
+    let guest = Box::new(GuestSpec::of(cluster, instance));
     Call::Node(instance.primary.clone(), NodeCall::GuestStart { guest, force, paused: false })
 }
 
@@ -132,8 +133,15 @@ pub(super) fn plan_disk(
     disk: Uuid,
     size_mib: u64,
 ) -> Plan {
-    let create = Call::Node(node.clone(), NodeCall::DiskCreate { disk, size_mib, template });
+    let create =
+        Call::Node(node.clone(), NodeCall::DiskCreate { disk, size_mib, pool: PoolName::of(template) });
     plan.step(create, disk_remove(node, disk))
+}
+
+/// Creates the volume of a new disk and those of its replicas.
+pub(super) fn plan_volumes(plan: Plan, instance: &Instance, disk: &Disk) -> Plan {
+    let create = |plan, (node, volume)| plan_disk(plan, instance.template, node, volume, disk.size_mib);
+    files(instance, disk).fold(plan, create)
 }
 
 /// Removes a disk's file.
@@ -155,7 +163,7 @@ pub(super) fn copy(from: (&NodeName, Image), to: (&NodeName, Image)) -> Call {
 pub(super) fn new_mirror(instance: &mut Instance, node: &NodeName, uuid: Uuid, state: CopyState) -> Mirror {
     let id = instance.next_mirror_id;
     instance.next_mirror_id += 1;
-    Mirror { id, node: node.clone(), uuid, state }
+    Mirror { id, node: node.clone(), volume: VolumeRef::new(instance.template, uuid), state }
 }
 
 /// The one secondary of an instance, where it has one.
@@ -222,7 +230,7 @@ pub(super) fn may_take_over(
 /// Makes sure that the new primary sees the disks that an instance takes along uncopied: nothing is stopped in vain.
 pub(super) fn plan_sees_disks(plan: Plan, after: &Instance) -> Plan {
     let disks = after.disks.iter().filter(|_| after.template.reach() == Reach::AnyNode);
-    let present = |disk: &Disk| NodeCall::DiskPresent { disk: disk.uuid };
+    let present = |disk: &Disk| NodeCall::DiskPresent { disk: disk.volume.name };
     disks.fold(plan, |plan, disk| plan.harmless(Call::Node(after.primary.clone(), present(disk))))
 }
 
@@ -240,6 +248,6 @@ pub(super) fn files<'a>(
     instance: &'a Instance,
     disk: &'a Disk,
 ) -> impl Iterator<Item = (&'a NodeName, Uuid)> + 'a {
-    let copies = disk.mirrors.iter().map(|copy| (&copy.node, copy.uuid));
-    std::iter::once((&instance.primary, disk.uuid)).chain(copies)
+    let copies = disk.mirrors.iter().map(|copy| (&copy.node, copy.volume.name));
+    std::iter::once((&instance.primary, disk.volume.name)).chain(copies)
 }

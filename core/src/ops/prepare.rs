@@ -59,7 +59,8 @@ pub(super) fn prepare_checked<O: Operation>(
     checked: &O::Checked,
     job: &JobFacts<'_>,
 ) -> Prepared {
-    let plan = op.plan(given, checked);
+    let mut plan = op.plan(given, checked);
+    stamp_instances(&mut plan, given);
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
     let nodes = node_sets(nodes, given.cluster, &plan);
     let master_post = plan
@@ -74,6 +75,24 @@ pub(super) fn prepare_checked<O: Operation>(
         master_post: master_post.unwrap_or_else(|| given.cluster.master.clone()),
         nodes,
         plan,
+    }
+}
+
+/// Advances the serial number and the modification time of each existing instance that the plan changes.
+fn stamp_instances(plan: &mut Plan, given: CheckInput<'_>) {
+    let instances = &given.cluster.instances;
+    let renamed = plan.edits.iter().find_map(|edit| {
+        if let Edit::InstanceRemove { instance } = edit { instances.get(instance) } else { None }
+    });
+    for edit in &mut plan.edits {
+        if let Edit::InstancePut { instance } = edit
+            && let Some(before) = instances.get(&instance.name).or(renamed)
+            && before.uuid == instance.uuid
+            && *before != **instance
+        {
+            instance.serial = before.serial.saturating_add(1);
+            instance.modified_ms = given.context.now_ms;
+        }
     }
 }
 

@@ -3,19 +3,21 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::manifest::manifest;
 use crate::{
     calls::{Call, Image, NodeCall},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
-    model::{Cluster, Export, ExportedNic, Instance},
+    model::{Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams},
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
+    params::ParamChange,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,38 +40,43 @@ pub struct Checked {
     older: Vec<Export>,
 }
 
-/// The manifest: JSON, for people and other programs that find the export.
-fn manifest(export: &Export, instance: &Instance) -> String {
-    // Every value is a number, a UUID, an address, a name or a tag: none holds a character that JSON would have to escape.
-    let disks: Vec<String> = export
-        .disks
-        .iter()
-        .map(|(disk, size_mib)| {
-            let (name, image) = (disk.as_str(), disk.image());
-            format!("    {{\"name\": \"{name}\", \"image\": \"{image}\", \"size_mib\": {size_mib}}}")
-        })
-        .collect();
-    let disks = if disks.is_empty() { "[]".to_owned() } else { format!("[\n{}\n  ]", disks.join(",\n")) };
-    let Export { uuid, memory_mib, vcpus, os, created_ms, did_shutdown, .. } = export;
-    let (name, instance_uuid, template) = (&instance.name, instance.uuid, instance.template.as_str());
-    let quoted = |text: &str| format!("\"{text}\"");
-    let or_null = |text: Option<String>| text.map_or_else(|| "null".to_owned(), |text| quoted(&text));
-    let network = export.nic.as_ref().and_then(|nic| nic.network.as_ref());
-    let network = or_null(network.map(|(_, name)| name.to_string()));
-    let (mac, ip) = (&instance.mac, or_null(instance.ip.map(|ip| ip.to_string())));
-    let tags = export.tags.to_texts().iter().map(|tag| quoted(tag)).collect::<Vec<_>>().join(", ");
-    format!(
-        "{{\n  \"version\": 1,\n  \"export\": \"{uuid}\",\n  \"instance\": \"{name}\",\n  \
-         \"instance_uuid\": \"{instance_uuid}\",\n  \"disk_template\": \"{template}\",\n  \
-         \"memory_mib\": {memory_mib},\n  \"vcpus\": {vcpus},\n  \"os\": \"{os}\",\n  \
-         \"mac\": \"{mac}\",\n  \"ip\": {ip},\n  \"network\": {network},\n  \"tags\": [{tags}],\n  \
-         \"created_ms\": {created_ms},\n  \"did_shutdown\": {did_shutdown},\n  \"disks\": {disks}\n}}\n"
-    )
+/// Describes the NICs of an instance as an export saves them.
+pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<ExportedNic> {
+    let nics = instance.nics.iter().map(|nic| ExportedNic {
+        name: nic.name.clone(),
+        slot: nic.slot,
+        mac: nic.mac,
+        ip: nic.ip,
+        network: cluster.network_of(nic).map(|network| (network.uuid, network.name.clone())),
+        params: nic.params.clone(),
+    });
+    nics.collect()
+}
+
+fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
+    let disks = instance.disks.iter().map(|disk| ExportedDisk {
+        name: disk.name.clone(),
+        slot: disk.slot,
+        size_mib: disk.size_mib,
+        params: disk.params.clone(),
+    });
+    disks.collect()
+}
+
+/// Returns the instance's own parameters, with the memory and vCPUs that it inherits: an import keeps its size whatever the
+/// defaults are by then.
+fn exported_params(cluster: &Cluster, instance: &Instance) -> Result<InstanceParams, Refusal> {
+    let be = cluster.be_of(instance);
+    let size = ParamChange::from_pairs([
+        ("maxmem", be.memory_mib().to_string()),
+        ("vcpus", be.vcpus.0.to_string()),
+    ])?;
+    Ok(InstanceParams { be: instance.params.be.changed(&size)?, ..instance.params.clone() })
 }
 
 /// The files that hold an instance's disks on its primary, in the disks' order.
 fn disk_files(instance: &Instance) -> Vec<Uuid> {
-    instance.disks.iter().map(|disk| disk.uuid).collect()
+    instance.disks.iter().map(|disk| disk.volume.name).collect()
 }
 
 /// The files that get what the disks of a running guest hold at one moment, in the disks' order.
@@ -85,7 +92,7 @@ fn plan_snapshot(mut plan: Plan, instance: &Instance, files: &[Uuid]) -> Plan {
     for (disk, file) in instance.disks.iter().zip(files) {
         plan = plan_parts::plan_disk(plan, instance.template, &instance.primary, *file, disk.size_mib);
     }
-    let disks = instance.disks.iter().zip(files).map(|(disk, file)| (disk.uuid, *file)).collect();
+    let disks = instance.disks.iter().zip(files).map(|(disk, file)| (disk.volume.name, *file)).collect();
     let call = NodeCall::DisksSnapshot { instance: instance.uuid, name: instance.name.clone(), disks };
     plan.harmless(Call::Node(instance.primary.clone(), call))
 }
@@ -127,6 +134,9 @@ impl Operation for BackupExport {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         lookup::node_with_disks(given.cluster, &self.node)?;
+        if instance.up && !self.no_shutdown {
+            guest::check(given.cluster, instance)?;
+        }
         let exports = given.cluster.exports.values();
         let older = exports.filter(|export| export.instance == self.instance && export.node == self.node);
         let export = Export {
@@ -134,13 +144,12 @@ impl Operation for BackupExport {
             instance: self.instance.clone(),
             node: self.node.clone(),
             path: String::new(),
-            disks: instance.disks.iter().map(|disk| (disk.name, disk.size_mib)).collect(),
-            memory_mib: instance.memory_mib,
-            vcpus: instance.vcpus,
+            disks: exported_disks(instance),
+            params: exported_params(given.cluster, instance)?,
             os: instance.os.clone(),
             created_ms: given.context.now_ms,
             did_shutdown: !instance.up || !self.no_shutdown,
-            nic: Some(ExportedNic::of(given.cluster, instance)),
+            nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
         };
         Ok(Checked { instance: instance.clone(), export, older: older.cloned().collect() })
@@ -186,13 +195,13 @@ impl Operation for BackupExport {
                 plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
             );
         }
-        let live = instance.up && self.no_shutdown && given.cluster.hypervisor.kind.writes_to_disks();
+        let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
         let files = if live { snapshots(given, instance) } else { disk_files(instance) };
         if live {
             plan = plan_snapshot(plan, instance, &files);
         }
-        for (disk, file) in instance.disks.iter().zip(&files) {
-            let to = Image::Export { export: export.uuid, name: disk.name.image() };
+        for (index, file) in files.iter().enumerate() {
+            let to = Image::Export { export: export.uuid, name: Export::image(index) };
             plan = plan.harmless(plan_parts::copy(
                 (&instance.primary, Image::Disk { disk: *file }),
                 (&self.node, to),
@@ -200,7 +209,7 @@ impl Operation for BackupExport {
         }
         if stop {
             // As soon as all is copied. It is the stop's undo too, so there is nothing of its own to undo.
-            let how = StartOptions { force: false, undone: false };
+            let how = StartOptions { force: false, undone: false, once: None };
             plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
             let after = mirroring::started(given.cluster, Some(instance), instance);
             if after != *instance {
@@ -283,7 +292,7 @@ mod tests {
             let text = manifest(&checked.export, &checked.instance);
             let json: serde_json::Value = serde_json::from_str(&text).unwrap();
             assert_eq!(json["instance"], op.instance.as_str());
-            assert_eq!(json["mac"], checked.instance.mac);
+            assert_eq!(json["mac"], checked.instance.nics[0].mac.to_string());
             assert_eq!(json["disks"].as_array().unwrap().len(), checked.instance.disks.len());
         }
     }

@@ -4,15 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     calls::{Call, NodeCall},
+    devices::{Device, DeviceRef},
     edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
     model::{Cluster, Instance},
-    names::{DiskName, InstanceName},
+    names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, instance::bounds, lookup, plan_parts,
+        examples, guest, hooks, instance::disks, lookup, plan_parts,
     },
+    text,
 };
 
 /// The operation that grows a disk of a stopped instance.
@@ -31,9 +33,11 @@ pub struct DiskGrow {
 
 #[derive(Debug)]
 pub struct Checked {
-    instance: Instance,
-    /// The disk's size before and afterwards, in MiB.
-    sizes: (u64, u64),
+    before: Instance,
+    after: Instance,
+    /// The disk's index.
+    index: usize,
+    warnings: Vec<String>,
 }
 
 impl Operation for DiskGrow {
@@ -62,54 +66,61 @@ impl Operation for DiskGrow {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
-        plan_parts::refuse_up(instance)?;
-        let disk = instance.disk(self.disk).ok_or_else(|| {
-            Refusal(format!("instance {} has no disk {}", self.instance, self.disk.as_str()))
-        })?;
-        if self.by_mib == 0 {
-            return Err(Refusal("a disk must grow by at least 1 MiB".to_owned()));
+        let before = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        plan_parts::refuse_up(before)?;
+        let index = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let (label, before_mib) = (before.disks[index].label(index), before.disks[index].size_mib);
+        let after_mib = if self.absolute { self.by_mib } else { before_mib.saturating_add(self.by_mib) };
+        if after_mib <= before_mib {
+            let (now, asked) = (text::size(before_mib), text::size(after_mib));
+            return Err(Refusal(format!(
+                "a disk must grow by at least 1 MiB: disk {label} has {now}, and would have {asked}"
+            )));
         }
-        let after_mib = disk.size_mib.saturating_add(self.by_mib);
-        bounds::disk(self.disk.as_str(), after_mib)?;
-        for node in instance.secondaries() {
+        disks::check_size(&label, after_mib)?;
+        for node in before.secondaries() {
             lookup::node_with_disks(given.cluster, &node)?;
         }
-        Ok(Checked { instance: instance.clone(), sizes: (disk.size_mib, after_mib) })
+        let mut after = before.clone();
+        after.disks[index].size_mib = after_mib;
+        let warnings = guest::check_policy(given.cluster, Some(before), &after, self.ignore_ipolicy)?;
+        Ok(Checked { before: before.clone(), after, index, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        let index = checked.instance.disks.iter().position(|disk| disk.name == self.disk);
-        let index = index.expect("check proved that it has the disk");
         let own = Env::new()
-            .set("DISK", index.to_string())
+            .set("DISK", checked.index.to_string())
             .set("AMOUNT", self.by_mib.to_string())
-            // The amount is what is added, never the new size.
-            .boolean("ABSOLUTE", false);
-        Hooks::instance(given, &checked.instance).with(own)
+            .boolean("ABSOLUTE", self.absolute);
+        Hooks::instance(given, &checked.before).with(own)
     }
 
     fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let (before_mib, after_mib) = checked.sizes;
-        let mut plan = Plan::new();
-        let mut after = checked.instance.clone();
-        for disk in after.disks.iter_mut().filter(|disk| disk.name == self.disk) {
-            for (node, uuid) in plan_parts::files(&checked.instance, disk) {
-                let resize =
-                    |size_mib| Call::Node(node.clone(), NodeCall::DiskResize { disk: uuid, size_mib });
-                plan = plan.step(resize(after_mib), resize(before_mib));
-            }
-            disk.size_mib = after_mib;
+        let Checked { before, after, index, warnings } = checked;
+        let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        for (node, disk) in plan_parts::files(before, &before.disks[*index]) {
+            let resize = |to: &Instance| {
+                Call::Node(node.clone(), NodeCall::DiskResize { disk, size_mib: to.disk_size_mib(*index) })
+            };
+            plan = plan.step(resize(after), resize(before));
         }
-        plan.edit(Edit::InstancePut { instance: Box::new(after) })
+        plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let grow = DiskGrow { instance: examples::instance_name("db1"), disk: DiskName::Sda, by_mib: 64 };
+        let grow = DiskGrow {
+            instance: examples::instance_name("db1"),
+            disk: examples::device("sda"),
+            by_mib: 64,
+            absolute: false,
+            ignore_ipolicy: false,
+        };
         let shared = DiskGrow { instance: examples::instance_name("web1"), ..grow.clone() };
+        let absolute = DiskGrow { disk: DeviceRef::Last, by_mib: 100, absolute: true, ..shared.clone() };
         vec![
             (examples::cluster(), examples::context(), grow),
             (examples::shared(false), examples::context(), shared),
+            (examples::shared(false), examples::context(), absolute),
         ]
     }
 }
@@ -120,15 +131,20 @@ mod tests {
 
     #[test]
     fn refusals() {
-        let check = |name: &str, disk: DiskName, by_mib: u64, text: &str| {
+        let check = |name: &str, disk: &str, by_mib: u64, text: &str| {
             let cluster = examples::cluster();
-            let op = DiskGrow { instance: examples::instance_name(name), disk, by_mib };
+            let op = DiskGrow {
+                instance: examples::instance_name(name),
+                disk: examples::device(disk),
+                by_mib,
+                ..DiskGrow::examples().remove(0).2
+            };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
-        check("web3", DiskName::Sda, 1, "there is no instance web3");
-        check("web1", DiskName::Sda, 1, "instance web1 is up: shut it down first");
-        check("db1", DiskName::Sdb, 1, "instance db1 has no disk sdb");
-        check("db1", DiskName::Sda, 0, "a disk must grow by at least 1 MiB");
-        check("db1", DiskName::Sda, u64::MAX, "the size of disk sda must be from 1M to 1024T");
+        check("web3", "sda", 1, "there is no instance web3");
+        check("web1", "sda", 1, "instance web1 is up: shut it down first");
+        check("db1", "sdb", 1, "instance db1 has no disk sdb");
+        check("db1", "sda", 0, "a disk must grow by at least 1 MiB");
+        check("db1", "sda", u64::MAX, "the size of disk sda must be from 1M to 1024T");
     }
 }

@@ -8,11 +8,12 @@ use uuid::Uuid;
 
 use crate::{
     calls::{Call, NodeCall},
+    devices::DeviceRef,
     disk_template::Reach,
     edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
-    names::{DiskName, InstanceName, NodeName},
+    names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
@@ -73,16 +74,14 @@ fn check_nodes(
     Ok((primary, secondary))
 }
 
-/// The disks that are made anew.
-fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<DiskName>, Refusal> {
-    let all: BTreeSet<DiskName> = before.disks.iter().map(|disk| disk.name).collect();
+/// Returns the indexes of the disks to recreate.
+fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<usize>, Refusal> {
+    let all: BTreeSet<usize> = (0..before.disks.len()).collect();
     if all.is_empty() {
         return Err(Refusal(format!("{} has no disks", op.instance)));
     }
-    if let Some(unknown) = op.disks.iter().find(|name| !all.contains(name)) {
-        return Err(Refusal(format!("{} has no disk {}", op.instance, unknown.as_str())));
-    }
-    let chosen = if op.disks.is_empty() { all.clone() } else { op.disks.clone() };
+    let named = op.disks.iter().map(|disk| lookup::device(&op.instance, &before.disks, disk));
+    let chosen = if op.disks.is_empty() { all.clone() } else { named.collect::<Result<_, _>>()? };
     if !op.nodes.is_empty() && chosen != all {
         return Err(Refusal("specifying nodes recreates all disks: omit --disk".to_owned()));
     }
@@ -137,15 +136,16 @@ impl Operation for DisksRecreate {
         let mut after = Instance { primary, generation: before.generation + moved, ..before.clone() };
         let (mut lost, mut made) = (Vec::new(), Vec::new());
         let mut disks = std::mem::take(&mut after.disks);
-        for disk in disks.iter_mut().filter(|disk| chosen.contains(&disk.name)) {
+        for index in chosen {
+            let disk = &mut disks[index];
             // What all nodes see is asked of the one that makes it anew.
             let seen_by = |node: &NodeName| match before.template.reach() {
                 Reach::AnyNode => after.primary.clone(),
                 Reach::Primary | Reach::Secondary => node.clone(),
             };
             lost.extend(plan_parts::files(before, disk).map(|(node, uuid)| (seen_by(node), uuid)));
-            disk.uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-            made.push((after.primary.clone(), disk.uuid, disk.size_mib));
+            disk.volume.name = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
+            made.push((after.primary.clone(), disk.volume.name, disk.size_mib));
             // One copy is enough, whatever there was: it is as empty as the disk.
             let before_on = disk.mirrors.first().map(|copy| copy.node.clone());
             let copy_on = if self.nodes.is_empty() { before_on } else { secondary.clone() };
@@ -176,19 +176,24 @@ impl Operation for DisksRecreate {
         for (node, uuid, size_mib) in made {
             plan = plan_parts::plan_disk(plan, after.template, node, *uuid, *size_mib);
         }
-        let empty = mirroring::copies(after, |copy| made.iter().any(|(_, uuid, _)| *uuid == copy.uuid));
+        let empty =
+            mirroring::copies(after, |copy| made.iter().any(|(_, uuid, _)| *uuid == copy.volume.name));
         mirroring::plan_trust(plan, given.cluster, after, &empty)
             .edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let recreate = |cluster: Cluster, name: &str, disks: &[DiskName], nodes: &[&str]| {
+        let recreate = |cluster: Cluster, name: &str, disks: &[&str], nodes: &[&str]| {
             let instance = examples::instance_name(name);
             let nodes = nodes.iter().map(|node| examples::node_name(node)).collect();
             (
                 cluster,
                 examples::context(),
-                DisksRecreate { instance, disks: disks.iter().copied().collect(), nodes },
+                DisksRecreate {
+                    instance,
+                    disks: disks.iter().copied().map(examples::device).collect(),
+                    nodes,
+                },
             )
         };
         let down = |mut cluster: Cluster, name: &str| {
@@ -198,7 +203,7 @@ impl Operation for DisksRecreate {
         vec![
             recreate(examples::cluster(), "db1", &[], &[]),
             recreate(examples::in_sync("db1"), "db1", &[], &["node2", "node1"]),
-            recreate(down(examples::cluster(), "web1"), "web1", &[DiskName::Sdb], &[]),
+            recreate(down(examples::cluster(), "web1"), "web1", &["sdb"], &[]),
             recreate(down(examples::offline("node2"), "mail1"), "mail1", &[], &["node1", "node3"]),
             recreate(examples::shared(false), "web1", &[], &["node3"]),
         ]
@@ -209,10 +214,10 @@ impl Operation for DisksRecreate {
 mod tests {
     use super::*;
 
-    fn check(cluster: &Cluster, name: &str, disks: &[DiskName], nodes: &[&str], text: &str) {
+    fn check(cluster: &Cluster, name: &str, disks: &[&str], nodes: &[&str], text: &str) {
         let op = DisksRecreate {
             instance: examples::instance_name(name),
-            disks: disks.iter().copied().collect(),
+            disks: disks.iter().copied().map(examples::device).collect(),
             nodes: nodes.iter().map(|node| examples::node_name(node)).collect(),
         };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
@@ -223,7 +228,7 @@ mod tests {
         let mut cluster = examples::cluster();
         check(&cluster, "web3", &[], &[], "there is no instance web3");
         check(&cluster, "web1", &[], &[], "instance web1 is up: shut it down first");
-        check(&cluster, "db1", &[DiskName::Sdb], &[], "db1 has no disk sdb");
+        check(&cluster, "db1", &["sdb"], &[], "db1 has no disk sdb");
         check(
             &cluster,
             "db1",
@@ -239,7 +244,7 @@ mod tests {
             cluster.instances.get_mut(&examples::instance_name(name)).unwrap().up = false;
         }
         check(&cluster, "null1", &[], &[], "null1 has no disks");
-        check(&cluster, "web1", &[DiskName::Sda], &["node2"], "specifying nodes recreates all disks");
+        check(&cluster, "web1", &["sda"], &["node2"], "specifying nodes recreates all disks");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     calls::{Call, Image},
+    devices::Device,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -66,11 +67,12 @@ fn new_copies(given: CheckInput<'_>, before: &Instance, node: &NodeName) -> File
             let new = plan_parts::new_mirror(&mut after, node, uuid, CopyState::Consistent);
             made.push((node.clone(), uuid, disk.size_mib));
             let old = std::mem::replace(old, new);
-            replaced.push((old.node, old.uuid));
+            replaced.push((old.node, old.volume.name));
         }
     }
     after.disks = disks;
-    let new_copies = mirroring::copies(&after, |mirror| made.iter().any(|(_, uuid, _)| *uuid == mirror.uuid));
+    let new_copies =
+        mirroring::copies(&after, |mirror| made.iter().any(|(_, uuid, _)| *uuid == mirror.volume.name));
     Files { after, made, new_copies, from_copies: Vec::new(), replaced }
 }
 
@@ -82,17 +84,17 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
     plan_parts::refuse_up(before)?;
     let mut after = before.clone();
     let (mut made, mut replaced, mut from_copies) = (Vec::new(), Vec::new(), Vec::new());
-    for disk in &mut after.disks {
+    for (index, disk) in after.disks.iter_mut().enumerate() {
         let from = disk.mirrors.iter().find(|mirror| mirror.state == CopyState::Consistent);
         let from = from.ok_or_else(|| {
-            Refusal(format!("disk {} of {} has no consistent replica", disk.name.as_str(), op.instance))
+            Refusal(format!("disk {} of {} has no consistent replica", disk.label(index), op.instance))
         })?;
         lookup::node_with_disks(given.cluster, &from.node)?;
         let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-        let (copy, file) = (Image::Disk { disk: from.uuid }, Image::Disk { disk: uuid });
+        let (copy, file) = (Image::Disk { disk: from.volume.name }, Image::Disk { disk: uuid });
         from_copies.push(plan_parts::copy((&from.node, copy), (&before.primary, file)));
         made.push((before.primary.clone(), uuid, disk.size_mib));
-        replaced.push((before.primary.clone(), std::mem::replace(&mut disk.uuid, uuid)));
+        replaced.push((before.primary.clone(), std::mem::replace(&mut disk.volume.name, uuid)));
     }
     Ok(Files { after, made, new_copies: Vec::new(), from_copies, replaced })
 }
@@ -223,8 +225,9 @@ impl Operation for DisksReplace {
         };
         plan = plan.edit(Edit::InstancePut { instance: Box::new(files.after.clone()) });
         // All at once: the mirrors of the old copies end before their files go.
-        let old: Vec<Replica> =
-            mirroring::copies(before, |mirror| files.replaced.iter().any(|(_, uuid)| *uuid == mirror.uuid));
+        let old: Vec<Replica> = mirroring::copies(before, |mirror| {
+            files.replaced.iter().any(|(_, uuid)| *uuid == mirror.volume.name)
+        });
         plan = mirroring::plan_end(plan, given.cluster, before, &old);
         for (node, uuid) in &files.replaced {
             plan = plan.cleanup(plan_parts::disk_remove(node, *uuid));

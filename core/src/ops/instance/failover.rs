@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    devices::Device,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -11,7 +12,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup,
+        examples, guest, hooks, lookup,
         mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
@@ -43,7 +44,7 @@ pub struct InstanceFailover {
 #[derive(Debug)]
 pub struct Checked {
     before: Instance,
-    after: Instance,
+    pub(super) after: Instance,
     /// Second copies of a disk on the new primary, which have no use there.
     spare: Vec<Mirror>,
     old_primary: OldPrimary,
@@ -63,9 +64,10 @@ fn rank(copy: &Mirror) -> u8 {
 fn check_disk(
     op: &InstanceFailover,
     instance: &Instance,
-    disk: &Disk,
+    index: usize,
 ) -> Result<(Disk, Vec<Mirror>), Refusal> {
-    let name = disk.name.as_str();
+    let disk = &instance.disks[index];
+    let name = disk.label(index);
     let mut copies = disk.mirrors.clone();
     copies.sort_by_key(rank);
     let mut copies = copies.into_iter();
@@ -84,8 +86,8 @@ fn check_disk(
         CopyState::Consistent => CopyState::Consistent,
         CopyState::Stale | CopyState::Inconsistent => CopyState::Stale,
     };
-    let old = Mirror { id: taken.id, node: instance.primary.clone(), uuid: disk.uuid, state };
-    Ok((Disk { uuid: taken.uuid, mirrors: vec![old], ..disk.clone() }, copies.collect()))
+    let old = Mirror { id: taken.id, node: instance.primary.clone(), volume: disk.volume.clone(), state };
+    Ok((Disk { volume: taken.volume, mirrors: vec![old], ..disk.clone() }, copies.collect()))
 }
 
 /// The copies that the guest goes on from, and that hold everything as far as the configuration says.
@@ -93,7 +95,7 @@ fn relied_on(op: &InstanceFailover, before: &Instance, after: &Instance) -> Vec<
     if op.ignore_consistency {
         return Vec::new();
     }
-    mirroring::copies(before, |copy| after.disks.iter().any(|disk| disk.uuid == copy.uuid))
+    mirroring::copies(before, |copy| after.disks.iter().any(|disk| disk.volume == copy.volume))
 }
 
 impl Operation for InstanceFailover {
@@ -139,11 +141,14 @@ impl Operation for InstanceFailover {
         let mut after = Instance { primary: new_primary, generation, ..before.clone() };
         let mut spare = Vec::new();
         if before.template.has_copies() {
-            for disk in &mut after.disks {
-                let (turned, left) = check_disk(self, &before, disk)?;
+            for (index, disk) in after.disks.iter_mut().enumerate() {
+                let (turned, left) = check_disk(self, &before, index)?;
                 *disk = turned;
                 spare.extend(left);
             }
+        }
+        if after.up {
+            guest::check(given.cluster, &after)?;
         }
         Ok(Checked { before, after, spare, old_primary, warning })
     }
@@ -209,13 +214,13 @@ impl Operation for InstanceFailover {
         let mut turned = mirroring::stopped(given.cluster, before, after);
         if after.up {
             plan = plan_parts::plan_elsewhere(plan, given, after);
-            let how = StartOptions { force: false, undone: true };
+            let how = StartOptions { force: false, undone: true, once: None };
             plan = mirroring::plan_start(plan, given.cluster, Some(before), after, how);
             turned = mirroring::started(given.cluster, Some(before), after);
         }
         plan = plan.edit(Edit::InstancePut { instance: Box::new(turned) });
         for copy in spare {
-            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.uuid));
+            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.volume.name));
         }
         plan
     }
@@ -385,8 +390,8 @@ mod tests {
             assert_eq!(after.primary, before.secondaries()[0]);
             assert_eq!(after.secondaries(), std::slice::from_ref(&before.primary));
             for (new, old) in after.disks.iter().zip(&before.disks) {
-                assert_eq!(new.mirrors[0].uuid, old.uuid);
-                assert_eq!(new.uuid, old.mirrors[0].uuid);
+                assert_eq!(new.mirrors[0].volume, old.volume);
+                assert_eq!(new.volume, old.mirrors[0].volume);
                 assert_eq!(new.mirrors[0].id, old.mirrors[0].id);
                 let expected = if left_behind { CopyState::Stale } else { old.mirrors[0].state };
                 assert_eq!(new.mirrors[0].state, expected);

@@ -1,20 +1,24 @@
-//! The part of an import that differs from a creation: finding the export, and restoring its NIC and tags.
+//! The part of an import that differs from a creation: finding the export, and restoring its devices and tags.
+
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::add::check_nic;
+use super::{draft::Draft, nics};
 use crate::{
+    devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
-    model::{Cluster, Export, ExportedNic},
+    model::{Cluster, CopyState, Export, ExportedNic},
     names::{NetworkName, NodeName},
     ops::{
-        CheckInput, InstanceAdd, Refusal,
-        backup::remove,
+        Change, InstanceAdd, IpChange, Refusal,
+        backup::{export::exported_nics, remove},
         lookup,
-        network::allocation::{self, NicAssignment, NicRequest},
+        network::allocation,
     },
     tags::Tags,
+    text,
 };
 
 /// The export that an import reads.
@@ -39,13 +43,6 @@ pub struct Omitted {
     pub tags: bool,
 }
 
-/// The NIC and tags of a new instance, with a warning for each exported value that it could not get.
-pub(crate) struct Restored {
-    pub(crate) nic: NicAssignment,
-    pub(crate) tags: Tags,
-    pub(crate) warnings: Vec<String>,
-}
-
 /// Gives an exported NIC the present name of its network.
 fn current(cluster: &Cluster, nic: &ExportedNic) -> ExportedNic {
     let renamed = |(uuid, name): &(Uuid, NetworkName)| {
@@ -60,13 +57,16 @@ impl ImportSource {
         ImportSource { node, export, omitted: Omitted::default(), expected_nics: Vec::new() }
     }
 
-    /// Records the export's NIC at submission, and that of the instance, which an earlier job in the queue may export again.
+    /// Records the export's NICs at submission, and those of the instance, which an earlier job in the queue may export again.
     pub fn expect_nics(&mut self, cluster: &Cluster) {
-        let exported = self.find(cluster).and_then(|export| export.nic.as_ref());
+        let exported = self.find(cluster).and_then(|export| export.nics.as_ref());
+        self.expected_nics = exported.into_iter().flatten().map(|nic| current(cluster, nic)).collect();
         let instance = self.export.clone().try_into().ok().and_then(|name| cluster.instances.get(&name));
-        let live = instance.map(|instance| ExportedNic::of(cluster, instance));
-        self.expected_nics = exported.map(|nic| current(cluster, nic)).into_iter().chain(live).collect();
-        self.expected_nics.dedup();
+        for nic in instance.into_iter().flat_map(|instance| exported_nics(cluster, instance)) {
+            if !self.expected_nics.contains(&nic) {
+                self.expected_nics.push(nic);
+            }
+        }
     }
 
     fn find<'a>(&self, cluster: &'a Cluster) -> Option<&'a Export> {
@@ -87,20 +87,25 @@ impl ImportSource {
         nic.network.as_ref().filter(|_| !self.omitted.network).map(|(_, name)| name)
     }
 
-    /// Returns the exported address, unless the user left it out or asked for another.
-    fn address(&self, nic: &ExportedNic, wanted: NicRequest) -> Option<NicRequest> {
-        nic.ip
-            .filter(|_| wanted == NicRequest::None && !self.omitted.ip)
-            .map(|ip| NicRequest::Address(ip.to_canonical()))
+    /// Returns the exported address, unless the user left it out.
+    fn address(&self, nic: &ExportedNic) -> Option<IpAddr> {
+        nic.ip.filter(|_| !self.omitted.ip).map(|ip| ip.to_canonical())
     }
 
-    /// Adds the locks on the export, the network and the addresses. `network` and `wanted` are the user's overrides.
-    pub(crate) fn lock(&self, locks: Locks, network: Option<&NetworkName>, wanted: NicRequest) -> Locks {
-        let mut locks = allocation::lock(locks, network, wanted).shared(LockName::Node(&self.node));
+    /// Returns the exported tags, unless the user left them out or asked for others.
+    pub(super) fn tags<'a>(&self, requested: &'a Tags, export: &'a Export) -> &'a Tags {
+        if self.omitted.tags || *requested != Tags::default() { requested } else { &export.tags }
+    }
+
+    /// Adds the locks on the export, and on the networks and addresses that are exported or `requested`.
+    pub(super) fn lock(&self, locks: Locks, requested: &[NicSettings]) -> Locks {
+        let networks: Vec<&NetworkName> =
+            self.expected_nics.iter().filter_map(|nic| self.network(nic)).collect();
+        let mut locks = nics::lock(locks, requested, &networks).shared(LockName::Node(&self.node));
         for nic in &self.expected_nics {
-            let wanted = self.address(nic, wanted).unwrap_or(wanted);
-            locks = allocation::lock(locks, network.or(self.network(nic)), wanted)
-                .exclusive(LockName::Mac(&nic.mac));
+            // An override may take the address out of its network.
+            locks = allocation::lock(locks, None, self.address(nic).map(IpChange::Set));
+            locks = allocation::lock(locks, self.network(nic), None).exclusive(LockName::Mac(nic.mac));
         }
         if Uuid::try_parse(&self.export).is_ok() {
             // An export that is named by its UUID could be replaced under any instance's name.
@@ -110,53 +115,111 @@ impl ImportSource {
     }
 }
 
-/// Restores the export's NIC and tags, except for what the user overrides and for addresses that are in use.
-pub(crate) fn restore(
+/// Adds the exported disks, with the settings that the user overrides.
+pub(super) fn restore_disks(
     op: &InstanceAdd,
-    given: CheckInput<'_>,
-    source: &ImportSource,
+    draft: &mut Draft<'_>,
     export: &Export,
-) -> Result<Restored, Refusal> {
-    let (cluster, name) = (given.cluster, &export.instance);
-    let is_overridden = source.omitted.tags || op.tags != Tags::default();
-    let tags = if is_overridden { &op.tags } else { &export.tags }.clone();
-    let Some(saved) = export.nic.as_ref().map(|nic| current(cluster, nic)) else {
-        let nic = check_nic(op, given, op.network.as_ref(), &given.context.mac)?;
-        let warning =
-            format!("the export of {name} is from an earlier release, which saved no NIC and no tags");
-        return Ok(Restored { nic, tags, warnings: vec![warning] });
-    };
-    if !source.expected_nics.contains(&saved) {
+    state: CopyState,
+) -> Result<(), Refusal> {
+    if !op.template.has_disks() && !export.disks.is_empty() {
+        let (template, name) = (op.template.as_str(), &export.instance);
         return Err(Refusal(format!(
-            "the NIC in the export of {name} changed after this job was submitted: submit the import again"
+            "the disk template {template} has no disks, but the export of {name} has: choose another template"
         )));
     }
-    let mut warnings = Vec::new();
-    let mac = match cluster.instances.with_mac(&saved.mac) {
-        None => &saved.mac,
-        Some(other) => {
-            let (mac, other) = (&saved.mac, &other.name);
-            warnings.push(format!("{} gets a new MAC address: instance {other} has {mac}", op.name));
-            &given.context.mac
+    for (index, saved) in export.disks.iter().enumerate() {
+        let requested = op.disks.get(index).cloned().unwrap_or_default();
+        let size_mib = requested.size_mib.unwrap_or(saved.size_mib);
+        if size_mib < saved.size_mib {
+            let label = saved.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string);
+            let (size, image) = (text::size(size_mib), text::size(saved.size_mib));
+            return Err(Refusal(format!(
+                "disk {label} of {size} is too small for the export's image of {image}"
+            )));
         }
+        let settings = DiskSettings {
+            size_mib: Some(size_mib),
+            name: requested.name.or_else(|| saved.name.clone().map(Change::Set)),
+            params: saved.params.changed(&requested.params)?.into(),
+        };
+        draft.add_disk(None, &settings, state)?;
+        draft.instance.disks[index].slot = saved.slot;
+    }
+    Ok(())
+}
+
+/// Adds the exported NICs, with the settings that the user overrides, and without addresses that are in use.
+pub(super) fn restore_nics(
+    op: &InstanceAdd,
+    draft: &mut Draft<'_>,
+    source: &ImportSource,
+    export: &Export,
+) -> Result<(), Refusal> {
+    let name = &export.instance;
+    let requested = |index: usize| op.nics.get(index).cloned().unwrap_or_default();
+    let Some(saved) = &export.nics else {
+        let warning =
+            format!("the export of {name} is from an earlier release, which saved no NIC and no tags");
+        draft.warnings.push(warning);
+        if !op.no_nics {
+            draft.add_nic(None, &requested(0))?;
+            // Its guest had the NIC after its disks, and names the interface by that slot.
+            let disks = u8::try_from(export.disks.len()).expect("an export has at most 16 disks");
+            draft.instance.nics[0].slot = Slot::Bus(BUS_SLOT_FIRST + disks);
+        }
+        return Ok(());
     };
-    let inherited = source.network(&saved).filter(|_| op.network.is_none());
-    let mut nic = check_nic(op, given, op.network.as_ref().or(inherited), mac).map_err(|why| match inherited {
-        Some(network) => Refusal(format!(
-            "{name} was exported in network {network} (--network NAME or --network none overrides it): {why}"
-        )),
-        None => why,
-    })?;
-    if *mac == saved.mac && op.network.is_none() {
-        // The network's prefix may have changed since; it only applies to NICs that are new in it.
-        nic.mac.clone_from(mac);
+    let saved: Vec<ExportedNic> =
+        saved.iter().filter(|_| !op.no_nics).map(|nic| current(draft.cluster, nic)).collect();
+    if saved.iter().any(|nic| !source.expected_nics.contains(nic)) {
+        return Err(Refusal(format!(
+            "a NIC in the export of {name} changed after this job was submitted: submit the import again"
+        )));
     }
-    if let Some(wanted) = source.address(&saved, op.wanted()) {
-        let network = nic.network.and_then(|uuid| cluster.networks.get(&uuid));
-        match allocation::address(given, network, wanted, &op.name) {
-            Ok(ip) => nic.ip = ip,
-            Err(why) => warnings.push(format!("{} gets no IP address: {why}", op.name)),
+    let inherited =
+        |(index, nic): (usize, &ExportedNic)| source.address(nic).filter(|_| requested(index).ip.is_none());
+    let addresses: Vec<Option<IpAddr>> = saved.iter().enumerate().map(inherited).collect();
+    draft.reserved.extend(addresses.iter().flatten());
+    for (index, (nic, ip)) in saved.iter().zip(addresses).enumerate() {
+        let requested = requested(index);
+        let network = source.network(nic).filter(|_| requested.network.is_none());
+        restore_nic(draft, nic, requested, network).map_err(|why| match network {
+            Some(network) => Refusal(format!(
+                "{name} was exported in network {network} (--network NAME or --network none overrides it): {why}"
+            )),
+            None => why,
+        })?;
+        let Some(ip) = ip else { continue };
+        let network = draft.cluster.network_of(&draft.instance.nics[index]);
+        match allocation::check_address(draft.cluster, network, ip, &op.name) {
+            Ok(()) => draft.instance.nics[index].ip = Some(ip),
+            Err(why) => draft.warnings.push(format!("{} gets no IP address: {why}", op.name)),
         }
     }
-    Ok(Restored { nic, tags, warnings })
+    Ok(())
+}
+
+/// Appends an exported NIC without its IP address. `inherited` is its exported network, if it stays in it.
+fn restore_nic(
+    draft: &mut Draft<'_>,
+    saved: &ExportedNic,
+    mut settings: NicSettings,
+    inherited: Option<&NetworkName>,
+) -> Result<(), Refusal> {
+    let index = draft.insert_nic(None)?;
+    let nic = &mut draft.instance.nics[index];
+    (nic.name, nic.slot, nic.params) = (saved.name.clone(), saved.slot, saved.params.clone());
+    match (settings.mac, draft.cluster.instances.with_mac(saved.mac)) {
+        (Some(_), _) => {}
+        (None, Some(other)) => {
+            let (name, other, mac) = (&draft.instance.name, &other.name, saved.mac);
+            draft.warnings.push(format!("{name} gets a new MAC address: instance {other} has {mac}"));
+        }
+        // The network's prefix may have changed since; it only applies to NICs that are new in it.
+        (None, None) if inherited.is_some() => settings.mac = Some(MacRequest::Address(saved.mac)),
+        (None, None) => nic.mac = saved.mac,
+    }
+    settings.network = settings.network.or_else(|| inherited.cloned().map(Change::Set));
+    draft.set_nic(index, &settings)
 }

@@ -3,18 +3,21 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::failover::{self, InstanceFailover};
 use crate::{
-    calls::{Call, MigrationCall, MirrorCall, NodeCall, Sync},
+    calls::{Call, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Sync},
+    devices::Device,
     disk_template::Reach,
     edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Instance, Mirror},
+    model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, mirror::mirroring, plan_parts,
+        examples, hooks, mirror::mirroring, plan_parts,
     },
+    spec::GuestSpec,
 };
 
 /// What can be done where the copies miss writes.
@@ -37,31 +40,62 @@ pub struct InstanceMigrate {
 pub struct Checked {
     before: Instance,
     after: Instance,
+    /// The failover that takes the place of the migration, and the reason.
+    failover: Option<(failover::Checked, String)>,
+}
+
+impl InstanceMigrate {
+    fn as_failover(&self) -> InstanceFailover {
+        InstanceFailover {
+            instance: self.instance.clone(),
+            node: self.node.clone(),
+            ignore_consistency: false,
+            fenced: false,
+            shutdown_timeout_s: None,
+        }
+    }
+
+    /// Returns the reason to fail over instead, or refuses an instance that can do neither.
+    fn failover_reason(&self, cluster: &Cluster, instance: &Instance) -> Result<Option<String>, Refusal> {
+        let obstacle = if cluster.be_of(instance).always_failover {
+            return Ok(Some("its backend parameter always_failover is set".to_owned()));
+        } else if !cluster.hypervisor.migrates_live() {
+            format!("guests of the {} hypervisor cannot be migrated", cluster.hypervisor.as_str())
+        } else if !instance.up {
+            format!("instance {} is down", self.instance)
+        } else {
+            return Ok(None);
+        };
+        if self.allow_failover {
+            Ok(Some(obstacle))
+        } else {
+            Err(Refusal(format!("{obstacle}: use failover instead")))
+        }
+    }
 }
 
 /// The instance on its new primary. Where the other node has copies, the nodes change places; each disk has one copy then,
 /// which holds everything.
 fn turned(before: &Instance, target: &NodeName) -> Result<Instance, Refusal> {
     let mut after = Instance { primary: target.clone(), generation: before.generation + 1, ..before.clone() };
-    for disk in after.disks.iter_mut().filter(|_| before.template.has_copies()) {
+    for (index, disk) in after.disks.iter_mut().enumerate().filter(|_| before.template.has_copies()) {
+        let label = disk.label(index);
         let [copy] = &mut disk.mirrors[..] else {
             return Err(Refusal(format!(
-                "disk {} of {} has {} replicas, but migration needs exactly one",
-                disk.name.as_str(),
+                "disk {label} of {} has {} replicas, but migration needs exactly one",
                 before.name,
                 disk.mirrors.len()
             )));
         };
         if copy.state != CopyState::Consistent {
             return Err(Refusal(format!(
-                "the replica of {} on {} is {}: it must be in sync",
-                disk.name.as_str(),
+                "the replica of {label} on {} is {}: it must be in sync",
                 copy.node,
                 copy.state.as_str()
             )));
         }
-        let old = std::mem::replace(&mut disk.uuid, copy.uuid);
-        *copy = Mirror { node: before.primary.clone(), uuid: old, ..copy.clone() };
+        std::mem::swap(&mut disk.volume, &mut copy.volume);
+        copy.node = before.primary.clone();
     }
     Ok(after)
 }
@@ -97,37 +131,39 @@ impl Operation for InstanceMigrate {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
         let before = plan_parts::instance_reachable(cluster, &self.instance)?.clone();
-        if !cluster.hypervisor.kind.migrates_live() {
-            let kind = cluster.hypervisor.kind.as_str();
-            return Err(Refusal(format!(
-                "guests of the {kind} hypervisor cannot be migrated: use failover instead"
-            )));
-        }
-        if !before.up {
-            return Err(Refusal(format!("instance {} is down: use failover instead", self.instance)));
+        if let Some(reason) = self.failover_reason(cluster, &before)? {
+            let failover = self.as_failover().check(given)?;
+            return Ok(Checked { before, after: failover.after.clone(), failover: Some((failover, reason)) });
         }
         let target = plan_parts::next_primary(cluster, &before, self.node.as_ref())?;
         // The primary is online, so there is no warning.
         plan_parts::may_take_over(cluster, &before, &target)?;
         let after = turned(&before, &target)?;
-        Ok(Checked { before, after })
+        Ok(Checked { before, after, failover: None })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let own = Env::new()
-            .boolean("MIGRATE_LIVE", true)
+            .boolean("MIGRATE_LIVE", checked.failover.is_none())
             .boolean("MIGRATE_CLEANUP", false)
             .boolean("ALLOW_RUNTIME_CHANGES", false);
         hooks::turned(given, &checked.before, &checked.after.primary).with(own)
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after } = checked;
+        let Checked { before, after, failover } = checked;
+        if let Some((failover, reason)) = failover {
+            let mut plan = self.as_failover().plan(given, failover);
+            plan.warnings.push(format!("{} fails over instead of migrating: {reason}", self.instance));
+            return plan;
+        }
+        let hv = given.cluster.hv_of(before);
         let (source, target) = (&before.primary, &after.primary);
         let (instance, name) = (before.uuid, before.name.clone());
         let on = |node: &NodeName, call: MigrationCall| Call::Node(node.clone(), NodeCall::Migration(call));
         let receive = MigrationCall::Receive {
-            guest: guest::spec(given.cluster, after),
+            guest: Box::new(GuestSpec::of(given.cluster, after)),
+            ignore_cpu_mismatch: self.ignore_cpu_mismatch,
             peer: source.clone(),
             listen: mirroring::data_address(given.cluster, target),
         };
@@ -138,6 +174,10 @@ impl Operation for InstanceMigrate {
             address: mirroring::data_address(given.cluster, target),
             port: None,
             sees_disks: before.template.reach() == Reach::AnyNode,
+            limits: MigrationLimits {
+                bandwidth_mib_s: hv.migration_bandwidth.0,
+                downtime_ms: hv.migration_downtime.0,
+            },
         };
         let old = mirroring::copies(before, |_| true);
         // The guest takes its machine along: what it is to have from its next start on would not take its state.
@@ -148,7 +188,7 @@ impl Operation for InstanceMigrate {
             .step(on(source, send), on(source, MigrationCall::Cancel { instance, name: name.clone() }));
         if !old.is_empty() {
             // The mirrors have ended; the files are the new guest's now.
-            let copies = old.iter().map(|copy| copy.mirror.uuid).collect();
+            let copies = old.iter().map(|copy| copy.mirror.volume.name).collect();
             let release = NodeCall::Mirror(MirrorCall::Release { copies });
             plan = plan.harmless(Call::Node(target.clone(), release));
         }
@@ -172,13 +212,25 @@ impl Operation for InstanceMigrate {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let migrate = |name: &str, node: Option<&str>| {
             let (instance, node) = (examples::instance_name(name), node.map(examples::node_name));
-            (examples::in_sync("mail1"), examples::context(), InstanceMigrate { instance, node })
+            let op = InstanceMigrate { instance, node, ignore_cpu_mismatch: false, allow_failover: false };
+            (examples::in_sync("mail1"), examples::context(), op)
         };
         let (_, context, shared) = migrate("web1", Some("node2"));
+        let (cluster, _, mail) = migrate("mail1", None);
+        let down = InstanceMigrate {
+            instance: examples::instance_name("db1"),
+            allow_failover: true,
+            ..mail.clone()
+        };
+        let always = examples::with_instance(cluster.clone(), "mail1", |mail| {
+            mail.params.be = examples::overrides("always_failover");
+        });
         vec![
             migrate("mail1", None),
             migrate("null1", Some("node2")),
-            (examples::shared(true), context, shared),
+            (examples::shared(true), context.clone(), shared),
+            (cluster, context.clone(), down),
+            (always, context, mail),
         ]
     }
 }
@@ -190,7 +242,10 @@ mod tests {
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, text: &str| {
-            let op = InstanceMigrate { instance: examples::instance_name(name), node: None };
+            let op = InstanceMigrate {
+                instance: examples::instance_name(name),
+                ..InstanceMigrate::examples().remove(0).2
+            };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         let cluster = examples::in_sync("mail1");
@@ -234,7 +289,7 @@ mod tests {
             (&before.secondaries()[0], vec![before.primary.clone()])
         );
         for (new, old) in after.disks.iter().zip(&before.disks) {
-            assert_eq!((new.uuid, new.mirrors[0].uuid), (old.mirrors[0].uuid, old.uuid));
+            assert_eq!((&new.volume, &new.mirrors[0].volume), (&old.mirrors[0].volume, &old.volume));
         }
     }
 }

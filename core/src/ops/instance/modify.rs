@@ -1,44 +1,24 @@
-//! OP_INSTANCE_MODIFY: changes an instance's memory, vCPUs, address or network, effective from the guest's next start.
-
-use std::net::IpAddr;
+//! OP_INSTANCE_MODIFY: changes an instance's parameters, disks, NICs, OS, disk template or offline state. A running guest
+//! sees most changes from its next start.
 
 use serde::{Deserialize, Serialize};
 
-use super::bounds;
+use super::{conversion, disks, draft::Draft, nics};
 use crate::{
+    devices::{DeviceChange, DiskSettings, NicSettings},
+    disk_template::DiskTemplate,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
-    model::{Cluster, Instance},
-    names::{InstanceName, NetworkName},
+    model::{Cluster, CopyState, Instance},
+    names::{InstanceName, NetworkName, NodeName, OsName},
     ops::{
-        Change, CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup,
-        network::allocation::{self, NicAssignment, NicRequest},
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
     },
+    params::{BeParams, HvParams, OsParams, ParamChange},
+    spec::GuestSpec,
 };
-
-impl InstanceModify {
-    /// Returns a modification that changes nothing yet.
-    pub fn new(instance: InstanceName) -> Self {
-        InstanceModify {
-            instance,
-            disks: Vec::new(),
-            nics: Vec::new(),
-            os: None,
-            hv: ParamChange::default(),
-            be: ParamChange::default(),
-            os_params: ParamChange::default(),
-            force_variant: false,
-            ignore_ipolicy: false,
-            template: None,
-            secondary: None,
-            no_wait_for_sync: false,
-            offline: None,
-            expected_networks: Vec::new(),
-        }
-    }
-}
 
 /// The operation that modifies an instance. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,68 +63,77 @@ pub struct InstanceModify {
 }
 
 impl InstanceModify {
-    fn wanted(&self) -> NicRequest {
-        match self.ip {
-            Some(IpChange::Set(ip)) => NicRequest::Address(ip),
-            Some(IpChange::Pool) => NicRequest::Pool,
-            Some(IpChange::Clear) | None => NicRequest::None,
+    /// Returns a modification that changes nothing yet.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceModify {
+            instance,
+            disks: Vec::new(),
+            nics: Vec::new(),
+            os: None,
+            hv: ParamChange::default(),
+            be: ParamChange::default(),
+            os_params: ParamChange::default(),
+            force_variant: false,
+            ignore_ipolicy: false,
+            template: None,
+            secondary: None,
+            no_wait_for_sync: false,
+            offline: None,
+            expected_networks: Vec::new(),
         }
     }
 
-    /// The network that is named.
-    fn network(&self) -> Option<&NetworkName> {
-        match &self.network {
-            Some(Change::Set(name)) => Some(name),
-            Some(Change::Clear) | None => None,
-        }
+    /// Records at submission the networks that the job must lock without naming them.
+    pub fn expect_networks(&mut self, cluster: &Cluster) {
+        let instance = cluster.instances.get(&self.instance);
+        let nics = instance.filter(|_| self.nic_settings().any(nics::inherits_network)).map(|it| &it.nics);
+        let networks = nics.into_iter().flatten().filter_map(|nic| cluster.network_of(nic));
+        self.expected_networks = networks.map(|network| network.name.clone()).collect();
+        self.expected_networks.sort();
+        self.expected_networks.dedup();
     }
 
-    fn check_card(&self, given: CheckInput<'_>, before: &Instance) -> Result<NicAssignment, Refusal> {
-        let mac = before.mac.clone();
-        match (&self.network, self.wanted(), given.cluster.network_of(before)) {
-            (None, NicRequest::None, _) | (Some(Change::Clear), NicRequest::None, None) => {
-                let ip = before.ip.filter(|_| self.ip.is_none());
-                Ok(NicAssignment { network: before.network, ip, mac })
-            }
-            (None, NicRequest::Address(_) | NicRequest::Pool, Some(network)) => Err(Refusal(format!(
-                "instance {} is in network {}: specify the network with the address (--network {})",
-                self.instance, network.name, network.name
-            ))),
-            (None | Some(Change::Clear), wanted, _) => {
-                let ip = allocation::address(given, None, wanted, &self.instance)?;
-                Ok(NicAssignment { network: None, ip, mac })
-            }
-            (Some(Change::Set(name)), wanted, _) => self.check_network(given, before, name, wanted),
-        }
+    fn nic_settings(&self) -> impl Iterator<Item = &NicSettings> {
+        self.nics.iter().filter_map(|change| change.parts().2)
     }
 
-    /// The network can be had on all nodes of the instance, and has the address: a new one, or the one it has.
-    fn check_network(
+    /// Returns the networks that a NIC can be in when one of the changes applies to it.
+    fn possible_networks(&self) -> Vec<&NetworkName> {
+        self.expected_networks.iter().chain(self.nic_settings().filter_map(nics::named_network)).collect()
+    }
+
+    fn is_empty(&self) -> bool {
+        let no_devices = self.disks.is_empty() && self.nics.is_empty() && self.template.is_none();
+        let no_params = self.hv.is_empty() && self.be.is_empty() && self.os_params.is_empty();
+        no_devices && no_params && self.os.is_none() && self.offline.is_none()
+    }
+
+    /// Applies the conversion, and the changes of disks and NICs.
+    fn change_devices(
         &self,
         given: CheckInput<'_>,
         before: &Instance,
-        name: &NetworkName,
-        wanted: NicRequest,
-    ) -> Result<NicAssignment, Refusal> {
-        let network = allocation::network(given.cluster, name)?;
-        for node in before.secondaries().iter().chain([&before.primary]) {
-            allocation::reaches(given.cluster, network, node)?;
+    ) -> Result<(Instance, Vec<String>), Refusal> {
+        let converts = conversion::check(self, given.cluster, before)?;
+        let secondary = if converts { self.secondary.clone() } else { plan_parts::secondary(before) };
+        let mut draft = Draft::new(given, before.clone(), secondary);
+        draft.reserve_addresses(self.nic_settings());
+        let locked = self.possible_networks();
+        for change in &self.nics {
+            draft.change_nic(change, &locked)?;
         }
-        let ip = match (self.ip, before.ip) {
-            (None, Some(ip)) => {
-                let advice = "also specify --ip ADDRESS, --ip pool or --ip none";
-                allocation::fits(network, ip).map_err(|why| Refusal(format!("{why}; {advice}")))?;
-                Some(ip)
-            }
-            (Some(_), _) | (None, None) => allocation::address(given, Some(network), wanted, &self.instance)?,
+        let state = |is_copied: bool| match self.no_wait_for_sync && is_copied {
+            true => CopyState::Inconsistent,
+            false => CopyState::Consistent,
         };
-        let is_new = before.network != Some(network.uuid);
-        let mac = if is_new {
-            allocation::mac(given.cluster, Some(network), &before.mac, &self.instance)?
-        } else {
-            before.mac.clone()
-        };
-        Ok(NicAssignment { network: Some(network.uuid), ip, mac })
+        if converts {
+            draft.convert(state(true))?;
+        }
+        for change in &self.disks {
+            draft.change_disk(change, state(mirroring::follows_now(given.cluster, before)))?;
+        }
+        disks::check_changes(given.cluster, before, &draft.instance)?;
+        draft.finish()
     }
 }
 
@@ -152,6 +141,44 @@ impl InstanceModify {
 pub struct Checked {
     before: Instance,
     after: Instance,
+    warnings: Vec<String>,
+}
+
+/// Returns the warning that names the changes which a running guest does not see yet.
+fn pending_warning(cluster: &Cluster, before: &Instance, after: &Instance) -> Option<String> {
+    if !before.up {
+        return None;
+    }
+    let pending = GuestSpec::of(cluster, before).pending(&GuestSpec::of(cluster, after));
+    let fields: Vec<String> = pending.into_iter().map(|change| change.field).collect();
+    (!fields.is_empty()).then(|| {
+        let (name, fields) = (&after.name, fields.join(", "));
+        format!("these changes take effect at the next start (gnt-instance reboot -t full {name}): {fields}")
+    })
+}
+
+/// Returns examples that add and remove disks, and that convert the disk template.
+fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
+    let new = |name: &str| InstanceModify::new(examples::instance_name(name));
+    let disks =
+        |name, changes: &[&str]| InstanceModify { disks: examples::device_changes(changes), ..new(name) };
+    let secondary = Some(examples::node_name("node2"));
+    let to_mirror = InstanceModify { template: Some(DiskTemplate::Mirror), secondary, ..new("web1") };
+    let to_file = |name| InstanceModify { template: Some(DiskTemplate::File), ..new(name) };
+    let qemu = || examples::in_sync("mail1");
+    let stopped = |name| examples::with_instance(qemu(), name, |instance| instance.up = false);
+    vec![
+        (qemu(), disks("mail1", &["add:size=16,name=data", "0:add,size=8"])),
+        (qemu(), disks("mail1", &["sdb:remove", "add:size=16"])),
+        (stopped("mail1"), disks("mail1", &["add:size=16", "sdb:remove"])),
+        (examples::cluster(), disks("web1", &["add:size=16", "remove"])),
+        (examples::shared(true), disks("web1", &["add:size=16"])),
+        (qemu(), to_mirror.clone()),
+        (stopped("web1"), to_mirror.clone()),
+        (qemu(), InstanceModify { no_wait_for_sync: true, ..to_mirror }),
+        (qemu(), to_file("mail1")),
+        (examples::offline("node3"), to_file("db1")),
+    ]
 }
 
 impl Operation for InstanceModify {
@@ -172,184 +199,93 @@ impl Operation for InstanceModify {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        vec![KnownName::Instance(&mut self.instance)]
+        vec![KnownName::Modified(self)]
     }
 
     fn locks(&self) -> Locks {
-        let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
-        allocation::lock(locks, self.network(), self.wanted())
+        let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
+        if let Some(node) = &self.secondary {
+            locks = locks.shared(LockName::Node(node)).shared(LockName::InstanceNetworks);
+        }
+        nics::lock(locks, self.nic_settings(), &self.possible_networks())
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
-        let before = lookup::instance(given.cluster, &self.instance)?.clone();
-        let hardware = self.memory_mib.is_some() || self.vcpus.is_some();
-        if !hardware && self.ip.is_none() && self.network.is_none() {
-            let words = "specify memory, vCPUs, an address or a network";
+        let cluster = given.cluster;
+        let before = lookup::instance(cluster, &self.instance)?;
+        if self.is_empty() && self.secondary.is_none() {
+            let words = "specify parameters, disks, NICs, an OS, a disk template, --offline or --online";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
-        let NicAssignment { network, ip, mac } = self.check_card(given, &before)?;
-        let memory_mib = self.memory_mib.unwrap_or(before.memory_mib);
-        let vcpus = self.vcpus.unwrap_or(before.vcpus);
-        bounds::memory(memory_mib)?;
-        bounds::vcpus(vcpus)?;
-        let after = Instance { memory_mib, vcpus, ip, network, mac, ..before.clone() };
-        Ok(Checked { before, after })
+        if self.offline.is_some() {
+            plan_parts::refuse_up(before)?;
+        }
+        let (mut after, mut warnings) = self.change_devices(given, before)?;
+        after.offline = self.offline.unwrap_or(before.offline);
+        after.os = self.os.clone().unwrap_or(after.os);
+        after.params.os = after.params.os.changed(&self.os_params)?;
+        warnings.extend(guest::change_params(cluster, &mut after, &self.hv, &self.be)?);
+        guest::check(cluster, &after)?;
+        warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
+        warnings.extend(pending_warning(cluster, before, &after));
+        Ok(Checked { before: before.clone(), after, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        match given.cluster.hooks.version {
-            HooksVersion::V1 => Hooks::instance(given, &checked.before).with(
-                Env::new()
-                    .set("MEM_SIZE", checked.after.memory_mib.to_string())
-                    .set("VCPUS", checked.after.vcpus.to_string())
-                    .optional("INSTANCE_IP", checked.after.ip.map(|ip| ip.to_string())),
-            ),
-            HooksVersion::V2 => {
-                // What is asked for stands in both phases: a script that limits memory could not see it before otherwise.
-                let own = Env::new().set("NEW_DISK_TEMPLATE", "").set("RUNTIME_MEMORY", "");
-                Hooks::instance(given, &checked.after).with(own)
+        let Checked { before, after, .. } = checked;
+        let mut nodes = hooks::master_primary_secondaries(given.cluster, before);
+        nodes.extend(after.secondaries());
+        let hooks = match given.cluster.hooks.version {
+            HooksVersion::V1 => {
+                let be = given.cluster.be_of(after);
+                let own = Env::new()
+                    .set("MEM_SIZE", be.memory_mib().to_string())
+                    .set("VCPUS", be.vcpus.0.to_string())
+                    .optional("INSTANCE_IP", after.ip().map(|ip| ip.to_string()));
+                Hooks::instance(given, before).with(own)
             }
-        }
+            HooksVersion::V2 => {
+                let template = self.template.map_or("", DiskTemplate::ganeti_name);
+                // What is asked for stands in both phases: a script that limits memory could not see it before otherwise.
+                let own = Env::new().set("NEW_DISK_TEMPLATE", template).set("RUNTIME_MEMORY", "");
+                Hooks::instance(given, after).with(own)
+            }
+        };
+        hooks.at(HookNodes::both(nodes))
     }
 
-    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
-        Plan::new().edit(Edit::InstancePut { instance: Box::new(checked.after.clone()) })
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let Checked { before, after, warnings } = checked;
+        let plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        let plan = match self.template {
+            Some(_) => conversion::plan(plan, given.cluster, before, after),
+            None => disks::plan_changes(plan, given.cluster, before, after),
+        };
+        plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let instance = examples::instance_name("web1");
-        let memory =
-            InstanceModify { instance, memory_mib: Some(1024), vcpus: None, ip: None, network: None };
-        let address = InstanceModify {
-            instance: examples::instance_name("mail1"),
-            memory_mib: None,
-            vcpus: Some(4),
-            ip: Some(IpChange::Set(IpAddr::from([198, 51, 100, 77]))),
-            network: None,
+        let new = |name: &str| InstanceModify::new(examples::instance_name(name));
+        let nics =
+            |name, changes: &[&str]| InstanceModify { nics: examples::device_changes(changes), ..new(name) };
+        let several = InstanceModify {
+            expected_networks: vec![examples::network_name("lan")],
+            ..nics("web1", &["0:ip=pool", "add:network=lan,ip=pool", "0:add,mac=02:00:00:00:00:01"])
         };
-        let cleared = InstanceModify { memory_mib: None, ip: Some(IpChange::Clear), ..memory.clone() };
-        let into = InstanceModify {
-            instance: examples::instance_name("db1"),
-            memory_mib: None,
-            ip: Some(IpChange::Pool),
-            network: Some(Change::Set(examples::network_name("lan"))),
-            ..memory.clone()
-        };
-        let out = InstanceModify { memory_mib: None, network: Some(Change::Clear), ..memory.clone() };
-        let mut all: Vec<_> =
-            [memory, address, cleared].map(|op| (examples::cluster(), examples::context(), op)).into();
-        all.extend([into, out].map(|op| (examples::networked(), examples::context(), op)));
-        all
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(change: impl FnOnce(&mut InstanceModify), text: &str) {
-        let cluster = examples::cluster();
-        let instance = examples::instance_name("mail1");
-        let mut op = InstanceModify { instance, memory_mib: None, vcpus: None, ip: None, network: None };
-        change(&mut op);
-        examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
-    }
-
-    #[test]
-    fn refusals() {
-        check(|_| (), "nothing to change");
-        check(|op| op.instance = examples::instance_name("mail11"), "there is no instance mail11");
-        check(|op| op.memory_mib = Some(0), "memory must be from 1M to 16T, not 0");
-        check(|op| op.vcpus = Some(0), "vCPUs, not 0");
-        check(
-            |op| op.ip = Some(IpChange::Set(IpAddr::from([198, 51, 100, 1]))),
-            "instance web1 already has the address",
-        );
-    }
-
-    fn networked(name: &str, network: &str, ip: Option<IpChange>) -> InstanceModify {
-        let network = Some(Change::Set(examples::network_name(network)));
-        InstanceModify { instance: examples::instance_name(name), memory_mib: None, vcpus: None, ip, network }
-    }
-
-    #[test]
-    fn refusals_of_networks() {
-        let check = |op: InstanceModify, text: &str| {
-            let cluster = examples::networked();
-            examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
-        };
-        let ip = |last: u8| Some(IpChange::Set(IpAddr::from([198, 51, 100, last])));
-        let outside = Some(IpChange::Set(IpAddr::from([203, 0, 113, 5])));
-        let unnamed = |name: &str, ip| InstanceModify { network: None, ..networked(name, "lan", ip) };
-        check(networked("null1", "lam", None), "there is no network lam; did you mean la");
-        check(
-            networked("null1", "lab", None),
-            "network lab is not connected to group default, which contains node node1",
-        );
-        check(
-            networked("null1", "lan", outside),
-            "the address 203.0.113.5 is not in network lan (198.51.100.0/24)",
-        );
-        check(
-            networked("null1", "lan", ip(254)),
-            "an instance cannot use the address 198.51.100.254 of network lan: it is the gateway",
-        );
-        check(
-            networked("null1", "lan", ip(255)),
-            "address 198.51.100.255 of network lan: it is the broadcast address",
-        );
-        check(networked("null1", "lan", ip(2)), "address 198.51.100.2 of network lan: it is reserved");
-        check(networked("null1", "lan", ip(1)), "instance web1 already has the address 198.51.100.1");
-        check(
-            unnamed("web1", ip(9)),
-            "instance web1 is in network lan: specify the network with the address (--network lan)",
-        );
-        check(unnamed("web1", Some(IpChange::Pool)), "instance web1 is in network lan");
-        check(unnamed("null1", ip(9)), "the address 198.51.100.9 belongs to network lan: specify");
-        check(
-            unnamed("null1", Some(IpChange::Pool)),
-            "an address from the pool requires a network: specify one",
-        );
-    }
-
-    #[test]
-    fn a_network_gives_address_and_mac_and_takes_its_address_back() {
-        let after = |index: usize| {
-            let (cluster, context, op) = InstanceModify::examples().remove(index);
-            let local = &cluster.master;
-            let given = CheckInput { cluster: &cluster, context: &context, local, undone: &[] };
-            op.check(given).unwrap().after
-        };
-        let into = after(3);
-        // .1 and .7 are other instances', .2 is reserved.
-        assert_eq!(into.ip, Some(IpAddr::from([198, 51, 100, 3])));
-        assert_eq!(into.mac, "aa:00:55:00:00:03");
-        let out = after(4);
-        assert_eq!((out.network, out.ip, out.mac.as_str()), (None, None, "aa:00:00:00:00:01"));
-    }
-
-    #[test]
-    fn an_instance_in_no_network_keeps_its_address_when_it_is_taken_out_of_none() {
-        let cluster = examples::cluster();
-        let instance = examples::instance_name("web1");
-        let network = Some(Change::Clear);
-        let op = InstanceModify { instance, memory_mib: None, vcpus: None, ip: None, network };
-        let (context, local) = (examples::context(), &cluster.master);
-        let checked =
-            op.check(CheckInput { cluster: &cluster, context: &context, local, undone: &[] }).unwrap();
-        assert_eq!((checked.after.ip, checked.before.ip.is_some()), (checked.before.ip, true));
-    }
-
-    #[test]
-    fn variables_are_those_after_the_change() {
-        let expected =
-            [("1024", "2", Some("198.51.100.1")), ("256", "4", Some("198.51.100.77")), ("512", "2", None)];
-        for ((cluster, context, op), (memory, vcpus, ip)) in
-            InstanceModify::examples().into_iter().zip(expected)
-        {
-            let env = examples::prepared(&op, &cluster, &context, &cluster.master).env;
-            let found = (env.get("MEM_SIZE"), env.get("VCPUS"), env.get("INSTANCE_IP"));
-            assert_eq!(found, (Some(memory), Some(vcpus), ip));
-        }
+        let address =
+            InstanceModify { be: examples::params("vcpus=4"), ..nics("mail1", &["0:ip=198.51.100.77"]) };
+        let all = [
+            (examples::cluster(), InstanceModify { be: examples::params("maxmem=1024"), ..new("web1") }),
+            (examples::cluster(), address),
+            (examples::cluster(), nics("web1", &["0:ip=none"])),
+            (examples::networked(), nics("db1", &["0:network=lan,ip=pool"])),
+            (examples::networked(), nics("web1", &["0:network=none"])),
+            (examples::networked(), several),
+            (examples::cluster(), InstanceModify { offline: Some(true), ..new("db1") }),
+        ];
+        all.into_iter()
+            .chain(disk_examples())
+            .map(|(cluster, op)| (cluster, examples::context(), op))
+            .collect()
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup, network::allocation, plan_parts,
+        Submitter, examples, guest, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
@@ -84,6 +84,7 @@ impl Operation for InstanceMove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         if before.template.has_copies() {
             return Err(Refusal(format!(
@@ -108,8 +109,11 @@ impl Operation for InstanceMove {
         let mut after = Instance { primary: self.node.clone(), generation, ..before.clone() };
         if before.template.reach() == Reach::Primary {
             for (index, disk) in after.disks.iter_mut().enumerate() {
-                disk.uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + index);
+                disk.volume.name = plan_parts::fresh_uuid(given, plan_parts::FILES + index);
             }
+        }
+        if after.up {
+            guest::check(given.cluster, &after)?;
         }
         Ok(Checked { before, after })
     }
@@ -117,26 +121,31 @@ impl Operation for InstanceMove {
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let before = &checked.before;
         let nodes = vec![given.cluster.master.clone(), before.primary.clone(), self.node.clone()];
-        let own = Env::new()
-            .set("TARGET_NODE", self.node.as_str())
-            .set("SHUTDOWN_TIMEOUT", hooks::seconds(plan_parts::SHUTDOWN_TIMEOUT_MS));
+        let own = Env::new().set("TARGET_NODE", self.node.as_str()).set(
+            "SHUTDOWN_TIMEOUT",
+            hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
+        );
         Hooks::instance(given, before).at(HookNodes::both(nodes)).with(own)
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after } = checked;
         let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
-        let copied = || before.disks.iter().zip(&after.disks).filter(|(old, new)| old.uuid != new.uuid);
+        let copied =
+            || before.disks.iter().zip(&after.disks).filter(|(old, new)| old.volume.name != new.volume.name);
         for (_, disk) in copied() {
-            plan = plan_parts::plan_disk(plan, after.template, &after.primary, disk.uuid, disk.size_mib);
+            plan =
+                plan_parts::plan_disk(plan, after.template, &after.primary, disk.volume.name, disk.size_mib);
         }
         if lookup::node_online(given.cluster, &before.primary).is_ok() {
             // Also where nobody wants it up: a guest that runs all the same would write to what is copied.
-            plan = plan_parts::plan_stop(plan, given.cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
+            let timeout_ms = plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s);
+            plan = plan_parts::plan_stop(plan, given.cluster, before, timeout_ms);
         }
         let image = |uuid: Uuid| Image::Disk { disk: uuid };
         for (old, new) in copied() {
-            let (from, to) = ((&before.primary, image(old.uuid)), (&after.primary, image(new.uuid)));
+            let (from, to) =
+                ((&before.primary, image(old.volume.name)), (&after.primary, image(new.volume.name)));
             plan = plan.harmless(plan_parts::copy(from, to));
         }
         if after.up {
@@ -146,7 +155,7 @@ impl Operation for InstanceMove {
         }
         plan = plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) });
         for (old, _) in copied() {
-            plan = plan.cleanup(plan_parts::disk_remove(&before.primary, old.uuid));
+            plan = plan.cleanup(plan_parts::disk_remove(&before.primary, old.volume.name));
         }
         plan
     }
@@ -154,7 +163,7 @@ impl Operation for InstanceMove {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let moved = |cluster: Cluster, name: &str, node: &str| {
             let (instance, node) = (examples::instance_name(name), examples::node_name(node));
-            (cluster, examples::context(), InstanceMove { instance, node })
+            (cluster, examples::context(), InstanceMove { instance, node, shutdown_timeout_s: None })
         };
         let mut down = examples::cluster();
         down.instances.get_mut(&examples::instance_name("web1")).expect("it is an example").up = false;
@@ -178,8 +187,11 @@ mod tests {
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, node: &str, text: &str| {
-            let op =
-                InstanceMove { instance: examples::instance_name(name), node: examples::node_name(node) };
+            let op = InstanceMove {
+                instance: examples::instance_name(name),
+                node: examples::node_name(node),
+                shutdown_timeout_s: None,
+            };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         let cluster = examples::cluster();
@@ -223,7 +235,7 @@ mod tests {
         let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
         let [Edit::InstancePut { instance: after }] = &plan.edits[..] else { panic!("one edit") };
         assert_eq!((after.primary.as_str(), after.generation), ("node3", before.generation + 1));
-        assert!(after.disks.iter().zip(&before.disks).all(|(new, old)| new.uuid != old.uuid));
+        assert!(after.disks.iter().zip(&before.disks).all(|(new, old)| new.volume.name != old.volume.name));
         // Two files made, a stop, two copies, a start.
         assert_eq!((plan.steps.len(), plan.cleanups.len()), (6, 2));
     }

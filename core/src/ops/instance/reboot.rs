@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::start;
 use crate::{
     calls::{Call, NodeCall},
     edit::Edit,
@@ -11,7 +12,7 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks,
+        examples, guest, hooks,
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
@@ -45,7 +46,7 @@ impl RebootKind {
     }
 }
 
-/// The operation that reboots a running instance.
+/// The operation that reboots a running instance. With `ganeti_compat`, it starts a stopped one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceReboot {
     pub instance: InstanceName,
@@ -83,8 +84,12 @@ impl Operation for InstanceReboot {
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
-        if !instance.up {
+        start::refuse_offline(instance)?;
+        if !instance.up && !given.cluster.ganeti_compat {
             return Err(Refusal(format!("instance {} is down: start it instead", self.instance)));
+        }
+        if !instance.up || self.kind == RebootKind::Full {
+            guest::check(given.cluster, instance)?;
         }
         Ok(instance.clone())
     }
@@ -98,6 +103,14 @@ impl Operation for InstanceReboot {
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
+        if !instance.up {
+            return start::plan(
+                Plan::new(),
+                given,
+                instance,
+                StartOptions { force: false, undone: true, once: None },
+            );
+        }
         let reboot = |timeout_ms| {
             let (uuid, name) = (instance.uuid, instance.name.clone());
             let call = NodeCall::GuestReboot { instance: uuid, name, timeout_ms };
@@ -113,7 +126,7 @@ impl Operation for InstanceReboot {
                     instance,
                     plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
                 );
-                let how = StartOptions { force: false, undone: false };
+                let how = StartOptions { force: false, undone: false, once: None };
                 let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
                 let after = mirroring::started(given.cluster, Some(instance), instance);
                 if after == *instance {
@@ -139,7 +152,9 @@ impl Operation for InstanceReboot {
             shutdown_timeout_s: None,
         };
         let mut all: Vec<_> = [RebootKind::Soft, RebootKind::Hard, RebootKind::Full].map(reboot).into();
+        let stopped = InstanceReboot { instance: examples::instance_name("db1"), ..real.clone() };
         all.push((examples::in_sync("mail1"), examples::context(), real));
+        all.push((Cluster { ganeti_compat: true, ..examples::in_sync("db1") }, examples::context(), stopped));
         all
     }
 }

@@ -12,6 +12,8 @@ use crate::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, guest, hooks, mirror::mirroring, plan_parts,
     },
+    params::{OsParams, ParamChange},
+    spec::GuestSpec,
 };
 
 /// The operation that reinstalls a stopped instance.
@@ -78,7 +80,10 @@ impl Operation for InstanceReinstall {
                 self.instance
             )));
         }
-        Ok(Instance { os, ..instance.clone() })
+        let mut after = Instance { os, ..instance.clone() };
+        after.params.os = after.params.os.changed(&self.os_params)?;
+        guest::check(given.cluster, &after)?;
+        Ok(after)
     }
 
     fn hooks(&self, given: CheckInput<'_>, _instance: &Instance) -> Hooks {
@@ -86,7 +91,7 @@ impl Operation for InstanceReinstall {
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        let guest = guest::spec(given.cluster, instance);
+        let guest = Box::new(GuestSpec::of(given.cluster, instance));
         let install = Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall: true });
         let after = mirroring::left_behind(given.cluster, None, instance);
         mirroring::plan_refresh(Plan::new().last(install), given.cluster, instance)
@@ -96,11 +101,9 @@ impl Operation for InstanceReinstall {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let instance = examples::instance_name("db1");
         let os = Some(OsName::parse("debian").expect("examples use good names"));
-        vec![(
-            examples::cluster(),
-            examples::context(),
-            InstanceReinstall { instance, os, after_shutdown: false },
-        )]
+        let os_params = examples::params("release=stable");
+        let op = InstanceReinstall { instance, os, after_shutdown: false, os_params, force_variant: false };
+        vec![(examples::cluster(), examples::context(), op)]
     }
 }
 
@@ -113,7 +116,12 @@ mod tests {
         let (cluster, context) = (examples::cluster(), examples::context());
         let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
         let os = Some(OsName::parse("debian").unwrap());
-        let op = InstanceReinstall { instance: examples::instance_name("web1"), os, after_shutdown: true };
+        let op = InstanceReinstall {
+            instance: examples::instance_name("web1"),
+            os,
+            after_shutdown: true,
+            ..InstanceReinstall::examples().remove(0).2
+        };
         assert!(cluster.instances[&op.instance].up && !op.check(given).unwrap().up);
     }
 
@@ -124,7 +132,7 @@ mod tests {
             let op = InstanceReinstall {
                 instance: examples::instance_name(name),
                 os: None,
-                after_shutdown: false,
+                ..InstanceReinstall::examples().remove(0).2
             };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };

@@ -11,8 +11,9 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, mirror::mirroring, plan_parts,
+        examples, hooks, mirror::mirroring, plan_parts,
     },
+    spec::GuestSpec,
 };
 
 /// The operation that renames a stopped instance.
@@ -71,7 +72,8 @@ impl Operation for InstanceRename {
         if !after.os.is_none() && !after.disks.is_empty() {
             // The system on the disks may know its own name.
             let rename = |to: &InstanceName, from: &InstanceName| {
-                let guest = guest::spec(given.cluster, &Instance { name: to.clone(), ..after.clone() });
+                let guest =
+                    Box::new(GuestSpec::of(given.cluster, &Instance { name: to.clone(), ..after.clone() }));
                 Call::Node(after.primary.clone(), NodeCall::OsRename { guest, old_name: from.clone() })
             };
             plan = plan.step(rename(&self.new_name, &self.instance), rename(&self.instance, &self.new_name));

@@ -72,6 +72,12 @@ impl Operation for InstanceShutdown {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         plan_parts::check_shutdown_timeout(self.timeout_s)?;
         let instance = lookup::instance(given.cluster, &self.instance)?.clone();
+        if instance.offline && !self.force {
+            return Err(Refusal(format!(
+                "instance {} is marked offline: use --force to shut it down anyway",
+                self.instance
+            )));
+        }
         let primary = fencing::check_old_primary(given.cluster, &instance, self.fenced)?;
         Ok(Checked { instance, primary })
     }
@@ -108,7 +114,7 @@ impl Operation for InstanceShutdown {
             (
                 examples::cluster(),
                 examples::context(),
-                InstanceShutdown { instance, timeout_s, fenced: false },
+                InstanceShutdown { instance, timeout_s, fenced: false, force: false },
             )
         };
         let (_, context, real) = shutdown("mail1", None);
@@ -148,7 +154,7 @@ mod tests {
         let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
         let copies = mirroring::copies(&cluster.instances[&op.instance], |_| true);
         let statuses = [MirrorStatus::Broken, MirrorStatus::Ready];
-        let mirrors = copies.iter().map(|copy| copy.mirror.uuid).zip(statuses).collect();
+        let mirrors = copies.iter().map(|copy| copy.mirror.volume.name).zip(statuses).collect();
         let told = [Output::default(), Output { mirrors, ..Output::default() }];
         let mut after = Some(cluster);
         for mut edit in plan.edits {
@@ -166,7 +172,7 @@ mod tests {
         let ask = "check that replicas are still served to node2";
         for (fenced, steps) in [(false, &["fence node2", ask][..]), (true, &[ask])] {
             let instance = examples::instance_name("mail1");
-            let op = InstanceShutdown { instance, timeout_s: None, fenced };
+            let op = InstanceShutdown { instance, timeout_s: None, fenced, force: false };
             let plan = examples::prepared(&op, &cluster, &examples::context(), &cluster.master).plan;
             let made: Vec<String> = plan.steps.iter().map(|step| step.call.text()).collect();
             assert_eq!(made, steps);
@@ -174,7 +180,10 @@ mod tests {
                 panic!("{:?}", plan.edits)
             };
             let before = cluster.instances[&op.instance].clone();
-            assert_eq!(**after, Instance { up: false, ..before });
+            assert_eq!(
+                **after,
+                Instance { up: false, serial: 2, modified_ms: examples::context().now_ms, ..before }
+            );
             assert!(plan.cleanups.is_empty(), "{:?}", plan.cleanups);
         }
     }
@@ -182,7 +191,12 @@ mod tests {
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, timeout_s: Option<u32>, text: &str| {
-            let op = InstanceShutdown { instance: examples::instance_name(name), timeout_s, fenced: false };
+            let op = InstanceShutdown {
+                instance: examples::instance_name(name),
+                timeout_s,
+                fenced: false,
+                force: false,
+            };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         check(&examples::cluster(), "web3", None, "there is no instance web3");

@@ -10,10 +10,12 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks,
+        examples, guest, hooks,
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
+    params::{Applies, BeParams, HvParams, Overrides, ParamChange, ParamError, ParamSet, RESET, Support},
+    spec::StartParams,
 };
 
 /// The operation that starts an instance. One that is already marked up is started if its guest is not running.
@@ -29,6 +31,61 @@ pub struct InstanceStart {
     pub be: ParamChange<BeParams>,
 }
 
+#[derive(Debug)]
+pub struct Checked {
+    instance: Instance,
+    once: StartParams,
+    /// The instance with the parameters of this start.
+    effective: Instance,
+    warnings: Vec<String>,
+}
+
+impl InstanceStart {
+    /// Returns a start without options.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceStart { instance, force: false, hv: ParamChange::default(), be: ParamChange::default() }
+    }
+}
+
+/// Refuses an instance that is marked offline.
+pub(super) fn refuse_offline(instance: &Instance) -> Result<(), Refusal> {
+    if instance.offline {
+        let name = &instance.name;
+        return Err(Refusal(format!(
+            "instance {name} is marked offline: run gnt-instance modify --online {name} first"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the layer of one start. Parameters that are read from the configuration instead of from the guest are refused.
+fn layer<T: ParamSet>(change: &ParamChange<T>) -> Result<Overrides<T>, ParamError> {
+    for (name, value) in change.iter() {
+        if value == RESET {
+            return Err(ParamError::value(T::KIND, name, value, "an explicit value for one start"));
+        }
+        let is_read_later = T::def(name).is_some_and(|def| {
+            matches!(def.support, Support::Honoured(Applies::AtMigration | Applies::Immediately))
+        });
+        // `memory` sets minmem too.
+        if is_read_later && name != "minmem" {
+            let kind = T::KIND;
+            return Err(ParamError(format!(
+                "{kind} parameter {name}={value} has no effect on one start: set it with gnt-instance modify"
+            )));
+        }
+    }
+    Overrides::default().changed(change)
+}
+
+/// Adds the steps and the edit of a start.
+pub(super) fn plan(plan: Plan, given: CheckInput<'_>, instance: &Instance, how: StartOptions<'_>) -> Plan {
+    let plan = plan_parts::plan_elsewhere(plan, given, instance);
+    let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
+    let after = mirroring::started(given.cluster, Some(instance), instance);
+    plan.edit(Edit::InstancePut { instance: Box::new(after) })
+}
+
 impl Operation for InstanceStart {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_START",
@@ -40,7 +97,7 @@ impl Operation for InstanceStart {
         hooks1: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),
     };
-    type Checked = Instance;
+    type Checked = Checked;
 
     fn target(&self) -> String {
         self.instance.to_string()
@@ -54,35 +111,51 @@ impl Operation for InstanceStart {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }
 
-    fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
-        plan_parts::instance_reachable(given.cluster, &self.instance).cloned()
-    }
-
-    fn hooks(&self, given: CheckInput<'_>, instance: &Instance) -> Hooks {
-        match given.cluster.hooks.version {
-            HooksVersion::V1 => Hooks::instance(given, instance).with(Env::new().flag("FORCE", self.force)),
-            HooksVersion::V2 => {
-                Hooks::instance(given, instance).with(Env::new().boolean("FORCE", self.force))
-            }
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        refuse_offline(instance)?;
+        let mut effective = instance.clone();
+        let warnings = guest::change_params(given.cluster, &mut effective, &self.hv, &self.be)?;
+        let once = StartParams { hv: layer(&self.hv)?, be: layer(&self.be)? };
+        if instance.up && once != StartParams::default() {
+            return Err(Refusal(format!(
+                "instance {} is up, and parameters for one start need a new guest: shut it down first",
+                self.instance
+            )));
         }
+        guest::check(given.cluster, &effective)?;
+        Ok(Checked { instance: instance.clone(), once, effective, warnings })
     }
 
-    fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        let plan = plan_parts::plan_elsewhere(Plan::new(), given, instance);
+    fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let own = match given.cluster.hooks.version {
+            HooksVersion::V1 => Env::new().flag("FORCE", self.force),
+            HooksVersion::V2 => Env::new().boolean("FORCE", self.force),
+        };
+        Hooks::instance(given, &checked.effective).with(own)
+    }
+
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let Checked { instance, once, warnings, .. } = checked;
         // It may run already: an undo would stop what was running before.
-        let how = StartOptions { force: self.force, undone: !instance.up };
-        let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
-        let after = mirroring::started(given.cluster, Some(instance), instance);
-        plan.edit(Edit::InstancePut { instance: Box::new(after) })
+        let how = StartOptions { force: self.force, undone: !instance.up, once: Some(once) };
+        plan(Plan { warnings: warnings.clone(), ..Plan::new() }, given, instance, how)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let start = |name: &str, force: bool| {
-            let instance = examples::instance_name(name);
-            (examples::cluster(), examples::context(), InstanceStart { instance, force })
+        let start = |name: &str| InstanceStart::new(examples::instance_name(name));
+        let once = InstanceStart {
+            hv: examples::params("boot_order=network"),
+            be: examples::params("memory=1G"),
+            ..start("db1")
         };
-        let (_, context, real) = start("db1", false);
-        vec![start("db1", false), start("web1", true), (examples::in_sync("db1"), context, real)]
+        let all = [
+            (examples::cluster(), start("db1")),
+            (examples::cluster(), InstanceStart { force: true, ..start("web1") }),
+            (examples::in_sync("db1"), start("db1")),
+            (examples::in_sync("db1"), once),
+        ];
+        all.map(|(cluster, op)| (cluster, examples::context(), op)).into()
     }
 }
 
@@ -93,7 +166,7 @@ mod tests {
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, text: &str| {
-            let op = InstanceStart { instance: examples::instance_name(name), force: false };
+            let op = InstanceStart::new(examples::instance_name(name));
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         check(&examples::cluster(), "db2", "there is no instance db2; did you mean db1?");
@@ -106,6 +179,6 @@ mod tests {
         let prepared = examples::prepared(&op, &cluster, &context, &cluster.master);
         let [Edit::InstancePut { instance }] = &prepared.plan.edits[..] else { panic!("one edit") };
         let before = cluster.instances[&op.instance].clone();
-        assert_eq!(**instance, crate::model::Instance { up: true, ..before });
+        assert_eq!(**instance, Instance { up: true, serial: 2, modified_ms: context.now_ms, ..before });
     }
 }

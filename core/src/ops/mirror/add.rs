@@ -5,12 +5,13 @@ use uuid::Uuid;
 
 use super::mirroring;
 use crate::{
+    devices::{Device, DeviceRef},
     disk_template::{DiskTemplate, Reach},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
-    names::{DiskName, InstanceName, NodeName},
+    names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks, lookup, network::allocation, plan_parts,
@@ -30,23 +31,24 @@ pub struct MirrorAdd {
 pub struct Checked {
     before: Instance,
     after: Instance,
-    uuid: Uuid,
+    /// The disk's name or index.
+    label: String,
+    volume: Uuid,
 }
 
-/// The node may hold copies of this instance.
-fn check_node(op: &MirrorAdd, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
-    lookup::node_for_instances(cluster, &op.node)?;
-    if op.node == instance.primary {
+/// Checks that a node may hold replicas of an instance.
+pub(crate) fn check_node(cluster: &Cluster, instance: &Instance, node: &NodeName) -> Result<(), Refusal> {
+    let name = &instance.name;
+    lookup::node_for_instances(cluster, node)?;
+    if *node == instance.primary {
         return Err(Refusal(format!(
-            "node {} is the primary of {}: a replica must be on another node",
-            op.node, op.instance
+            "node {node} is the primary of {name}: a replica must be on another node"
         )));
     }
-    allocation::node_for(cluster, instance, &op.node)?;
+    allocation::node_for(cluster, instance, node)?;
     match plan_parts::secondary(instance) {
-        Some(other) if other != op.node => Err(Refusal(format!(
-            "{} already has the secondary node {other}, and an instance can have only one",
-            op.instance
+        Some(other) if other != *node => Err(Refusal(format!(
+            "{name} already has the secondary node {other}, and an instance can have only one"
         ))),
         Some(_) | None => Ok(()),
     }
@@ -82,13 +84,13 @@ impl Operation for MirrorAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
-        check_node(self, given.cluster, &before)?;
-        let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES);
+        check_node(given.cluster, &before, &self.node)?;
+        let index = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let volume = plan_parts::fresh_uuid(given, plan_parts::FILES);
         let mut after = Instance { template: DiskTemplate::Mirror, ..before.clone() };
-        let mirror = plan_parts::new_mirror(&mut after, &self.node, uuid, CopyState::Consistent);
-        let disk = after.disks.iter_mut().find(|disk| disk.name == self.disk);
-        let disk =
-            disk.ok_or_else(|| Refusal(format!("{} has no disk {}", self.instance, self.disk.as_str())))?;
+        let mirror = plan_parts::new_mirror(&mut after, &self.node, volume, CopyState::Consistent);
+        let disk = &mut after.disks[index];
+        let label = disk.label(index);
         if before.template.reach() == Reach::AnyNode {
             let template = before.template.as_str();
             return Err(Refusal(format!(
@@ -98,19 +100,19 @@ impl Operation for MirrorAdd {
         }
         if disk.mirrors.len() >= plan_parts::COPIES_MAX {
             return Err(Refusal(format!(
-                "disk {} of {} already has the maximum of {} replicas: remove one first",
-                self.disk.as_str(),
+                "disk {label} of {} already has the maximum of {} replicas: remove one first",
                 self.instance,
                 disk.mirrors.len()
             )));
         }
         disk.mirrors.push(mirror);
-        Ok(Checked { before, after, uuid })
+        Ok(Checked { before, after, label, volume })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let nodes = plan_parts::instance_nodes_and(given, &checked.before, &self.node);
-        let own = Env::new().set("NEW_SECONDARY", self.node.as_str()).set("DISK_NAME", self.disk.as_str());
+        let own =
+            Env::new().set("NEW_SECONDARY", self.node.as_str()).set("DISK_NAME", checked.label.as_str());
         match given.cluster.hooks.version {
             HooksVersion::V1 => Hooks::on(nodes).with(hooks::instance_env(&checked.before).with(own)),
             HooksVersion::V2 => Hooks::instance(given, &checked.before).at(nodes).with(own),
@@ -118,23 +120,24 @@ impl Operation for MirrorAdd {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let size_mib = checked.before.disk_size_mib(self.disk);
-        let plan =
-            plan_parts::plan_disk(Plan::new(), checked.after.template, &self.node, checked.uuid, size_mib);
-        let new = mirroring::copies(&checked.after, |mirror| mirror.uuid == checked.uuid);
-        mirroring::plan_fill(plan, given.cluster, &checked.after, &new)
+        let new = mirroring::copies(&checked.after, |mirror| mirror.volume.name == checked.volume);
+        mirroring::plan_added(Plan::new(), given.cluster, &checked.after, &new)
             .edit(Edit::InstancePut { instance: Box::new(checked.after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let add = |name: &str, disk: DiskName, node: &str| {
+        let add = |name: &str, disk: &str, node: &str| {
             let (instance, node) = (examples::instance_name(name), examples::node_name(node));
-            (examples::cluster(), examples::context(), MirrorAdd { instance, disk, node })
+            (
+                examples::cluster(),
+                examples::context(),
+                MirrorAdd { instance, disk: examples::device(disk), node },
+            )
         };
-        let (_, context, real) = add("mail1", DiskName::Sda, "node3");
+        let (_, context, real) = add("mail1", "sda", "node3");
         vec![
-            add("web1", DiskName::Sdb, "node2"),
-            add("mail1", DiskName::Sda, "node3"),
+            add("web1", "sdb", "node2"),
+            add("mail1", "sda", "node3"),
             (examples::in_sync("mail1"), context, real),
         ]
     }
@@ -144,28 +147,28 @@ impl Operation for MirrorAdd {
 mod tests {
     use super::*;
 
-    fn check(cluster: &Cluster, name: &str, disk: DiskName, node: &str, text: &str) {
+    fn check(cluster: &Cluster, name: &str, disk: &str, node: &str, text: &str) {
         let (instance, node) = (examples::instance_name(name), examples::node_name(node));
-        let op = MirrorAdd { instance, disk, node };
+        let op = MirrorAdd { instance, disk: examples::device(disk), node };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 
     #[test]
     fn refusals() {
         let cluster = examples::cluster();
-        check(&cluster, "mail2", DiskName::Sda, "node3", "there is no instance mail2");
-        check(&cluster, "null1", DiskName::Sda, "node3", "null1 has no disk sda");
-        check(&cluster, "db1", DiskName::Sdb, "node3", "db1 has no disk sdb");
-        check(&cluster, "web1", DiskName::Sda, "node1", "node node1 is the primary of web1");
-        check(&cluster, "mail1", DiskName::Sda, "node1", "mail1 already has the secondary node node3");
+        check(&cluster, "mail2", "sda", "node3", "there is no instance mail2");
+        check(&cluster, "null1", "sda", "node3", "null1 has no disk sda");
+        check(&cluster, "db1", "sdb", "node3", "db1 has no disk sdb");
+        check(&cluster, "web1", "sda", "node1", "node node1 is the primary of web1");
+        check(&cluster, "mail1", "sda", "node1", "mail1 already has the secondary node node3");
         let text = "the disks of web1 are on shared storage (template sharedfile)";
-        check(&examples::shared(true), "web1", DiskName::Sda, "node2", text);
-        check(&cluster, "web1", DiskName::Sda, "node9", "there is no node node9");
-        check(&examples::offline("node3"), "web1", DiskName::Sda, "node3", "node node3 is marked offline");
+        check(&examples::shared(true), "web1", "sda", "node2", text);
+        check(&cluster, "web1", "sda", "node9", "there is no node node9");
+        check(&examples::offline("node3"), "web1", "sda", "node3", "node node3 is marked offline");
         check(
             &examples::second_copy("mail1"),
             "mail1",
-            DiskName::Sda,
+            "sda",
             "node3",
             "already has the maximum of 2 replicas",
         );

@@ -11,16 +11,19 @@ use uuid::Uuid;
 
 use crate::{
     calls::{Call, Image, MirrorCall, MirrorLink, NodeCall, Sync},
+    devices::Device,
     edit::Edit,
     model::{Cluster, CopyState, Instance, Mirror},
-    names::{DiskName, NodeName},
-    ops::{Plan, ReplicaCheck, ReplicaSource, guest, lookup, plan_parts},
+    names::NodeName,
+    ops::{Plan, ReplicaCheck, ReplicaSource, lookup, plan_parts},
+    spec::{GuestSpec, StartParams},
 };
 
 /// A disk's replica, with everything that calls need to identify it.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
-    pub(crate) name: DiskName,
+    /// The disk's name or index, for messages.
+    pub(crate) label: String,
     /// Its file on the primary.
     pub(crate) disk: Uuid,
     /// The disk's size in MiB.
@@ -30,12 +33,11 @@ pub(crate) struct Replica {
 
 /// An instance's copies that a test of their state lets through.
 pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> Vec<Replica> {
-    let of_disk =
-        instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(move |mirror| (disk, mirror)));
-    let wanted = of_disk.filter(|(_, mirror)| wanted(mirror));
-    let copies = wanted.map(|(disk, mirror)| Replica {
-        name: disk.name,
-        disk: disk.uuid,
+    let disks = instance.disks.iter().enumerate();
+    let all = disks.flat_map(|(index, disk)| disk.mirrors.iter().map(move |mirror| (index, disk, mirror)));
+    let copies = all.filter(|(_, _, mirror)| wanted(mirror)).map(|(index, disk, mirror)| Replica {
+        label: disk.label(index),
+        disk: disk.volume.name,
         size_mib: disk.size_mib,
         mirror: mirror.clone(),
     });
@@ -51,12 +53,8 @@ pub(crate) fn followers(cluster: &Cluster, instance: &Instance) -> Vec<Replica> 
 
 /// What is said of copies that do not follow.
 pub(crate) fn set_all(instance: &Instance, copies: &[Replica], state: CopyState) -> Vec<Edit> {
-    let set = |copy: &Replica| Edit::CopySet {
-        instance: instance.name.clone(),
-        disk: copy.name,
-        mirror: copy.mirror.id,
-        state,
-    };
+    let set =
+        |copy: &Replica| Edit::CopySet { instance: instance.name.clone(), mirror: copy.mirror.id, state };
     copies.iter().map(set).collect()
 }
 
@@ -69,7 +67,7 @@ pub(crate) fn data_address(cluster: &Cluster, node: &NodeName) -> IpAddr {
 pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Option<Call> {
     let node = &copies.first()?.mirror.node;
     let call = MirrorCall::Serve {
-        copies: copies.iter().map(|copy| (copy.mirror.uuid, copy.size_mib)).collect(),
+        copies: copies.iter().map(|copy| (copy.mirror.volume.name, copy.size_mib)).collect(),
         peer: instance.primary.clone(),
         listen: data_address(cluster, node),
     };
@@ -85,7 +83,7 @@ pub(crate) fn start(
     wait: bool,
 ) -> Option<Call> {
     let peer = &copies.first()?.mirror.node;
-    let link = |copy: &Replica| MirrorLink { disk: copy.disk, copy: copy.mirror.uuid, port: None };
+    let link = |copy: &Replica| MirrorLink { disk: copy.disk, copy: copy.mirror.volume.name, port: None };
     let call = MirrorCall::Start {
         instance: instance.uuid,
         name: instance.name.clone(),
@@ -99,7 +97,7 @@ pub(crate) fn start(
 }
 
 fn uuids(copies: &[Replica]) -> Vec<Uuid> {
-    copies.iter().map(|copy| copy.mirror.uuid).collect()
+    copies.iter().map(|copy| copy.mirror.volume.name).collect()
 }
 
 /// Ends mirrors on the primary.
@@ -143,10 +141,10 @@ pub(crate) fn plan_rely(
 }
 
 fn copy_check(instance: &Instance, on: &[Replica], witness: ReplicaSource, advice: &str) -> ReplicaCheck {
-    let words = |copy: &Replica| format!("the replica of {} on {}", copy.name.as_str(), copy.mirror.node);
+    let words = |copy: &Replica| format!("the replica of {} on {}", copy.label, copy.mirror.node);
     ReplicaCheck {
         instance: instance.name.clone(),
-        copies: on.iter().map(|copy| (copy.mirror.uuid, words(copy))).collect(),
+        copies: on.iter().map(|copy| (copy.mirror.volume.name, words(copy))).collect(),
         known: instance.up,
         witness,
         advice: advice.to_owned(),
@@ -181,11 +179,13 @@ fn served(instance: &Instance, copies: &[Replica]) -> Option<Call> {
 
 /// Options for starting a guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct StartOptions {
+pub(crate) struct StartOptions<'a> {
     /// `--force`.
     pub(crate) force: bool,
     /// It is stopped on the way back.
     pub(crate) undone: bool,
+    /// Parameters for this start only.
+    pub(crate) once: Option<&'a StartParams>,
 }
 
 /// Starts a guest whose copies follow where they can. `before` is the instance as it ran last, where that may have been: its
@@ -196,13 +196,13 @@ pub(crate) fn plan_start(
     cluster: &Cluster,
     before: Option<&Instance>,
     after: &Instance,
-    how: StartOptions,
+    how: StartOptions<'_>,
 ) -> Plan {
     let followers = match cluster.copies_follow(after) {
         true => followers(cluster, &left_behind(cluster, before, after)),
         false => Vec::new(),
     };
-    let guest = guest::spec(cluster, after);
+    let guest = Box::new(GuestSpec::for_start(cluster, after, how.once.unwrap_or(&StartParams::default())));
     let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty() };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);
@@ -210,8 +210,8 @@ pub(crate) fn plan_start(
     if let Some(before) = before.filter(|_| !followers.is_empty()) {
         sync = Sync::Unproven;
         let is_follower =
-            |file: Uuid| followers.iter().any(|copy| file == copy.mirror.uuid || file == copy.disk);
-        let pairs = copies(before, |mirror| is_follower(mirror.uuid));
+            |file: Uuid| followers.iter().any(|copy| file == copy.mirror.volume.name || file == copy.disk);
+        let pairs = copies(before, |mirror| is_follower(mirror.volume.name));
         plan = plan.optional(clean(before, &pairs), stale.clone());
     }
     if let Some(serve) = serve(cluster, after, &followers) {
@@ -314,6 +314,22 @@ pub(crate) fn plan_end(plan: Plan, cluster: &Cluster, instance: &Instance, copie
     plan.cleanup(stop(instance, copies))
 }
 
+/// Creates the volumes of new replicas of existing disks, and fills those that are to be consistent.
+pub(crate) fn plan_added(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
+    for Replica { mirror, size_mib, .. } in new {
+        plan = plan_parts::plan_disk(plan, instance.template, &mirror.node, mirror.volume.name, *size_mib);
+    }
+    let filled: Vec<Replica> =
+        new.iter().filter(|it| it.mirror.state == CopyState::Consistent).cloned().collect();
+    plan_fill(plan, cluster, instance, &filled)
+}
+
+/// Ends the mirrors of replicas that the commit gives up, and removes their volumes.
+pub(crate) fn plan_removed(plan: Plan, cluster: &Cluster, instance: &Instance, old: &[Replica]) -> Plan {
+    let removals = old.iter().map(|it| plan_parts::disk_remove(&it.mirror.node, it.mirror.volume.name));
+    removals.fold(plan_end(plan, cluster, instance, old), Plan::cleanup)
+}
+
 /// Makes new copies hold what their disks hold, beside a guest that may compute.
 pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
     if follows_now(cluster, instance) {
@@ -329,9 +345,21 @@ pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, 
     plan_trust(plan, cluster, instance, new)
 }
 
+/// Brings the replicas of new, empty disks in sync. One that a running guest cannot mirror is stale, and is resynchronized
+/// later.
+pub(crate) fn plan_empty(plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
+    if !follows_now(cluster, instance) {
+        return plan_trust(plan, cluster, instance, new);
+    }
+    // A node refuses `Sync::Same` for a guest that is not paused.
+    let calls =
+        serve(cluster, instance, new).into_iter().chain(start(cluster, instance, new, Sync::Full, true));
+    calls.fold(plan, |plan, call| plan.optional(call, set_all(instance, new, CopyState::Stale)))
+}
+
 /// Notes that copies were made the same as their disks while the guest was down.
 pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, same: &[Replica]) -> Plan {
-    if !cluster.hypervisor.kind.writes_to_disks() || same.is_empty() {
+    if !cluster.hypervisor.writes_to_disks() || same.is_empty() {
         return plan;
     }
     plan.harmless(trust(instance, same))
@@ -340,7 +368,7 @@ pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, sam
 /// Copies a disk of a guest that is down to its copy.
 pub(crate) fn copied(instance: &Instance, copy: &Replica) -> Call {
     let from = (&instance.primary, Image::Disk { disk: copy.disk });
-    plan_parts::copy(from, (&copy.mirror.node, Image::Disk { disk: copy.mirror.uuid }))
+    plan_parts::copy(from, (&copy.mirror.node, Image::Disk { disk: copy.mirror.volume.name }))
 }
 
 /// Brings copies up to date with what was just written to the disks of a guest that is down; those that can't be reached
@@ -359,6 +387,6 @@ pub(crate) fn plan_refresh(mut plan: Plan, cluster: &Cluster, instance: &Instanc
 }
 
 /// Whether the guest computes, so that its copies must follow. (One that has no copies yet may get some.)
-fn follows_now(cluster: &Cluster, instance: &Instance) -> bool {
-    cluster.hypervisor.kind.writes_to_disks() && instance.up
+pub(crate) fn follows_now(cluster: &Cluster, instance: &Instance) -> bool {
+    cluster.hypervisor.writes_to_disks() && instance.up
 }

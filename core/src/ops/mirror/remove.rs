@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use super::mirroring;
 use crate::{
+    devices::{Device, DeviceRef},
     edit::Edit,
-    hooks::{Env, HooksVersion},
+    hooks::Env,
     locks::{LockName, Locks},
     model::{Cluster, Instance, Mirror},
-    names::{DiskName, InstanceName},
+    names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup, plan_parts,
+        examples, hooks, lookup,
     },
 };
 
@@ -31,6 +32,8 @@ pub struct MirrorRemove {
 pub struct Checked {
     before: Instance,
     after: Instance,
+    /// The disk's name or index.
+    label: String,
     removed: Mirror,
 }
 
@@ -62,9 +65,9 @@ impl Operation for MirrorRemove {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let mut after = before.clone();
-        let name = self.disk.as_str();
-        let disk = after.disks.iter_mut().find(|disk| disk.name == self.disk);
-        let disk = disk.ok_or_else(|| Refusal(format!("{} has no disk {name}", self.instance)))?;
+        let position = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let disk = &mut after.disks[position];
+        let label = disk.label(position);
         let Some(index) = disk.mirrors.iter().position(|copy| copy.id == self.disk_id) else {
             let known: Vec<String> =
                 disk.mirrors.iter().map(|copy| format!("{} on {}", copy.id, copy.node)).collect();
@@ -74,48 +77,37 @@ impl Operation for MirrorRemove {
                 format!("it has {}", known.join(", "))
             };
             return Err(Refusal(format!(
-                "disk {name} of {} has no replica with ID {}: {known}",
+                "disk {label} of {} has no replica with ID {}: {known}",
                 self.instance, self.disk_id
             )));
         };
         let removed = disk.mirrors.remove(index);
-        Ok(Checked { before, after, removed })
+        Ok(Checked { before, after, label, removed })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        match given.cluster.hooks.version {
-            HooksVersion::V1 => Hooks::instance(given, &checked.before).with(
-                Env::new()
-                    .set("OLD_SECONDARY", checked.removed.node.as_str())
-                    .set("DISK_NAME", self.disk.as_str())
-                    .set("DISK_ID", self.disk_id.to_string()),
-            ),
-            HooksVersion::V2 => {
-                let own = Env::new()
-                    .set("OLD_SECONDARY", checked.removed.node.as_str())
-                    .set("DISK_NAME", self.disk.as_str())
-                    .set("DISK_ID", self.disk_id.to_string());
-                Hooks::instance(given, &checked.before).with(own)
-            }
-        }
+        let own = Env::new()
+            .set("OLD_SECONDARY", checked.removed.node.as_str())
+            .set("DISK_NAME", checked.label.as_str())
+            .set("DISK_ID", self.disk_id.to_string());
+        Hooks::instance(given, &checked.before).with(own)
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let removed = mirroring::copies(&checked.before, |mirror| mirror.uuid == checked.removed.uuid);
+        let removed = mirroring::copies(&checked.before, |mirror| mirror.id == checked.removed.id);
         let plan = Plan::new().edit(Edit::InstancePut { instance: Box::new(checked.after.clone()) });
-        mirroring::plan_end(plan, given.cluster, &checked.before, &removed)
-            .cleanup(plan_parts::disk_remove(&checked.removed.node, checked.removed.uuid))
+        mirroring::plan_removed(plan, given.cluster, &checked.before, &removed)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let remove = |cluster: Cluster, name: &str, disk: DiskName, disk_id: u32| {
+        let remove = |cluster: Cluster, name: &str, disk: &str, disk_id: u32| {
             let instance = examples::instance_name(name);
-            (cluster, examples::context(), MirrorRemove { instance, disk, disk_id })
+            (cluster, examples::context(), MirrorRemove { instance, disk: examples::device(disk), disk_id })
         };
         vec![
-            remove(examples::cluster(), "mail1", DiskName::Sdb, 2),
-            remove(examples::offline("node3"), "db1", DiskName::Sda, 1),
-            remove(examples::in_sync("mail1"), "mail1", DiskName::Sdb, 2),
+            remove(examples::cluster(), "mail1", "sdb", 2),
+            remove(examples::offline("node3"), "db1", "sda", 1),
+            remove(examples::in_sync("mail1"), "mail1", "sdb", 2),
         ]
     }
 }
@@ -126,14 +118,18 @@ mod tests {
 
     #[test]
     fn refusals() {
-        let check = |name: &str, disk: DiskName, disk_id: u32, text: &str| {
+        let check = |name: &str, disk: &str, disk_id: u32, text: &str| {
             let cluster = examples::cluster();
-            let op = MirrorRemove { instance: examples::instance_name(name), disk, disk_id };
+            let op = MirrorRemove {
+                instance: examples::instance_name(name),
+                disk: examples::device(disk),
+                disk_id,
+            };
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
-        check("mail2", DiskName::Sda, 1, "there is no instance mail2");
-        check("db1", DiskName::Sdb, 1, "db1 has no disk sdb");
-        check("mail1", DiskName::Sda, 2, "disk sda of mail1 has no replica with ID 2: it has 1 on node3");
-        check("web1", DiskName::Sda, 1, "disk sda of web1 has no replica with ID 1: it has none");
+        check("mail2", "sda", 1, "there is no instance mail2");
+        check("db1", "sdb", 1, "db1 has no disk sdb");
+        check("mail1", "sda", 2, "disk sda of mail1 has no replica with ID 2: it has 1 on node3");
+        check("web1", "sda", 1, "disk sda of web1 has no replica with ID 1: it has none");
     }
 }

@@ -84,7 +84,7 @@ mod tests {
         let (cluster, context, op) = MirrorsSettle::examples().remove(0);
         let uuids: Vec<_> = mirroring::copies(&cluster.instances[&op.instance], |_| true)
             .iter()
-            .map(|c| c.mirror.uuid)
+            .map(|c| c.mirror.volume.name)
             .collect();
         let cases = [
             (CopyState::Consistent, Some(MirrorStatus::Ready), CopyState::Consistent),

@@ -48,7 +48,7 @@ impl Operation for MirrorsSync {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
-        let (name, hypervisor) = (&instance.name, given.cluster.hypervisor.kind.as_str());
+        let (name, hypervisor) = (&instance.name, given.cluster.hypervisor.as_str());
         if !instance.template.has_copies() {
             let template = instance.template.as_str();
             return Err(Refusal(format!(
@@ -117,7 +117,7 @@ mod tests {
         check(&cluster, "mail2", "there is no instance mail2");
         check(&cluster, "web1", "the disks of web1 are not mirrored (template file), so it has no replicas");
         check(&cluster, "db1", "db1 is shut down; its replicas are synchronized when it starts");
-        cluster.hypervisor.kind = HypervisorKind::Fake;
+        cluster.hypervisor = HypervisorKind::Fake;
         check(&cluster, "mail1", "the hypervisor fake writes nothing to the disks of mail1");
     }
 
@@ -128,7 +128,7 @@ mod tests {
         mail.disks[0].mirrors[0].state = CopyState::Consistent;
         let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
         assert_eq!((plan.steps.len(), plan.cleanups.len()), (3, 1));
-        let [Edit::CopySet { disk, state, .. }] = &plan.edits[..] else { panic!("one edit") };
-        assert_eq!((disk.as_str(), *state), ("sdb", CopyState::Inconsistent));
+        let [Edit::CopySet { mirror, state, .. }] = &plan.edits[..] else { panic!("one edit") };
+        assert_eq!((*mirror, *state), (2, CopyState::Inconsistent));
     }
 }

@@ -2,14 +2,13 @@
 
 use std::net::IpAddr;
 
-use uuid::Uuid;
-
 use crate::{
+    devices::Mac,
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::{InstanceName, NetworkName, NodeName},
     networks::Network,
-    ops::{CheckInput, Refusal, addresses, lookup},
+    ops::{IpChange, Refusal, addresses, lookup},
 };
 
 /// A network by its name, or a refusal with the nearest known name.
@@ -26,40 +25,23 @@ pub(crate) fn name_free(cluster: &Cluster, name: &NetworkName) -> Result<(), Ref
     }
 }
 
-/// The properties of an instance that depend on its network.
-#[derive(Debug)]
-pub(crate) struct NicAssignment {
-    pub(crate) network: Option<Uuid>,
-    pub(crate) ip: Option<IpAddr>,
-    pub(crate) mac: String,
-}
-
-/// The source of an instance's IP address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NicRequest {
-    None,
-    Address(IpAddr),
-    /// The first of its network that nobody has.
-    Pool,
-}
-
-/// The locks for an address in a network, or outside all of them.
-pub(crate) fn lock(locks: Locks, network: Option<&NetworkName>, wanted: NicRequest) -> Locks {
-    let locks = match wanted {
+/// Adds the locks for a NIC's address in a network, or outside all of them.
+pub(crate) fn lock(locks: Locks, network: Option<&NetworkName>, ip: Option<IpChange>) -> Locks {
+    let locks = match ip {
         // No node may get the address in the meantime.
-        NicRequest::Address(ip) => locks.exclusive(LockName::Ip(ip)).shared(LockName::NodeAddresses),
-        NicRequest::Pool => locks.shared(LockName::NodeAddresses),
-        NicRequest::None => locks,
+        Some(IpChange::Set(ip)) => locks.exclusive(LockName::Ip(ip)).shared(LockName::NodeAddresses),
+        Some(IpChange::Pool) => locks.shared(LockName::NodeAddresses),
+        Some(IpChange::Clear) | None => locks,
     };
-    match (network, wanted) {
-        (Some(network), NicRequest::Pool) => {
+    match (network, ip) {
+        (Some(network), Some(IpChange::Pool)) => {
             locks.exclusive(LockName::Network(network)).shared(LockName::InstanceNetworks)
         }
-        (Some(network), NicRequest::Address(_) | NicRequest::None) => {
+        (Some(network), Some(IpChange::Set(_) | IpChange::Clear) | None) => {
             locks.shared(LockName::Network(network)).shared(LockName::InstanceNetworks)
         }
-        (None, NicRequest::Address(_)) => locks.shared(LockName::Subnets),
-        (None, NicRequest::Pool | NicRequest::None) => locks,
+        (None, Some(IpChange::Set(_))) => locks.shared(LockName::Subnets),
+        (None, Some(IpChange::Pool | IpChange::Clear) | None) => locks,
     }
 }
 
@@ -77,48 +59,44 @@ pub(crate) fn reaches(cluster: &Cluster, network: &Network, node: &NodeName) -> 
     )))
 }
 
-/// Refuses a node on which an instance could not have its network.
+/// Refuses a node that one of the instance's networks does not reach.
 pub(crate) fn node_for(cluster: &Cluster, instance: &Instance, node: &NodeName) -> Result<(), Refusal> {
-    match cluster.network_of(instance) {
-        Some(network) => reaches(cluster, network, node),
-        None => Ok(()),
-    }
+    let mut networks = instance.nics.iter().filter_map(|nic| cluster.network_of(nic));
+    networks.try_for_each(|network| reaches(cluster, network, node))
 }
 
-/// The address of an instance in a network, or outside all of them.
-pub(crate) fn address(
-    given: CheckInput<'_>,
+/// Returns the first free address of a network that the job has not `taken` itself.
+pub(crate) fn from_pool(
+    cluster: &Cluster,
     network: Option<&Network>,
-    wanted: NicRequest,
+    taken: impl Fn(IpAddr) -> bool,
+) -> Result<IpAddr, Refusal> {
+    let Some(network) = network else {
+        return Err(Refusal(
+            "an address from the pool requires a network: specify one (--network)".to_owned(),
+        ));
+    };
+    let free = cluster.free_addresses(network).map(IpAddr::from).find(|ip| !taken(*ip));
+    free.ok_or_else(|| Refusal(format!("network {} ({}) has no free address", network.name, network.subnet)))
+}
+
+/// Checks that the instance `own` may have an address in a network, or outside all of them.
+pub(crate) fn check_address(
+    cluster: &Cluster,
+    network: Option<&Network>,
+    ip: IpAddr,
     own: &InstanceName,
-) -> Result<Option<IpAddr>, Refusal> {
-    let cluster = given.cluster;
-    match (wanted, network) {
-        (NicRequest::None, _) => Ok(None),
-        (NicRequest::Pool, None) => {
-            Err(Refusal("an address from the pool requires a network: specify one (--network)".to_owned()))
-        }
-        (NicRequest::Pool, Some(network)) => match cluster.free_addresses(network).next() {
-            Some(ip) => Ok(Some(ip.into())),
-            None => {
-                Err(Refusal(format!("network {} ({}) has no free address", network.name, network.subnet)))
-            }
-        },
-        (NicRequest::Address(ip), Some(network)) => {
-            fits(network, ip)?;
-            addresses::instance_address_free(cluster, ip, own)?;
-            Ok(Some(ip))
-        }
-        (NicRequest::Address(ip), None) => {
-            addresses::instance_address_free(cluster, ip, own)?;
-            match cluster.networks.values().find(|network| network.contains(ip)) {
-                Some(network) => Err(Refusal(format!(
-                    "the address {ip} belongs to network {}: specify the network with the address (--network {})",
-                    network.name, network.name
-                ))),
-                None => Ok(Some(ip)),
-            }
-        }
+) -> Result<(), Refusal> {
+    if let Some(network) = network {
+        fits(network, ip)?;
+        return addresses::instance_address_free(cluster, ip, own);
+    }
+    addresses::instance_address_free(cluster, ip, own)?;
+    match cluster.networks.values().find(|network| network.contains(ip)) {
+        Some(Network { name, .. }) => Err(Refusal(format!(
+            "the address {ip} belongs to network {name}: specify the network with the address (--network {name})"
+        ))),
+        None => Ok(()),
     }
 }
 
@@ -141,23 +119,22 @@ pub(crate) fn fits(network: &Network, ip: IpAddr) -> Result<(), Refusal> {
     }
 }
 
-/// An instance's MAC address: its own or the drawn one, with the beginning that its network gives. Where another instance has
-/// that, it is the next one that is free: of some thousand addresses whose ends are drawn from 16 million, two are the same.
-pub(crate) fn mac(
-    cluster: &Cluster,
+/// Returns `start` with the network's prefix, or the next address that is not `taken`. Among a few thousand addresses that
+/// are drawn from 16 million, two are likely to be equal.
+pub(crate) fn free_mac(
     network: Option<&Network>,
-    own: &str,
-    name: &InstanceName,
-) -> Result<String, Refusal> {
+    start: Mac,
+    taken: impl Fn(Mac) -> bool,
+) -> Result<Mac, Refusal> {
     let prefix = network.and_then(|network| network.mac_prefix.as_ref());
-    let mac = prefix.map_or_else(|| own.to_owned(), |prefix| prefix.instead_of(own));
-    let is_free =
-        |mac: &String| cluster.instances.with_mac(mac).is_none_or(|instance| instance.name == *name);
-    let (prefix, end) = mac.split_at(mac.len().saturating_sub("00:00:00".len()));
-    let first = u32::from_str_radix(&end.replace(':', ""), 16).unwrap_or_default();
-    let mut all = (0..=0xff_ffff).map(|step| {
-        let [_, a, b, c] = ((first + step) & 0xff_ffff).to_be_bytes();
-        format!("{prefix}{a:02x}:{b:02x}:{c:02x}")
+    let Mac([a, b, c, d, e, f]) = prefix.map_or(start, |prefix| prefix.instead_of(start));
+    let first = u32::from_be_bytes([0, d, e, f]);
+    let all = (0..=0xff_ffff).map(|step| {
+        let [_, d, e, f] = (first + step).to_be_bytes();
+        Mac([a, b, c, d, e, f])
     });
-    all.find(is_free).ok_or_else(|| Refusal(format!("all MAC addresses with the prefix {prefix} are in use")))
+    let free = all.filter(|mac| mac.0 != [0; 6]).find(|mac| !taken(*mac));
+    free.ok_or_else(|| {
+        Refusal(format!("all MAC addresses with the prefix {a:02x}:{b:02x}:{c:02x} are in use"))
+    })
 }
