@@ -42,6 +42,11 @@ impl DiskTemplate {
         }
     }
 
+    /// Returns the name under which Ganeti's scripts and tools know it.
+    pub fn ganeti_name(self) -> &'static str {
+        if self.has_copies() { "drbd" } else { self.as_str() }
+    }
+
     /// Whether its instances have disks.
     pub fn has_disks(self) -> bool {
         match self {

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{names::GroupName, tags::Tags};
+use crate::{ipolicy::InstancePolicy, names::GroupName, tags::Tags};
 
 /// The name of a cluster's first group, until somebody gives it another.
 const FIRST_GROUP_NAME: &str = "default";
@@ -61,6 +61,7 @@ impl Group {
             name: GroupName::parse(FIRST_GROUP_NAME).expect("it is a label"),
             alloc_policy: AllocPolicy::default(),
             tags: Tags::default(),
+            ipolicy: InstancePolicy::default(),
         }
     }
 }

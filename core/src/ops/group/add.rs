@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     edit::Edit,
     groups::{AllocPolicy, Group},
+    ipolicy::{InstancePolicy, PolicyChange},
     locks::{LockName, Locks},
     model::Cluster,
     names::GroupName,
@@ -47,11 +48,14 @@ impl Operation for GroupAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
         lookup::group_name_free(given.cluster, &self.name)?;
+        let ipolicy =
+            InstancePolicy::default().changed_for_group(&self.ipolicy, &given.cluster.defaults.ipolicy);
         Ok(Group {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name: self.name.clone(),
             alloc_policy: self.alloc_policy,
             tags: Tags::default(),
+            ipolicy: ipolicy.map_err(|why| Refusal(why.0))?,
         })
     }
 
@@ -65,8 +69,12 @@ impl Operation for GroupAdd {
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let name = examples::group_name("rack9");
-        let second = GroupAdd { name: name.clone(), alloc_policy: AllocPolicy::Preferred };
-        let more = GroupAdd { name, alloc_policy: AllocPolicy::LastResort };
+        let second = GroupAdd {
+            name: name.clone(),
+            alloc_policy: AllocPolicy::Preferred,
+            ipolicy: PolicyChange::default(),
+        };
+        let more = GroupAdd { name, alloc_policy: AllocPolicy::LastResort, ipolicy: PolicyChange::default() };
         vec![
             (examples::cluster(), examples::context(), second),
             (examples::networked(), examples::context(), more),

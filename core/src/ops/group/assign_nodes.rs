@@ -22,8 +22,8 @@ pub struct GroupAssignNodes {
 fn check_networks(cluster: &Cluster, group: &Group, node: &NodeName) -> Result<(), Refusal> {
     let instances = cluster.primaries_on(node).chain(cluster.secondaries_on(node));
     for instance in instances {
-        let Some(network) = cluster.network_of(instance) else { continue };
-        if !network.groups.contains_key(&group.uuid) {
+        let mut networks = instance.nics.iter().filter_map(|nic| cluster.network_of(nic));
+        if let Some(network) = networks.find(|network| !network.groups.contains_key(&group.uuid)) {
             return Err(Refusal(format!(
                 "node {node} has instance {}, whose network {} is not connected to group {}; \
                  to connect it: gnt-network connect {} {}",
@@ -74,10 +74,14 @@ impl Operation for GroupAssignNodes {
         Ok(group.clone())
     }
 
-    fn plan(&self, _given: CheckInput<'_>, group: &Group) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, group: &Group) -> Plan {
         let moves =
             self.nodes.iter().map(|node| Edit::NodeGroupSet { node: node.clone(), group: group.uuid });
-        moves.fold(Plan::new(), Plan::edit)
+        let mut after = given.cluster.clone();
+        for name in &self.nodes {
+            after.nodes.get_mut(name).expect("check found the node").group = group.uuid;
+        }
+        moves.fold(Plan { warnings: after.new_policy_violations(given.cluster), ..Plan::new() }, Plan::edit)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

@@ -1,4 +1,4 @@
-//! OP_GROUP_MODIFY: changes a group's allocation policy, which decides whether its nodes accept new instances.
+//! OP_GROUP_MODIFY: changes a group's allocation policy or its instance policy.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,6 +6,7 @@ use crate::{
     edit::Edit,
     groups::{AllocPolicy, Group},
     hooks::Env,
+    ipolicy::PolicyChange,
     locks::{LockName, Locks},
     model::Cluster,
     names::GroupName,
@@ -55,10 +56,18 @@ impl Operation for GroupModify {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = lookup::group(given.cluster, &self.name)?.clone();
-        let Some(alloc_policy) = self.alloc_policy else {
-            return Err(Refusal("nothing to change: specify an allocation policy".to_owned()));
+        if self.alloc_policy.is_none() && self.ipolicy.is_empty() {
+            return Err(Refusal(
+                "nothing to change: specify an allocation policy or an instance policy".to_owned(),
+            ));
+        }
+        let ipolicy = before.ipolicy.changed_for_group(&self.ipolicy, &given.cluster.defaults.ipolicy);
+        let after = Group {
+            alloc_policy: self.alloc_policy.unwrap_or(before.alloc_policy),
+            ipolicy: ipolicy.map_err(|why| Refusal(why.0))?,
+            ..before.clone()
         };
-        Ok(Checked { after: Group { alloc_policy, ..before.clone() }, before })
+        Ok(Checked { before, after })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -67,13 +76,23 @@ impl Operation for GroupModify {
             .with(Env::new().set("NEW_ALLOC_POLICY", policy))
     }
 
-    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
-        Plan::new().edit(Edit::GroupPut { group: checked.after.clone() })
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let mut plan = Plan::new();
+        if checked.after.ipolicy != checked.before.ipolicy {
+            let mut after = given.cluster.clone();
+            after.groups.insert(checked.after.uuid, checked.after.clone());
+            plan.warnings = after.new_policy_violations(given.cluster);
+        }
+        plan.edit(Edit::GroupPut { group: checked.after.clone() })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let name = examples::group_name("rack2");
-        let op = GroupModify { name, alloc_policy: Some(AllocPolicy::Unallocable) };
+        let op = GroupModify {
+            name,
+            alloc_policy: Some(AllocPolicy::Unallocable),
+            ipolicy: PolicyChange::default(),
+        };
         vec![(examples::networked(), examples::context(), op)]
     }
 }
