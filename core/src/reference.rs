@@ -3,6 +3,7 @@
 //!
 //! `docs/hooks/reference.md`, `gnt-hooks init` and `gnt-hooks lint` are based on this data.
 
+mod parameters;
 mod points;
 mod titles;
 mod v2;
@@ -13,10 +14,12 @@ use std::{
 };
 
 use crate::{
+    devices::DeviceName,
     hooks::{HookPhase, HooksVersion},
     model::Cluster,
     names::nearest,
     ops::{AFTER_VARIABLES, CheckInput, JobFacts, ObjectKind, Prepared, ROWS, all_examples, examples},
+    params::Overrides,
 };
 
 pub use points::{PointHooks, PointKind, PointVariable, after_in_global, points};
@@ -38,6 +41,8 @@ impl Presence {
             Presence::Always => "always",
             Presence::Sometimes if name.contains("NICn_NETWORK_") => "for each in a network",
             Presence::Sometimes if name.contains("NICn_BRIDGE") => "for each on a bridge",
+            Presence::Sometimes if name.ends_with("n_NAME") => "for each that has one",
+            Presence::Sometimes if name == parameters::OTHER_HV => "for each that is set",
             Presence::Sometimes if is_one_of_many(name) => "for each",
             Presence::Sometimes => "when given",
         }
@@ -124,7 +129,7 @@ const COMMON: [(&str, Presence, &str); 17] = [
 /// What the operations' own variables are.
 const MEANINGS: [(&str, &str); 36] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
-    ("DISK_NAME", "sda or sdb"),
+    ("DISK_NAME", "the disk's name, such as sda, or its index if it has none"),
     ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
     ("DISK_TEMPLATE", "diskless, file, mirror or sharedfile"),
     ("EXPORT_DO_SHUTDOWN", "True if the guest is shut down during the export, else False"),
@@ -182,12 +187,17 @@ pub fn described_name(name: &str) -> Cow<'_, str> {
     if name.starts_with("NODE_TAGS_") {
         return Cow::Borrowed("NODE_TAGS_name");
     }
+    if parameters::is_other_hv(name) {
+        return Cow::Borrowed(parameters::OTHER_HV);
+    }
     Cow::Borrowed(name)
 }
 
-/// Whether a described name stands for one variable for each disk, network card or node.
+/// Whether a described name stands for one variable for each disk, NIC, node or parameter.
 pub fn is_one_of_many(described: &str) -> bool {
-    described.contains("NICn_") || described.contains("DISKn_") || described == "NODE_TAGS_name"
+    described.contains("NICn_")
+        || described.contains("DISKn_")
+        || ["NODE_TAGS_name", parameters::OTHER_HV].contains(&described)
 }
 
 /// What a variable is in a version, and its name.
@@ -196,7 +206,7 @@ fn meaning_of(version: HooksVersion, name: &str) -> Option<(&'static str, &'stat
         HooksVersion::V1 => [].iter(),
         HooksVersion::V2 => v2::MEANINGS.iter(),
     };
-    newer.chain(&MEANINGS).find(|(known, _)| *known == name).copied()
+    newer.chain(&MEANINGS).copied().chain(parameters::meanings()).find(|(known, _)| *known == name)
 }
 
 /// The variables that examples of one operation have beyond the common ones.
@@ -228,16 +238,23 @@ fn own_variables(version: HooksVersion, examples: &[Prepared]) -> Vec<Variable> 
     own.map(variable).collect()
 }
 
-/// The example cluster's instances, all of them in a network.
-fn in_a_network(mut cluster: Cluster) -> Cluster {
+/// Gives the example cluster all that has optional variables: named NICs in a network, and a parameter without effect.
+fn with_optional_variables(mut cluster: Cluster) -> Cluster {
     let lan = examples::networked().networks.into_values().next().expect("the example has networks");
-    cluster.instances.update(|instance| instance.network = Some(lan.uuid));
+    cluster.instances.update(|instance| {
+        for (index, nic) in instance.nics.iter_mut().enumerate() {
+            nic.network = Some(lan.uuid);
+            nic.name = nic.name.take().or_else(|| DeviceName::parse(&format!("eth{index}")));
+        }
+    });
+    let ignored = Overrides::from_pairs([("migration_port", "8102")]).expect("it is a valid parameter");
+    cluster.defaults.hv = cluster.defaults.hv.under(&ignored);
     cluster.networks.insert(lan.uuid, lan);
     cluster
 }
 
 /// The examples of all operations with hooks in a version, prepared as a job would have them, with the `OP_ID`. Those on
-/// instances are there once more with the instances in a network, where the operation can be done so.
+/// instances are there once more with their optional variables, where the operation can be done so.
 pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static str, Prepared)> {
     let mut all = Vec::new();
     for (mut cluster, context, op) in all_examples() {
@@ -252,7 +269,7 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
         };
         all.push((row.op_id, prepare(&cluster).expect("an operation's own examples pass its check")));
         if row.object == ObjectKind::Instance {
-            all.extend(prepare(&in_a_network(cluster)).ok().map(|prepared| (row.op_id, prepared)));
+            all.extend(prepare(&with_optional_variables(cluster)).ok().map(|prepared| (row.op_id, prepared)));
         }
     }
     all
@@ -458,6 +475,10 @@ mod tests {
         assert_eq!(operation.presence(phase, "INSTANCE_NIC7_MAC"), Some(Presence::Sometimes));
         assert_eq!(operation.presence(phase, "POST_INSTANCE_DISK0_SIZE"), Some(Presence::Sometimes));
         assert_eq!(operation.presence(phase, "INSTANCE_DISK_SIZE"), None);
+        assert_eq!(operation.presence(phase, "INSTANCE_NIC1_NAME"), Some(Presence::Sometimes));
+        assert_eq!(operation.presence(phase, "POST_INSTANCE_HV_cpu_type"), Some(Presence::Always));
+        assert_eq!(operation.presence(phase, "INSTANCE_HV_kvm_path"), Some(Presence::Sometimes));
+        assert_eq!(operation.presence(phase, "INSTANCE_HV_cpu_typo"), None);
         assert_eq!(reference.setters("INSTANCE_NIC0_IP").first(), Some(&"OP_INSTANCE_ADD"));
         assert!(reference.of_directory("cluster-init-pre.d").is_none());
     }

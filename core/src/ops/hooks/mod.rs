@@ -17,7 +17,7 @@ use crate::{
     groups::Group,
     hooks::{Env, HookPhase, HooksVersion},
     model::{Cluster, Instance, Node},
-    names::{DiskName, InstanceName, NodeName},
+    names::{InstanceName, NodeName},
     networks::Network,
 };
 
@@ -261,6 +261,6 @@ pub(super) fn instance_env(instance: &Instance) -> Env {
         .set("INSTANCE_PRIMARY", instance.primary.as_str())
         .list("INSTANCE_SECONDARIES", &instance.secondaries())
         .set("INSTANCE_DISK_TYPE", instance.template.as_str())
-        .set("INSTANCE_DISK_SIZE", instance.disk_size_mib(DiskName::Sda).to_string())
+        .set("INSTANCE_DISK_SIZE", instance.disk_size_mib(0).to_string())
         .set("INSTANCE_OS", instance.os.as_str())
 }

@@ -9,20 +9,24 @@
 use std::collections::BTreeSet;
 
 use crate::ops::{CheckInput, JobFacts, ObjectKind, Op, Prepared, ROWS, SubmitContext, all_examples};
-use crate::{hooks::HooksVersion, model::Cluster, names::NodeName};
+use crate::{
+    hooks::HooksVersion,
+    model::Cluster,
+    names::NodeName,
+    params::{BeParams, DiskParams, HvParams, NicParams, Params},
+};
 
 /// Of every operation, without what the phase or the node adds.
 pub(super) const COMMON: &str =
     "HOOKS_VERSION CLUSTER MASTER OP_ID OBJECT_TYPE OP_CODE OP_TARGET HOOKS_PATH JOB_ID JOB_USER JOB_REASON";
-/// Of every instance operation, without those of disks and cards.
+/// Of every instance operation, without those of disks, NICs and parameter tables.
 const INSTANCE: &str = "INSTANCE_NAME INSTANCE_PRIMARY INSTANCE_SECONDARY INSTANCE_SECONDARIES INSTANCE_OS_TYPE \
      INSTANCE_STATUS INSTANCE_MINMEM INSTANCE_MAXMEM INSTANCE_MEMORY INSTANCE_VCPUS INSTANCE_DISK_TEMPLATE \
-     INSTANCE_DISK_COUNT INSTANCE_DISK_SIZES INSTANCE_NIC_COUNT INSTANCE_HYPERVISOR INSTANCE_TAGS INSTANCE_HV_accel \
-     INSTANCE_BE_always_failover INSTANCE_BE_auto_balance INSTANCE_BE_maxmem INSTANCE_BE_memory INSTANCE_BE_minmem \
-     INSTANCE_BE_spindle_use INSTANCE_BE_vcpus";
-const OF_DISK: &str = "NAME UUID SIZE MODE DEV_TYPE DRIVER ID PNODE SNODE";
-/// Of every network card. `BRIDGE` is there for cards on a bridge only: not in these examples, whose cluster has none.
-const OF_CARD: &str = "UUID IP MAC MODE LINK VLAN NETWORK";
+     INSTANCE_DISK_COUNT INSTANCE_DISK_SIZES INSTANCE_NIC_COUNT INSTANCE_HYPERVISOR INSTANCE_TAGS INSTANCE_BE_memory";
+/// Of every disk, beside its parameters. `NAME` is there because the disks of these examples are named.
+const OF_DISK: &str = "NAME UUID SIZE DEV_TYPE DRIVER ID PNODE SNODE";
+/// Of every NIC, beside its parameters. `BRIDGE` is there for NICs on a bridge only: not in these examples, whose cluster has none.
+const OF_CARD: &str = "UUID IP MAC NETWORK";
 /// Of every node operation: what Ganeti has, and the node's facts.
 const NODE: &str = "NODE_NAME NODE_PIP NODE_SIP MASTER_CAPABLE VM_CAPABLE";
 const FACTS: &str = "NODE_OS_NAME NODE_OS_VERSION NODE_OS_SP NODE_OS_STRING NODE_IPS";
@@ -72,9 +76,10 @@ fn words(nodes: &[NodeName]) -> String {
     nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(" ")
 }
 
-fn numbered(count: &str, stem: &str, of_each: &str) -> Vec<String> {
+fn numbered<T: Params>(count: &str, stem: &str, of_each: &str) -> Vec<String> {
     let count: usize = count.parse().unwrap();
-    (0..count).flat_map(|n| of_each.split(' ').map(move |what| format!("{stem}{n}_{what}"))).collect()
+    let all = || of_each.split(' ').chain(T::TABLE.iter().map(|def| def.name)).map(str::to_ascii_uppercase);
+    (0..count).flat_map(|n| all().map(move |what| format!("{stem}{n}_{what}"))).collect()
 }
 
 /// The names of the object's variables.
@@ -88,8 +93,10 @@ fn object_names(object: Object, prepared: &Prepared) -> Vec<String> {
         Object::Instance => {
             let count = |name: &str| prepared.env.get(name).unwrap();
             let mut names = split(INSTANCE);
-            names.extend(numbered(count("INSTANCE_DISK_COUNT"), "INSTANCE_DISK", OF_DISK));
-            names.extend(numbered(count("INSTANCE_NIC_COUNT"), "INSTANCE_NIC", OF_CARD));
+            names.extend(HvParams::TABLE.iter().map(|def| format!("INSTANCE_HV_{}", def.name)));
+            names.extend(BeParams::TABLE.iter().map(|def| format!("INSTANCE_BE_{}", def.name)));
+            names.extend(numbered::<DiskParams>(count("INSTANCE_DISK_COUNT"), "INSTANCE_DISK", OF_DISK));
+            names.extend(numbered::<NicParams>(count("INSTANCE_NIC_COUNT"), "INSTANCE_NIC", OF_CARD));
             names
         }
     }
@@ -231,7 +238,7 @@ fn rows_of_instances_that_are_made_and_unmade() -> Vec<Row> {
                 INSTANCE_SECONDARY=;INSTANCE_OS_TYPE=none;INSTANCE_MEMORY=128;INSTANCE_VCPUS=1;INSTANCE_DISK_COUNT=1;\
                 INSTANCE_DISK0_SIZE=1024;INSTANCE_DISK0_MODE=rw;INSTANCE_DISK_SIZES=1024;INSTANCE_STATUS=down;\
                 INSTANCE_DISK_TEMPLATE=file;INSTANCE_DISK0_DEV_TYPE=file;INSTANCE_NIC_COUNT=1;INSTANCE_NIC0_IP=;\
-                INSTANCE_NIC0_MAC=aa:00:00:ff:ff:01;INSTANCE_NIC0_MODE=user;INSTANCE_NIC0_LINK=;\
+                INSTANCE_NIC0_MAC=aa:00:00:31:69:32;INSTANCE_NIC0_MODE=user;INSTANCE_NIC0_LINK=;\
                 INSTANCE_NIC0_VLAN=;INSTANCE_NIC0_NETWORK=;INSTANCE_DISK0_DRIVER=loop;INSTANCE_TAGS=;\
                 INSTANCE_HYPERVISOR=fake;INSTANCE_BE_maxmem=128;INSTANCE_BE_vcpus=1;POST_INSTANCE_STATUS=up",
             pre: "node1 node2",
