@@ -10,10 +10,9 @@ use crate::{
     calls::{Cleanup, MirrorStatus, Output},
     groups::Group,
     hooks::HookPolicy,
-    hypervisor::HypervisorParams,
     master_address::MasterAddress,
-    model::{CleanupId, Client, Cluster, CopyState, Export, Instance, Node},
-    names::{ClientName, ClusterName, DiskName, InstanceName, NodeName},
+    model::{CleanupId, Client, Cluster, CopyState, Defaults, Export, Instance, Node},
+    names::{ClientName, ClusterName, InstanceName, NodeName},
     networks::Network,
     node_access::NodeAccess,
     tags::{Tagged, Tags},
@@ -96,7 +95,7 @@ pub enum Edit {
     /// Copies' states follow what their mirrors do: one that is ready is consistent, any other that was is stale.
     CopiesSettle {
         instance: InstanceName,
-        /// By the copy's uuid; filled in from the step's output, empty where it was left out.
+        /// By the name of the replica's volume; filled in from the step's output, empty where it was left out.
         mirrors: BTreeMap<Uuid, MirrorStatus>,
     },
     /// An export is new.
@@ -219,7 +218,9 @@ impl Edit {
             }
             Edit::ClusterDestroy
             | Edit::HooksSet { .. }
-            | Edit::HypervisorSet { .. }
+            | Edit::DefaultsSet { .. }
+            | Edit::FenceCommandSet { .. }
+            | Edit::GanetiCompatSet { .. }
             | Edit::ClusterNameSet { .. }
             | Edit::AllowedSet { .. }
             | Edit::ResumeLimitSet { .. }
@@ -249,7 +250,9 @@ impl Edit {
             Edit::ClusterDestroy => ConfigPart::Destroyed,
             Edit::ClusterNameSet { .. }
             | Edit::HooksSet { .. }
-            | Edit::HypervisorSet { .. }
+            | Edit::DefaultsSet { .. }
+            | Edit::FenceCommandSet { .. }
+            | Edit::GanetiCompatSet { .. }
             | Edit::AllowedSet { .. }
             | Edit::ResumeLimitSet { .. }
             | Edit::MasterAddressSet { .. }
@@ -296,10 +299,9 @@ impl Edit {
             Edit::ClusterCreate { .. } => {}
             Edit::ClusterDestroy => *slot = None,
             Edit::HooksSet { hooks } => cluster.hooks = hooks,
-            Edit::HypervisorSet { hypervisor, fence_command } => {
-                cluster.hypervisor = hypervisor;
-                cluster.fence_command = fence_command;
-            }
+            Edit::DefaultsSet { defaults } => cluster.defaults = *defaults,
+            Edit::FenceCommandSet { fence_command } => cluster.fence_command = fence_command,
+            Edit::GanetiCompatSet { ganeti_compat } => cluster.ganeti_compat = ganeti_compat,
             Edit::AllowedSet { allowed } => cluster.allowed = allowed,
             Edit::ResumeLimitSet { ms } => cluster.resume_limit_ms = ms,
             Edit::ClusterNameSet { name } => cluster.name = name,
@@ -316,10 +318,10 @@ impl Edit {
                 cluster.instances.insert(instance.name.clone(), *instance);
             }
             Edit::InstanceRemove { instance } => drop(cluster.instances.remove(&instance)),
-            Edit::CopySet { instance, disk, mirror, state } => {
+            Edit::CopySet { instance, mirror, state } => {
                 let copies =
                     cluster.instances.get_mut(&instance).into_iter().flat_map(|i| i.disks.iter_mut());
-                let copies = copies.filter(|d| d.name == disk).flat_map(|d| d.mirrors.iter_mut());
+                let copies = copies.flat_map(|disk| disk.mirrors.iter_mut());
                 for copy in copies.filter(|m| m.id == mirror) {
                     copy.state = state;
                 }
@@ -328,7 +330,7 @@ impl Edit {
                 let copies =
                     cluster.instances.get_mut(&instance).into_iter().flat_map(|i| i.disks.iter_mut());
                 for copy in copies.flat_map(|disk| disk.mirrors.iter_mut()) {
-                    copy.state = settled(copy.state, mirrors.get(&copy.uuid).copied());
+                    copy.state = settled(copy.state, mirrors.get(&copy.volume.name).copied());
                 }
             }
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),

@@ -10,10 +10,7 @@ use crate::{
     facts::NodeFacts,
     model::Cluster,
     names::NodeName,
-    ops::{
-        CheckInput, JobFacts, Op, PendingNode, Prepared, Refusal, Repair, SUBMIT_UUIDS, SubmitContext,
-        cluster_for,
-    },
+    ops::{CheckInput, JobFacts, Op, PendingNode, Prepared, Refusal, Repair, SubmitContext, cluster_for},
 };
 
 /// Stands for `JOB_ID`.
@@ -79,13 +76,9 @@ pub fn explain(question: ExplainRequest<'_>) -> Result<Explanation, Refusal> {
 
 fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusal> {
     let cluster = cluster_for(question.cluster, question.new_cluster)?;
-    let base = u128::MAX - u128::from(drawing) * 0xffff;
     let context = SubmitContext {
-        uuids: (0..SUBMIT_UUIDS)
-            .scan(base, |next, _| Some(Uuid::from_u128(std::mem::replace(next, *next - 1))))
-            .collect(),
-        // Drawn addresses begin otherwise, so that no instance has these.
-        mac: format!("00:00:00:00:00:{drawing:02x}"),
+        // The seeds differ in every byte, and so in each part from which a UUID or a MAC address is derived.
+        seed: Uuid::from_bytes([0xf0 + drawing; 16]),
         pending: question.pending.cloned(),
         new_cluster: question.new_cluster.cloned().map(Box::new),
         now_ms: question.now_ms.saturating_add(u64::from(drawing)),
@@ -171,10 +164,7 @@ mod tests {
     #[test]
     fn a_refusal_is_that_of_the_operation() {
         let (cluster, context) = (examples::cluster(), examples::context());
-        let op = Op::InstanceStart(crate::ops::InstanceStart {
-            instance: examples::instance_name("web9"),
-            force: false,
-        });
+        let op = Op::InstanceStart(crate::ops::InstanceStart::new(examples::instance_name("web9")));
         let refusal = explain(question(&op, &cluster, &context, &cluster.master)).unwrap_err();
         assert_eq!(refusal.0, "there is no instance web9; did you mean web1?");
         let none = ExplainRequest { cluster: None, ..question(&op, &cluster, &context, &cluster.master) };

@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    hooks::Env,
-    hypervisor::{Accel, HypervisorParams},
-};
+use crate::{hooks::Env, hypervisor::HypervisorNeeds, params::Accel};
 
 /// The longest text, in bytes: kernels and processors have names of up to a line.
 pub const FACT_BYTES_MAX: usize = 256;
@@ -91,7 +88,7 @@ impl NodeFacts {
 
     /// What instances need and this host lacks, as far as it is known, and what to do.
     #[must_use]
-    pub fn lacks(&self, hypervisor: &HypervisorParams) -> Option<String> {
+    pub fn lacks(&self, hypervisor: &HypervisorNeeds) -> Option<String> {
         if !hypervisor.kind.needs_qemu() {
             return None;
         }
@@ -149,16 +146,15 @@ mod tests {
             missing_programs: missing.iter().map(|name| (*name).to_owned()).collect(),
             ..NodeFacts::default()
         };
-        let qemu =
-            |accel| HypervisorParams { kind: HypervisorKind::Qemu, accel, ..HypervisorParams::default() };
-        let check = |host: &NodeFacts, params: &HypervisorParams, expected: Option<&str>| {
+        let qemu = |accel| HypervisorNeeds { kind: HypervisorKind::Qemu, accel };
+        let check = |host: &NodeFacts, params: &HypervisorNeeds, expected: Option<&str>| {
             let said = host.lacks(params);
             assert_eq!(said.is_some(), expected.is_some(), "{said:?}");
             assert!(said.unwrap_or_default().contains(expected.unwrap_or_default()));
         };
         let bare = host(&["fake"], &["qemu-system-x86_64", "qemu-storage-daemon"]);
         check(&bare, &qemu(Accel::Auto), Some("qemu-system-x86_64 and qemu-storage-daemon ("));
-        check(&bare, &HypervisorParams::default(), None);
+        check(&bare, &HypervisorNeeds { kind: HypervisorKind::Fake, accel: Accel::Auto }, None);
         let without_kvm = host(&["fake", "qemu"], &[]);
         check(&without_kvm, &qemu(Accel::Auto), None);
         check(&without_kvm, &qemu(Accel::Kvm), Some("KVM ("));

@@ -16,7 +16,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::names::{ClientName, GroupName, InstanceName, NetworkName, NodeName};
+use crate::{
+    devices::Mac,
+    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName},
+};
 
 /// The mode in which a lock is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,8 +50,8 @@ pub enum LockName<'a> {
     Exports(&'a NodeName),
     /// An address that an instance gets.
     Ip(IpAddr),
-    /// A MAC address that an import restores.
-    Mac(&'a str),
+    /// A MAC address that a user requests or an import restores.
+    Mac(Mac),
     /// The cluster's own tags.
     ClusterTags,
     /// A node's tags.

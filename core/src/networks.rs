@@ -9,7 +9,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{names::NetworkName, tags::Tags};
+use crate::{devices::Mac, names::NetworkName, tags::Tags};
 
 /// The longest and the shortest prefix of a network's IPv4 addresses: from 2 to 65534 hosts.
 const PREFIX4: std::ops::RangeInclusive<u8> = 16..=30;
@@ -174,12 +174,13 @@ impl MacPrefix {
         &self.0
     }
 
-    /// A MAC address with this beginning and the end of another.
+    /// Returns a MAC address with this prefix and the last three octets of `mac`.
     #[must_use]
-    pub fn instead_of(&self, mac: &str) -> String {
-        let end: Vec<&str> = mac.rsplitn(4, ':').take(3).collect();
-        let end: Vec<&str> = end.into_iter().rev().collect();
-        format!("{}:{}", self.0, end.join(":"))
+    pub fn instead_of(&self, mut mac: Mac) -> Mac {
+        for (octet, text) in mac.0.iter_mut().zip(self.0.split(':')) {
+            *octet = u8::from_str_radix(text, 16).expect("a prefix consists of octets");
+        }
+        mac
     }
 }
 
@@ -202,7 +203,7 @@ impl From<MacPrefix> for String {
 pub enum LinkMode {
     /// Their cards are ports of the link, which is a bridge.
     Bridged,
-    /// The site's scripts make routes; the link is theirs to understand.
+    /// The node has a host route to each NIC; the link is the routing table.
     Routed,
 }
 
@@ -319,7 +320,7 @@ mod tests {
     fn a_prefix_is_three_octets_of_one_receiver() {
         assert_eq!(MacPrefix::parse("AA:00:55").unwrap().as_str(), "aa:00:55");
         assert_eq!(
-            MacPrefix::parse("aa:00:55").unwrap().instead_of("aa:00:00:01:02:03"),
+            MacPrefix::parse("aa:00:55").unwrap().instead_of(Mac([0xaa, 0, 0, 1, 2, 3])).to_string(),
             "aa:00:55:01:02:03"
         );
         for wrong in ["", "aa:00", "aa:00:5", "aa:00:55:01", "ag:00:55", "ab:00:55", "aa.00.55", "+a:00:55"] {

@@ -1,5 +1,5 @@
-//! The allow lists of programs that `gnt-cluster command` may run and files that `gnt-cluster copyfile` may write on nodes.
-//! Nothing is allowed unless the cluster's parameters list it.
+//! The allow lists of programs that `gnt-cluster command` may run and files that `gnt-cluster copyfile` may write on nodes,
+//! and of directories from which guests may get files. Nothing is allowed unless the cluster's parameters list it.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -100,12 +100,17 @@ impl From<CommandPattern> for String {
     }
 }
 
-/// The absolute path of a file that may be written on nodes.
+/// The absolute path of a file or directory on nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FilePath(String);
 
 impl FilePath {
+    /// Parses the path of a directory, which may end with a slash.
+    pub fn parse_directory(text: &str) -> Result<Self, NodeAccessError> {
+        text.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(text).parse()
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -194,6 +199,15 @@ impl NodeAccessChange {
             if !after.files.remove(path) {
                 return Err(format!("the file {path} is not in the allow list"));
             }
+        }
+        for path in &self.disallow_paths {
+            if !after.directories.remove(path) {
+                return Err(format!("the directory {path} is not in the allow list"));
+            }
+        }
+        after.directories.extend(self.allow_paths.iter().cloned());
+        if after.directories.len() > ALLOWED_ITEMS_MAX {
+            return Err(format!("at most {ALLOWED_ITEMS_MAX} directories can be allowed"));
         }
         after.commands.extend(self.allow_commands.iter().cloned());
         after.files.extend(self.allow_files.iter().cloned());

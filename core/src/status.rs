@@ -1,5 +1,7 @@
 //! An instance's status: the run state that its nodes observe, compared with the desired state.
 
+use crate::model::Instance;
+
 /// The state of an instance's guest, as its primary node reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObservedGuest {
@@ -23,6 +25,14 @@ pub struct ObservedInstance {
     pub on_primary: ObservedGuest,
     /// Whether the guest runs on another node.
     pub elsewhere: bool,
+}
+
+/// Returns an instance's status: that of [`instance_status`], or `ADMIN_offline` for one that is down and marked offline.
+pub fn status_of(instance: &Instance, seen: ObservedInstance) -> &'static str {
+    match instance_status(instance.up, seen) {
+        "ADMIN_down" if instance.offline => "ADMIN_offline",
+        status => status,
+    }
 }
 
 /// The status that lists show, in Ganeti's words.
@@ -53,6 +63,20 @@ pub fn instance_status(up_wanted: bool, seen: ObservedInstance) -> &'static str 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_offline_instance_says_so_unless_there_is_an_error() {
+        let mut instance = crate::ops::examples::cluster().instances.values().next().unwrap().clone();
+        (instance.up, instance.offline) = (false, true);
+        let seen = |on_primary| ObservedInstance {
+            primary_offline: false,
+            primary_known: true,
+            on_primary,
+            elsewhere: false,
+        };
+        assert_eq!(status_of(&instance, seen(ObservedGuest::Absent)), "ADMIN_offline");
+        assert_eq!(status_of(&instance, seen(ObservedGuest::Running)), "ERROR_up");
+    }
 
     #[test]
     fn every_combination_has_its_word() {

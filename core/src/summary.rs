@@ -136,7 +136,7 @@ mod tests {
         let instance = InstanceName::parse("db1").unwrap();
         let mut job = Job::new(Submission {
             context: crate::ops::SubmitContext { now_ms: START_MS - 30, ..examples::context() },
-            ..Submission::example(12, Op::InstanceStart(InstanceStart { instance, force: false }))
+            ..Submission::example(12, Op::InstanceStart(InstanceStart::new(instance)))
         });
         job.started_ms = Some(START_MS);
         job.ended_ms = Some(START_MS + 700);

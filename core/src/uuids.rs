@@ -6,8 +6,9 @@ use uuid::Uuid;
 
 use crate::{
     calls::{Call, NodeCall},
+    devices::Device,
     edit::Edit,
-    model::{Cluster, Disk, Export, Instance},
+    model::{Cluster, Export, Instance},
     ops::Plan,
     text::OUTPUT_MARKER,
 };
@@ -50,7 +51,7 @@ fn next_uuid(text: &str) -> Option<(&str, Uuid, &str)> {
     })
 }
 
-/// `web1` for an instance; `sda of web1` for a disk and for each of its copies, as the node is named beside it; `of web1` for
+/// `web1` for an instance; `sda of web1` or `0 of web1` for a disk and for each of its copies, as the node is named beside it; `of web1` for
 /// an export, which every text calls one.
 fn name_of(uuid: Uuid, plan: Option<&Plan>, cluster: Option<&Cluster>) -> Option<String> {
     let edits = || plan.into_iter().flat_map(|plan| &plan.edits);
@@ -82,9 +83,9 @@ fn name_in(uuid: Uuid, instance: &Instance) -> Option<String> {
     if instance.uuid == uuid {
         return Some(instance.name.to_string());
     }
-    let is_meant = |disk: &&Disk| disk.uuid == uuid || disk.mirrors.iter().any(|mirror| mirror.uuid == uuid);
-    let disk = instance.disks.iter().find(is_meant)?;
-    Some(format!("{} of {}", disk.name.as_str(), instance.name))
+    let (index, disk) =
+        instance.disks.iter().enumerate().find(|(_, disk)| disk.id == uuid || disk.has_volume(uuid))?;
+    Some(format!("{} of {}", disk.label(index), instance.name))
 }
 
 #[cfg(test)]
@@ -95,7 +96,7 @@ mod tests {
     #[test]
     fn paths_and_output_are_not_rewritten() {
         let cluster = examples::cluster();
-        let disk = cluster.instances[&examples::instance_name("mail1")].disks[0].uuid;
+        let disk = cluster.instances[&examples::instance_name("mail1")].disks[0].volume.name;
         let output = crate::text::output_suffix(&format!("no disk {disk} here"));
         let kept = format!("/srv/{disk}.raw, /srv/{disk} and {disk}.raw, {disk}/log, id={disk}{output}");
         let text = format!("disk {disk}: {kept}");
@@ -108,7 +109,10 @@ mod tests {
         let mail = &cluster.instances[&examples::instance_name("mail1")];
         let (disk, copy) = (&mail.disks[0], &mail.disks[0].mirrors[0]);
         let unknown = Uuid::from_u128(7);
-        let text = format!("guest {}: {} and {} are not {unknown} - ", mail.uuid, disk.uuid, copy.uuid);
+        let text = format!(
+            "guest {}: {} and {} are not {unknown} - ",
+            mail.uuid, disk.volume.name, copy.volume.name
+        );
         let named = format!("guest mail1: sda of mail1 and sda of mail1 are not {unknown} - ");
         assert_eq!(with_names(&text, None, Some(&cluster)), named);
         let put = Plan::new().edit(Edit::InstancePut { instance: Box::new(mail.clone()) });

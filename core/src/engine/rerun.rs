@@ -156,7 +156,7 @@ mod tests {
         let instance = InstanceName::parse(instance).unwrap();
         Submission {
             reason: "ticket-7".to_owned(),
-            ..Submission::example(4, Op::InstanceStart(InstanceStart { instance, force: false }))
+            ..Submission::example(4, Op::InstanceStart(InstanceStart::new(instance)))
         }
     }
 

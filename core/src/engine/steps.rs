@@ -177,13 +177,12 @@ impl Engine {
 
     /// What an edit means that calls a copy stale.
     fn stale_copy(&self, id: u64, edit: &Edit) -> Option<String> {
-        let Edit::CopySet { instance: name, disk, mirror, state: CopyState::Stale } = edit else {
+        let Edit::CopySet { instance: name, mirror, state: CopyState::Stale } = edit else {
             return None;
         };
         let instance = instance_put(&self.jobs[&id].work().0.plan.edits, name)
             .or_else(|| self.cluster.as_ref().and_then(|cluster| cluster.instances.get(name)))?;
-        let disk = instance.disks.iter().find(|known| known.name == *disk)?;
-        let copy = disk.mirrors.iter().find(|known| known.id == *mirror)?;
+        let copy = instance.disks.iter().flat_map(|disk| &disk.mirrors).find(|known| known.id == *mirror)?;
         Some(format!("the replica of {name} on {} is stale and will be rebuilt", copy.node))
     }
 
@@ -381,11 +380,27 @@ impl Engine {
         self.execute(id, now);
     }
 
+    /// Appends the warnings of an undo to the job's error. They can hold its cause: only the target of a failed
+    /// migration knows why it rejected the guest.
+    fn add_undo_warnings(&mut self, id: u64, warnings: &[String], now: Now) {
+        for warning in warnings {
+            let job = self.job_mut(id);
+            if let (_, Stage::Undo { outcome: Outcome::Error(error), .. }) = job.work_mut() {
+                error.message = format!("{}; {warning}", error.message);
+            } else {
+                job.log(now.wall_ms, Level::Warning, LogEntry::Text(warning.clone()));
+            }
+        }
+    }
+
     /// An undo that fails is recorded and shown, and the undoing goes on.
     fn undo_answered(&mut self, id: u64, index: usize, answer: CallAnswer, now: Now) {
         let undo = self.jobs[&id].present_call().expect("the step has an undo").clone();
         match answer {
-            CallAnswer::Done(_) => self.note_repaired(&undo),
+            CallAnswer::Done(output) => {
+                self.note_repaired(&undo);
+                self.add_undo_warnings(id, &output.warnings, now);
+            }
             CallAnswer::Failed(error) | CallAnswer::NotReached(error) => {
                 let (what, error) = (self.in_words(id, &undo), self.named(id, &error));
                 let job = self.job_mut(id);

@@ -39,7 +39,7 @@ fn denied() -> Job {
     let cluster = examples::cluster();
     let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
     let instance = InstanceName::parse("db1").unwrap();
-    let submission = Submission::example(7, Op::InstanceStart(InstanceStart { instance, force: false }));
+    let submission = Submission::example(7, Op::InstanceStart(InstanceStart::new(instance)));
     let mut effects = engine.handle(Input::Submit(Box::new(submission)), NOW).effects;
     while let Some(effect) = effects.pop() {
         let Effect::RunHooks(call) = effect else { continue };

@@ -9,9 +9,7 @@ use crate::{
     ipolicy::InstancePolicy,
     names::OsName,
     networks::Connection,
-    params::{
-        BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, resolve,
-    },
+    params::{BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, resolve},
 };
 
 /// Most OS definitions and variants with defaults of their own: the cluster's record is written with every commit.
@@ -52,7 +50,7 @@ fn flatten<T: Params>(layers: &Layers<'_, T>) -> T {
 
 impl Defaults {
     /// Iterates over the defaults of an OS, and then those of its variant.
-    fn of_os<'a>(&'a self, os: &OsName) -> impl Iterator<Item = &'a OsDefaults> + use<'a> {
+    pub(crate) fn of_os<'a>(&'a self, os: &OsName) -> impl Iterator<Item = &'a OsDefaults> + use<'a> {
         let of_base = os.variant().and_then(|_| self.os.get(&os.base()));
         of_base.into_iter().chain(self.os.get(os))
     }
@@ -94,7 +92,10 @@ impl Cluster {
 
     /// Returns an instance's effective OS parameters.
     pub fn os_params_of(&self, instance: &Instance) -> Overrides<OsParams> {
-        self.defaults.os_layers(instance).iter().fold(Overrides::default(), |all, (_, layer)| all.under(layer))
+        self.defaults
+            .os_layers(instance)
+            .iter()
+            .fold(Overrides::default(), |all, (_, layer)| all.under(layer))
     }
 
     /// Returns the layer above the cluster's for a NIC: its network's connection on the primary node, or its own.

@@ -68,6 +68,11 @@ impl Disk {
     pub fn serial(&self) -> String {
         self.id.simple().to_string().chars().take(20).collect()
     }
+
+    /// Whether a volume is the disk's own or one of its replicas.
+    pub fn has_volume(&self, name: Uuid) -> bool {
+        self.volume.name == name || self.mirrors.iter().any(|mirror| mirror.volume.name == name)
+    }
 }
 
 /// A NIC of an instance.

@@ -5,8 +5,8 @@ use std::{net::IpAddr, ops::Deref};
 
 use serde::{Deserialize, Serialize};
 
-use super::Instance;
-use crate::{names::InstanceName, shared_map::SharedMap};
+use super::{Instance, Nic};
+use crate::{devices::Mac, names::InstanceName, shared_map::SharedMap};
 
 type ByName = SharedMap<InstanceName, Instance>;
 
@@ -15,13 +15,13 @@ type ByName = SharedMap<InstanceName, Instance>;
 #[serde(from = "ByName", into = "ByName")]
 pub struct Instances {
     by_name: ByName,
-    by_mac: SharedMap<String, InstanceName>,
+    by_mac: SharedMap<Mac, InstanceName>,
     by_ip: SharedMap<IpAddr, InstanceName>,
 }
 
 impl Instances {
-    pub fn with_mac(&self, mac: &str) -> Option<&Instance> {
-        self.by_name.get(self.by_mac.get(mac)?)
+    pub fn with_mac(&self, mac: Mac) -> Option<&Instance> {
+        self.by_name.get(self.by_mac.get(&mac)?)
     }
 
     pub fn with_ip(&self, ip: IpAddr) -> Option<&Instance> {
@@ -46,18 +46,22 @@ impl Instances {
 
     pub fn insert(&mut self, name: InstanceName, instance: Instance) {
         self.remove(&name);
-        self.by_mac.insert(instance.mac.clone(), name.clone());
-        if let Some(ip) = instance.ip {
-            self.by_ip.insert(ip, name.clone());
+        for nic in &instance.nics {
+            self.by_mac.insert(nic.mac, name.clone());
+            if let Some(ip) = nic.ip {
+                self.by_ip.insert(ip, name.clone());
+            }
         }
         self.by_name.insert(name, instance);
     }
 
     pub fn remove(&mut self, name: &InstanceName) -> Option<Instance> {
         let instance = self.by_name.remove(name)?;
-        self.by_mac.remove(&instance.mac);
-        if let Some(ip) = instance.ip {
-            self.by_ip.remove(&ip);
+        for nic in &instance.nics {
+            self.by_mac.remove(&nic.mac);
+            if let Some(ip) = nic.ip {
+                self.by_ip.remove(&ip);
+            }
         }
         Some(instance)
     }
@@ -79,15 +83,15 @@ impl FromIterator<(InstanceName, Instance)> for Instances {
 
 impl From<ByName> for Instances {
     fn from(by_name: ByName) -> Self {
-        let by_mac = index(&by_name, |instance| Some(instance.mac.clone()));
-        let by_ip = index(&by_name, |instance| instance.ip);
+        let by_mac = index(&by_name, |nic| Some(nic.mac));
+        let by_ip = index(&by_name, |nic| nic.ip);
         Instances { by_name, by_mac, by_ip }
     }
 }
 
-fn index<K: Ord>(by_name: &ByName, key: impl Fn(&Instance) -> Option<K>) -> SharedMap<K, InstanceName> {
-    let entries = by_name.iter().filter_map(|(name, instance)| Some((key(instance)?, name.clone())));
-    let mut entries: Vec<_> = entries.collect();
+fn index<K: Ord>(by_name: &ByName, key: impl Fn(&Nic) -> Option<K>) -> SharedMap<K, InstanceName> {
+    let nics = by_name.iter().flat_map(|(name, instance)| instance.nics.iter().map(move |nic| (name, nic)));
+    let mut entries: Vec<_> = nics.filter_map(|(name, nic)| Some((key(nic)?, name.clone()))).collect();
     // In order, each entry takes the same way through the tree as the one before, which is still in the processor's cache.
     entries.sort_unstable();
     entries.into_iter().collect()
@@ -118,15 +122,21 @@ mod tests {
         let mut instances = examples::cluster().instances;
         let name = examples::instance_name("web1");
         let before = instances[&name].clone();
-        let [old, new] = [[192, 0, 2, 101], [192, 0, 2, 102]].map(IpAddr::from);
-        instances.insert(name.clone(), Instance { ip: Some(old), ..before.clone() });
-        let after = Instance { ip: Some(new), mac: "aa:00:00:ff:ff:ff".to_owned(), ..before.clone() };
+        let with_second_nic = |last: u8| {
+            let (mac, ip) = (Mac([0xaa, 0, 0, 0xff, 0xff, last]), IpAddr::from([192, 0, 2, last]));
+            let mut instance = before.clone();
+            instance.nics.push(Nic { mac, ip: Some(ip), ..before.nics[0].clone() });
+            (instance, mac, ip)
+        };
+        let ((first, old_mac, old_ip), (after, mac, ip)) = (with_second_nic(101), with_second_nic(102));
+        instances.insert(name.clone(), first);
         instances.insert(name.clone(), after.clone());
-        assert_eq!((instances.with_ip(old), instances.with_mac(&before.mac)), (None, None));
-        assert_eq!((instances.with_ip(new), instances.with_mac(&after.mac)), (Some(&after), Some(&after)));
+        assert_eq!((instances.with_ip(old_ip), instances.with_mac(old_mac)), (None, None));
+        assert_eq!((instances.with_ip(ip), instances.with_mac(mac)), (Some(&after), Some(&after)));
+        assert_eq!(instances.with_mac(before.nics[0].mac), Some(&after));
         let by_name: ByName = instances.clone().into();
         assert_eq!(Instances::from(by_name), instances);
         instances.remove(&name);
-        assert_eq!((instances.with_ip(new), instances.with_mac(&after.mac)), (None, None));
+        assert_eq!((instances.with_ip(ip), instances.with_mac(mac)), (None, None));
     }
 }

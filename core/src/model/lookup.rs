@@ -7,12 +7,14 @@ use std::{
 
 use uuid::Uuid;
 
-use super::{Cluster, Disk, Instance, Node};
+use super::{Cluster, Export, Instance, Nic, Node};
 use crate::{
     calls::Image,
     groups::Group,
+    hypervisor::HypervisorNeeds,
     names::{GroupName, NetworkName, NodeName},
     networks::{Connection, Network},
+    params::resolve,
     tags::{Tagged, Tags},
 };
 
@@ -33,21 +35,25 @@ impl Cluster {
     pub fn image_mib(&self, image: &Image) -> Option<u64> {
         match image {
             Image::Disk { disk: uuid } => {
-                let is_meant =
-                    |disk: &&Disk| disk.uuid == *uuid || disk.mirrors.iter().any(|copy| copy.uuid == *uuid);
                 let mut disks = self.instances.values().flat_map(|instance| &instance.disks);
-                disks.find(is_meant).map(|disk| disk.size_mib)
+                disks.find(|disk| disk.has_volume(*uuid)).map(|disk| disk.size_mib)
             }
             Image::Export { export: uuid, name } => {
                 let export = self.exports.values().find(|export| export.uuid == *uuid)?;
-                export.disks.iter().find(|(disk, _)| disk.image() == *name).map(|(_, size_mib)| *size_mib)
+                let mut disks = export.disks.iter().enumerate();
+                disks.find(|(index, _)| Export::image(*index) == *name).map(|(_, disk)| disk.size_mib)
             }
         }
     }
 
     /// Whether an instance has copies that must follow what its guest writes.
     pub fn copies_follow(&self, instance: &Instance) -> bool {
-        self.hypervisor.kind.writes_to_disks() && instance.template.has_copies()
+        self.hypervisor.writes_to_disks() && instance.template.has_copies()
+    }
+
+    /// Returns the capabilities that a node needs to run guests with the cluster's defaults.
+    pub fn hypervisor_needs(&self) -> HypervisorNeeds {
+        HypervisorNeeds { kind: self.hypervisor, accel: resolve(&[&self.defaults.hv]).accelerator() }
     }
 
     /// A group by its name.
@@ -70,20 +76,20 @@ impl Cluster {
         self.networks.values().find(|network| network.name == *name)
     }
 
-    /// The network that an instance is in.
-    pub fn network_of(&self, instance: &Instance) -> Option<&Network> {
-        self.networks.get(&instance.network?)
+    /// Returns the network that a NIC is in.
+    pub fn network_of(&self, nic: &Nic) -> Option<&Network> {
+        self.networks.get(&nic.network?)
     }
 
-    /// How an instance is connected to its network on its primary node.
-    pub fn connection_of(&self, instance: &Instance) -> Option<&Connection> {
-        let group = self.nodes.get(&instance.primary)?.group;
-        self.network_of(instance)?.groups.get(&group)
+    /// Returns the connection of a NIC's network to a node's group.
+    pub fn connection_of(&self, node: &NodeName, nic: &Nic) -> Option<&Connection> {
+        self.network_of(nic)?.groups.get(&self.nodes.get(node)?.group)
     }
 
-    /// The instances of a network.
+    /// Iterates over the instances that have a NIC in a network.
     pub fn instances_in(&self, network: Uuid) -> impl Iterator<Item = &Instance> {
-        self.instances.values().filter(move |instance| instance.network == Some(network))
+        let is_in = move |nic: &Nic| nic.network == Some(network);
+        self.instances.values().filter(move |instance| instance.nics.iter().any(is_in))
     }
 
     /// The addresses of a network that instances may have and nobody has, in order.

@@ -124,7 +124,7 @@ fn the_copies_of_a_guest_that_is_marked_down_unasked_are_what_their_node_vouches
     let name = InstanceName::parse("mail1").unwrap();
     let shutdown = || {
         let instance = name.clone();
-        Op::InstanceShutdown(InstanceShutdown { instance, timeout_s: None, fenced: true })
+        Op::InstanceShutdown(InstanceShutdown { instance, timeout_s: None, fenced: true, force: false })
     };
     let (consistent, stale) = (CopyState::Consistent, CopyState::Stale);
     let mut engine = Engine::new(examples::fenced("mail1").master, Some(examples::fenced("mail1")));

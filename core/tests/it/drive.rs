@@ -56,11 +56,13 @@ pub(crate) fn cases() -> Vec<Case> {
 fn world_of(case: &Case) -> World {
     let mut world = World::of(case.cluster.as_ref(), &case.local);
     if let (Op::DisksRecreate(op), Some(cluster)) = (&case.op, &case.cluster) {
-        let disks = cluster.instances[&op.instance].disks.iter();
-        let lost = disks.filter(|disk| op.disks.is_empty() || op.disks.contains(&disk.name));
-        world.lose(
-            lost.flat_map(|disk| std::iter::once(disk.uuid).chain(disk.mirrors.iter().map(|copy| copy.uuid))),
-        );
+        let disks = &cluster.instances[&op.instance].disks;
+        let is_lost =
+            |index| op.disks.is_empty() || op.disks.iter().any(|disk| disk.find(disks) == Some(index));
+        let lost = disks.iter().enumerate().filter(|(index, _)| is_lost(*index)).map(|(_, disk)| disk);
+        let volumes =
+            lost.flat_map(|disk| disk.mirrors.iter().map(|copy| &copy.volume).chain([&disk.volume]));
+        world.lose(volumes.map(|volume| volume.name));
     }
     world
 }
@@ -309,11 +311,11 @@ impl Drive {
         let mut id = 999;
         let submissions = asked.submissions(parent, || {
             id += 1;
-            let uuids = (0..6).map(|index| Uuid::from_u128(u128::from(id) << 64 | index)).collect();
+            let seed = Uuid::from_u128(u128::from(id) << 64);
             (
                 id,
                 Uuid::from_u128(u128::from(id)),
-                SubmitContext { uuids, new_cluster: None, ..self.case.context.clone() },
+                SubmitContext { seed, new_cluster: None, ..self.case.context.clone() },
             )
         });
         self.handle(Input::FollowUps(job, submissions));

@@ -125,7 +125,7 @@ impl Killed {
         let mut cluster = examples::cluster();
         let name = cluster.instances.keys().next().expect("the example cluster has instances").clone();
         cluster.instances.get_mut(&name).expect("just seen").up = false;
-        let op = Op::InstanceStart(InstanceStart { instance: name, force: false });
+        let op = Op::InstanceStart(InstanceStart::new(name));
         let local = cluster.master.clone();
         let mut killed = Killed { engine: Engine::new(local, Some(cluster)), effects: Vec::new() };
         killed.handle(submission(JOB, op, examples::context()));

@@ -184,7 +184,7 @@ fn m9_r5_a_job_fails_where_the_new_masters_own_node_is_silent() {
 fn m9_a_node_that_was_asked_before_runs_the_global_directory_after_that() {
     let mut master = Master::new(examples::cluster());
     let instance = InstanceName::parse("db1").expect("tests use good names");
-    master.handle(InstanceStart { instance, force: false }.submitted(1));
+    master.handle(InstanceStart::new(instance).submitted(1));
     assert!(call_on(&master, "node3").expect("it has the copy").global.is_none());
     let mut after = master.succeeded_by("node3");
     // What they were asked before, so that they join the run or repeat its answer.

@@ -12,16 +12,18 @@ use std::{
 };
 
 use muster_core::{
+    change::IpChange,
+    devices::{DeviceChange, DeviceRef, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
     groups::AllocPolicy,
     model::Cluster,
-    names::{DiskName, GroupName, InstanceName, NetworkName, NodeName},
+    names::{GroupName, InstanceName, NetworkName, NodeName},
     networks::{Connection, LinkMode, Subnet},
     ops::{
         Change, CheckInput, GroupAdd, GroupAssignNodes, GroupRemove, GroupRename, InstanceAdd,
-        InstanceModify, InstanceRemove, IpChange, JobFacts, MirrorAdd, NetworkAdd, NetworkConnect,
-        NetworkDisconnect, NetworkModify, NetworkRemove, NodeAdd, NodeModify, NodeRemove, ObjectKind, Op,
-        Prepared, SubmitContext, all_examples, examples,
+        InstanceModify, InstanceRemove, JobFacts, MirrorAdd, NetworkAdd, NetworkConnect, NetworkDisconnect,
+        NetworkModify, NetworkRemove, NodeAdd, NodeModify, NodeRemove, ObjectKind, Op, Prepared,
+        SubmitContext, all_examples, examples,
     },
 };
 use uuid::Uuid;
@@ -48,30 +50,32 @@ fn cluster() -> Cluster {
     let connected: Vec<Uuid> = cluster.nodes.values().map(|node| node.group).collect();
     let lab = cluster.networks.values_mut().find(|it| it.name.as_str() == "lab").unwrap();
     for group in connected {
-        lab.groups.insert(group, Connection { mode: LinkMode::Bridged, link: "lab0".to_owned() });
+        lab.groups.insert(
+            group,
+            Connection { mode: LinkMode::Bridged, link: "lab0".to_owned(), vlan: String::new() },
+        );
     }
     cluster
 }
 
-/// An addition on node2, whose fields may be changed.
-fn add(name: &str, in_network: Option<&str>, ip: Option<IpAddr>, ip_pool: bool) -> Op {
+/// An addition on node2, with these `--net` values.
+fn add(name: &str, nics: &[&str]) -> Op {
     Op::InstanceAdd(InstanceAdd {
         name: InstanceName::parse(name).unwrap(),
-        disk_size_mib: 0,
-        network: in_network.map(network),
-        ip,
-        ip_pool,
+        nics: parse_indexed(nics).unwrap(),
         ..examples::instance_add(DiskTemplate::Diskless, None)
     })
 }
 
 fn modify(name: &str, in_network: &str, ip: IpChange) -> Op {
-    Op::InstanceModify(InstanceModify {
-        instance: InstanceName::parse(name).unwrap(),
-        memory_mib: None,
-        vcpus: None,
+    let settings = NicSettings {
         ip: Some(ip),
         network: Some(Change::Set(network(in_network))),
+        ..NicSettings::default()
+    };
+    Op::InstanceModify(InstanceModify {
+        nics: vec![DeviceChange::Modify { device: DeviceRef::Index(0), settings }],
+        ..InstanceModify::new(InstanceName::parse(name).unwrap())
     })
 }
 
@@ -122,16 +126,22 @@ fn operations() -> Vec<Op> {
         Op::NetworkDisconnect(NetworkDisconnect { network: network(name), group: group(from) })
     };
     let mut operations = vec![
-        add("new1", Some("lan"), None, true),
-        add("new2", Some("lan"), None, true),
-        add("new3", Some("lan"), Some(lan(3)), false),
-        add("new4", Some("lab"), None, true),
-        add("new5", None, Some(IpAddr::from([203, 0, 114, 5])), false),
+        add("new1", &["0:network=lan,ip=pool"]),
+        add("new2", &["0:network=lab", "1:network=lan,ip=pool"]),
+        add("new3", &["0:network=lan,ip=198.51.100.3"]),
+        add("new4", &["0:network=lab,ip=pool"]),
+        add("new5", &["0:ip=203.0.114.5"]),
+        add("new6", &["1:mac=aa:00:00:00:06:06"]),
+        add("new7", &["0:mac=aa:00:00:00:06:06"]),
         modify("null1", "lab", IpChange::Pool),
         modify("db1", "lan", IpChange::Pool),
         modify("db1", "lab", IpChange::Set(IpAddr::from([203, 0, 113, 1]))),
         Op::InstanceRemove(InstanceRemove { instance: instance("web1"), shutdown_timeout_s: None }),
-        Op::MirrorAdd(MirrorAdd { instance: instance("web1"), disk: DiskName::Sda, node: node("node3") }),
+        Op::MirrorAdd(MirrorAdd {
+            instance: instance("web1"),
+            disk: DeviceRef::Index(0),
+            node: node("node3"),
+        }),
         reserve("lan", Ipv4Addr::from([198, 51, 100, 3])),
         reserve("lab", Ipv4Addr::from([203, 0, 113, 1])),
         range("203.0.114.0/24"),
@@ -142,13 +152,22 @@ fn operations() -> Vec<Op> {
             group: group("spare"),
             mode: LinkMode::Bridged,
             link: "br9".to_owned(),
+            vlan: String::new(),
         }),
         disconnect("lab", "default"),
         disconnect("lab", "rack2"),
         assign("rack2", "node1"),
         assign("default", "node3"),
-        Op::GroupAdd(GroupAdd { name: group("new"), alloc_policy: AllocPolicy::Preferred }),
-        Op::GroupAdd(GroupAdd { name: group("room7"), alloc_policy: AllocPolicy::Preferred }),
+        Op::GroupAdd(GroupAdd {
+            name: group("new"),
+            alloc_policy: AllocPolicy::Preferred,
+            ipolicy: Default::default(),
+        }),
+        Op::GroupAdd(GroupAdd {
+            name: group("room7"),
+            alloc_policy: AllocPolicy::Preferred,
+            ipolicy: Default::default(),
+        }),
         Op::GroupRename(GroupRename { name: group("spare"), new_name: group("room7") }),
         Op::GroupRemove(GroupRemove { name: group("spare") }),
         node_add("node4", lan(3), "spare"),
@@ -166,9 +185,8 @@ fn operations() -> Vec<Op> {
 
 /// Prepares an operation; `number` keeps what is drawn for one apart from what is drawn for another.
 fn prepare(op: &Op, cluster: &Cluster, number: u128) -> Option<Prepared> {
-    let plain = examples::context_pending("node4");
-    let uuids = plain.uuids.iter().map(|uuid| Uuid::from_u128(uuid.as_u128() - (number << 32))).collect();
-    let context = SubmitContext { uuids, mac: format!("aa:00:00:ff:fe:{number:02x}"), ..plain };
+    let context =
+        SubmitContext { seed: Uuid::from_u128(u128::MAX - number), ..examples::context_pending("node4") };
     let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[] };
     op.prepare(given, &JobFacts { id: 17, user: "root", reason: "", dry_run: false }).ok()
 }
@@ -199,20 +217,25 @@ fn check(cluster: &Cluster) -> Result<(), String> {
             return Err(format!("network {} shares addresses", network.name));
         }
     }
-    for instance in cluster.instances.values() {
+    let mut macs = BTreeSet::new();
+    for (instance, nic) in cluster.instances.values().flat_map(|it| it.nics.iter().map(move |nic| (it, nic)))
+    {
         let name = &instance.name;
-        if let Some(ip) = instance.ip {
+        if !macs.insert(nic.mac) {
+            return Err(format!("instance {name} shares the MAC address {}", nic.mac));
+        }
+        if let Some(ip) = nic.ip {
             if let Some(owner) = owners.insert(ip, format!("instance {name}")) {
                 return Err(format!("{owner} and instance {name} have the address {ip}"));
             }
             let of = cluster.networks.values().find(|network| network.contains(ip));
-            if of.map(|network| network.uuid) != instance.network {
+            if of.map(|network| network.uuid) != nic.network {
                 return Err(format!("instance {name} has {ip}, which is not of its network"));
             }
         }
-        let Some(uuid) = instance.network else { continue };
+        let Some(uuid) = nic.network else { continue };
         let network = cluster.networks.get(&uuid).ok_or(format!("the network of {name} is gone"))?;
-        if let Some(ip) = instance.ip.filter(|ip| network.withheld(*ip).is_some()) {
+        if let Some(ip) = nic.ip.filter(|ip| network.withheld(*ip).is_some()) {
             return Err(format!("instance {name} has {ip}, which is withheld"));
         }
         for place in instance.secondaries().iter().chain([&instance.primary]) {

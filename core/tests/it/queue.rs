@@ -11,6 +11,7 @@ use muster_core::{
     model::Instance,
     names::{InstanceName, NodeName},
     ops::{InstanceModify, MirrorsSettle, NodeModify, Op, examples},
+    params::ParamChange,
 };
 
 fn node(name: &str) -> NodeName {
@@ -20,7 +21,8 @@ fn node(name: &str) -> NodeName {
 /// A job that changes the memory of db1, and has hooks.
 fn modify(id: u64) -> Submission {
     let instance = InstanceName::parse("db1").expect("it is a good name");
-    let op = InstanceModify { instance, memory_mib: Some(100 + id), vcpus: None, ip: None, network: None };
+    let be = ParamChange::parse(&format!("maxmem={}", 100 + id)).expect("it is a valid size");
+    let op = InstanceModify { be, ..InstanceModify::new(instance) };
     Submission::example(id, Op::InstanceModify(op))
 }
 
@@ -205,7 +207,8 @@ fn two_nodes() -> Queue {
     let mut queue = Queue { engine: Engine::new(cluster.master.clone(), Some(cluster)), effects: Vec::new() };
     for id in 1..=13 {
         let instance = InstanceName::parse(&format!("i{id}")).expect("tests use good names");
-        let op = InstanceModify { instance, memory_mib: Some(100), vcpus: None, ip: None, network: None };
+        let be = ParamChange::parse("maxmem=100").expect("it is a valid size");
+        let op = InstanceModify { be, ..InstanceModify::new(instance) };
         queue.submit(Submission::example(id, Op::InstanceModify(op)));
     }
     queue

@@ -88,7 +88,7 @@ fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
     let limit_ms = cluster.resume_limit_ms;
     assert!(limit_ms > 0, "there is a limit by default");
     let instance = InstanceName::parse("db1").unwrap();
-    let op = Op::InstanceStart(InstanceStart { instance, force: false });
+    let op = Op::InstanceStart(InstanceStart::new(instance));
     let now = |wall_ms| Now { wall_ms, mono_ms: 5 };
     let mut before = Engine::new(cluster.master.clone(), Some(cluster.clone()));
     // The second waits for the first.

@@ -28,7 +28,9 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
             stored.name = cluster.name.clone();
             stored.master = cluster.master.clone();
             stored.hooks = cluster.hooks.clone();
-            stored.hypervisor = cluster.hypervisor.clone();
+            stored.hypervisor = cluster.hypervisor;
+            stored.defaults = cluster.defaults.clone();
+            stored.ganeti_compat = cluster.ganeti_compat;
             stored.fence_command.clone_from(&cluster.fence_command);
             stored.allowed = cluster.allowed.clone();
             stored.resume_limit_ms = cluster.resume_limit_ms;

@@ -65,7 +65,7 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
     assert!(matches!(outcome(&engine, 1), Outcome::Error(_)));
     assert!(engine.job(1).unwrap().failed_undos.iter().all(|undo| !undo.repaired));
 
-    let start = || Op::InstanceStart(InstanceStart { instance: instance.clone(), force: false });
+    let start = || Op::InstanceStart(InstanceStart::new(instance.clone()));
     let is_start =
         |call: &Call| matches!(call, Call::Node(node, NodeCall::GuestStart { .. }) if *node == old);
     let calls = run(&mut engine, 2, start(), new_is_silent);

@@ -11,10 +11,12 @@ use muster_core::{
     calls::{
         Call, CallAnswer, Image, MasterCall, MigrationCall, MirrorCall, MirrorStatus, NodeCall, Output, Sync,
     },
+    devices::PoolName,
     disk_template::Reach,
     master_address::MasterAddress,
-    model::Cluster,
+    model::{Cluster, Export, Instance},
     names::NodeName,
+    spec::GuestSpec,
 };
 use uuid::Uuid;
 
@@ -44,6 +46,8 @@ pub(crate) struct World {
     guests: BTreeSet<(NodeName, Uuid)>,
     /// Guests that wait for their state on another node than they run on.
     awaited: BTreeSet<(NodeName, Uuid)>,
+    /// The volumes that each running or awaited guest has open.
+    open: BTreeMap<(NodeName, Uuid), BTreeSet<Uuid>>,
     exports: BTreeMap<(NodeName, Uuid), Directory>,
     ca: bool,
     /// The certificate that a node's daemon uses.
@@ -53,6 +57,10 @@ pub(crate) struct World {
     /// Where the others reach the master daemons that vote.
     candidates: BTreeMap<NodeName, IpAddr>,
     master_address: Option<MasterAddress>,
+}
+
+fn volumes(instance: &Instance) -> BTreeSet<Uuid> {
+    instance.disks.iter().map(|disk| disk.volume.name).collect()
 }
 
 impl World {
@@ -75,21 +83,23 @@ impl World {
             let primary = &instance.primary;
             for disk in &instance.disks {
                 let file =
-                    File { size_mib: disk.size_mib, content: format!("{} {:?}", instance.name, disk.name) };
+                    File { size_mib: disk.size_mib, content: format!("{} {:?}", instance.name, disk.id) };
                 if instance.template.reach() == Reach::AnyNode {
-                    world.shared.insert(disk.uuid);
+                    world.shared.insert(disk.volume.name);
                 }
-                world.disks.insert(world.at(primary, disk.uuid), file.clone());
+                world.disks.insert(world.at(primary, disk.volume.name), file.clone());
                 for copy in &disk.mirrors {
-                    world.disks.insert((copy.node.clone(), copy.uuid), file.clone());
+                    world.disks.insert((copy.node.clone(), copy.volume.name), file.clone());
                 }
             }
             if instance.up && !world.offline.contains(primary) {
                 world.guests.insert((primary.clone(), instance.uuid));
+                world.open.insert((primary.clone(), instance.uuid), volumes(instance));
             }
         }
         for export in cluster.exports.values() {
-            let images = export.disks.iter().map(|(disk, _)| (disk.image(), format!("saved {disk:?}")));
+            let images =
+                (0..export.disks.len()).map(|index| (Export::image(index), format!("saved {index}")));
             let directory = Directory { published: true, images: images.collect() };
             world.exports.insert((export.node.clone(), export.uuid), directory);
         }
@@ -106,6 +116,22 @@ impl World {
     fn at(&self, node: &NodeName, disk: Uuid) -> (NodeName, Uuid) {
         let everywhere = || NodeName::parse("everywhere").expect("it is a name");
         (if self.shared.contains(&disk) { everywhere() } else { node.clone() }, disk)
+    }
+
+    /// Returns the volumes of a guest, which must exist on the node.
+    fn present_volumes(&self, node: &NodeName, guest: &GuestSpec) -> Result<BTreeSet<Uuid>, String> {
+        let volumes: BTreeSet<Uuid> = guest.disks.iter().map(|disk| disk.volume.name).collect();
+        match volumes.iter().find(|volume| !self.disks.contains_key(&self.at(node, **volume))) {
+            Some(volume) => Err(format!("{} has no file for {volume} on {node}", guest.name)),
+            None => Ok(volumes),
+        }
+    }
+
+    /// Opens the volumes of a guest, unless it is there already.
+    fn open_volumes(&mut self, node: &NodeName, guest: &GuestSpec) -> Result<(), String> {
+        let volumes = self.present_volumes(node, guest)?;
+        self.open.entry((node.clone(), guest.uuid)).or_insert(volumes);
+        Ok(())
     }
 
     pub(crate) fn apply(&mut self, call: &Call) -> CallAnswer {
@@ -125,8 +151,8 @@ impl World {
     #[expect(clippy::too_many_lines, reason = "an arm for each call")]
     fn apply_node(&mut self, node: &NodeName, call: &NodeCall) -> Result<Output, String> {
         match call {
-            NodeCall::DiskCreate { disk, size_mib, template } => {
-                if template.reach() == Reach::AnyNode {
+            NodeCall::DiskCreate { disk, size_mib, pool } => {
+                if *pool == PoolName::SHARED_FILE {
                     self.shared.insert(*disk);
                 }
                 let new = File { size_mib: *size_mib, content: String::new() };
@@ -135,7 +161,21 @@ impl World {
                     return Err(format!("disk {disk} has another size"));
                 }
             }
+            NodeCall::DiskOpen { instance, disk, .. } => {
+                self.disks.get(&self.at(node, disk.volume.name)).ok_or("no such disk")?;
+                if let Some(open) = self.open.get_mut(&(node.clone(), *instance)) {
+                    open.insert(disk.volume.name);
+                }
+            }
+            NodeCall::DiskClose { instance, disk, .. } => {
+                if let Some(open) = self.open.get_mut(&(node.clone(), *instance)) {
+                    open.remove(disk);
+                }
+            }
             NodeCall::DiskRemove { disk } => {
+                if self.open.iter().any(|((at, _), open)| at == node && open.contains(disk)) {
+                    return Err(format!("disk {disk} is in use"));
+                }
                 self.disks.remove(&self.at(node, *disk));
                 self.shared.remove(disk);
             }
@@ -150,16 +190,13 @@ impl World {
                 {
                     return Err(format!("{} runs on {other}", guest.name));
                 }
-                for (name, disk, _) in &guest.disks {
-                    if !self.disks.contains_key(&self.at(node, *disk)) {
-                        return Err(format!("{} has no file for {name:?} on {node}", guest.name));
-                    }
-                }
+                self.open_volumes(node, guest)?;
                 self.guests.insert((node.clone(), guest.uuid));
             }
             NodeCall::GuestStop { instance, .. } => {
                 self.guests.remove(&(node.clone(), *instance));
                 self.awaited.remove(&(node.clone(), *instance));
+                self.open.remove(&(node.clone(), *instance));
             }
             NodeCall::GuestResume { instance, name } | NodeCall::GuestReboot { instance, name, .. } => {
                 if !self.guests.contains(&(node.clone(), *instance)) {
@@ -171,11 +208,7 @@ impl World {
                 if self.guests.contains(&(node.clone(), guest.uuid)) {
                     return Err(format!("{} runs on {node}", guest.name));
                 }
-                if let Some((name, ..)) =
-                    guest.disks.iter().find(|(_, disk, _)| !self.disks.contains_key(&self.at(node, *disk)))
-                {
-                    return Err(format!("{} has no file for {name:?} on {node}", guest.name));
-                }
+                self.present_volumes(node, guest)?;
             }
             NodeCall::DiskPresent { disk } => {
                 self.disks.get(&self.at(node, *disk)).ok_or("no such disk")?;
@@ -239,6 +272,9 @@ impl World {
                 }
                 for link in mirrors {
                     link.port.ok_or("the copy is not served")?;
+                    if !self.open[&(node.clone(), *instance)].contains(&link.disk) {
+                        return Err(format!("{name} does not have disk {} open", link.disk));
+                    }
                     let content = self.read(node, &Image::Disk { disk: link.disk })?;
                     let copy = Image::Disk { disk: link.copy };
                     match sync {
@@ -263,6 +299,7 @@ impl World {
     fn apply_migration(&mut self, node: &NodeName, call: &MigrationCall) -> Result<Output, String> {
         match call {
             MigrationCall::Receive { guest, .. } => {
+                self.open_volumes(node, guest)?;
                 self.awaited.insert((node.clone(), guest.uuid));
                 return Ok(Output { ports: BTreeMap::from([(guest.uuid, 4444)]), ..Output::default() });
             }
@@ -277,6 +314,7 @@ impl World {
                     let arrived = self.awaited.iter().find(|(_, uuid)| uuid == instance).cloned();
                     let arrived = arrived.ok_or("nobody awaits it")?;
                     self.awaited.remove(&arrived);
+                    self.open.remove(&(node.clone(), *instance));
                     self.guests.insert(arrived);
                 }
             }
@@ -400,6 +438,14 @@ impl World {
         let up = cluster.instances.values().filter(|instance| instance.up && !away(&instance.primary));
         let guests: BTreeSet<_> = up.map(|instance| (instance.primary.clone(), instance.uuid)).collect();
         assert_eq!(self.guests, guests, "guests");
+        for instance in cluster.instances.values() {
+            let open = self.open.get(&(instance.primary.clone(), instance.uuid));
+            assert!(
+                open.is_none_or(|open| *open == volumes(instance)),
+                "{} has {open:?} open",
+                instance.name
+            );
+        }
         // What was on a node that left while it was offline is forgotten with it.
         let members = self.exports.keys().filter(|(node, _)| cluster.nodes.contains_key(node));
         let mut exports: BTreeSet<_> = members.cloned().collect();
@@ -407,7 +453,7 @@ impl World {
             assert!(!export.path.is_empty(), "the path is filled in");
             let key = (export.node.clone(), export.uuid);
             assert!(self.exports[&key].published);
-            let images: Vec<String> = export.disks.iter().map(|(disk, _)| disk.image()).collect();
+            let images: Vec<String> = (0..export.disks.len()).map(Export::image).collect();
             assert!(self.exports[&key].images.keys().eq(&images), "{images:?}");
             exports.remove(&key);
         }
@@ -423,8 +469,8 @@ impl World {
         let mut unknown: BTreeSet<_> = self.disks.keys().cloned().collect();
         for instance in cluster.instances.values() {
             for disk in &instance.disks {
-                let copies = disk.mirrors.iter().map(|copy| (copy.node.clone(), copy.uuid));
-                for key in std::iter::once(self.at(&instance.primary, disk.uuid)).chain(copies) {
+                let copies = disk.mirrors.iter().map(|copy| (copy.node.clone(), copy.volume.name));
+                for key in std::iter::once(self.at(&instance.primary, disk.volume.name)).chain(copies) {
                     let size_mib = self.disks.get(&key).map(|file| file.size_mib);
                     let is_lost = size_mib.is_none() && self.lost.contains(&key.1);
                     assert!(

@@ -4,10 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ipolicy::PolicyChange,
-    params::{BeParams, DiskParams, HvParams, NicParams, ParamChange},
+    model::{Cluster, Defaults},
+    ops::Refusal,
+    params::{
+        BeParams, DiskParams, HvParams, Memory, NicParams, Overrides, ParamChange, ParamError, ParamValue,
+        Params, resolve,
+    },
+    spec::GuestSpec,
 };
 
-/// A change of [`crate::model::Defaults`].
+/// A change of [`Defaults`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DefaultsChange {
@@ -27,4 +33,66 @@ impl DefaultsChange {
     pub fn is_empty(&self) -> bool {
         *self == DefaultsChange::default()
     }
+
+    /// Returns the defaults after the change.
+    pub(super) fn apply(&self, before: &Defaults) -> Result<Defaults, Refusal> {
+        self.changed(before).map_err(|why| Refusal(why.0))
+    }
+
+    fn changed(&self, before: &Defaults) -> Result<Defaults, ParamError> {
+        let given = |name| self.be.get(name).and_then(Memory::parse);
+        if let (Some(minmem), Some(maxmem)) = (given("minmem"), given("maxmem"))
+            && minmem > maxmem
+        {
+            let accepted = format!("at most maxmem={}", maxmem.show());
+            return Err(ParamError::value(BeParams::NAME, "minmem", &minmem.show(), &accepted));
+        }
+        let nic = self.nic.apply(&Overrides::default(), &before.nic)?;
+        resolve(&[&nic]).check()?;
+        Ok(Defaults {
+            hv: before.hv.changed(&self.hv)?,
+            be: before.be.changed(&self.be)?,
+            nic,
+            disk: before.disk.changed(&self.disk)?,
+            os: before.os.clone(),
+            ipolicy: before.ipolicy.changed(&self.ipolicy)?,
+        })
+    }
+
+    /// Returns warnings about parameters without effect, and about instances that no longer fit their policy.
+    pub(super) fn warnings(&self, before: &Cluster, after: &Cluster) -> Vec<String> {
+        let mut warnings =
+            [self.hv.warnings(), self.be.warnings(), self.nic.warnings(), self.disk.warnings()].concat();
+        if !self.ipolicy.is_empty() || !self.be.is_empty() {
+            warnings.extend(after.new_policy_violations(before));
+        }
+        warnings
+    }
+}
+
+/// Refuses defaults and allowed directories that contradict each other, or with which a guest could no longer start.
+pub(super) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
+    let Defaults { hv, be, nic, disk, os, ipolicy: _ } = &after.defaults;
+    let (old, roots) = (&before.defaults, &after.allowed.directories);
+    let is_same = (hv, be, nic, disk, os) == (&old.hv, &old.be, &old.nic, &old.disk, &old.os);
+    if is_same && roots.is_superset(&before.allowed.directories) {
+        return Ok(());
+    }
+    resolve(&[hv]).check(roots.iter()).map_err(|why| Refusal(why.0))?;
+    for name in os.keys() {
+        let layers: Vec<_> = std::iter::once(hv).chain(after.defaults.of_os(name).map(|os| &os.hv)).collect();
+        resolve(&layers)
+            .check(roots.iter())
+            .map_err(|why| Refusal(format!("defaults of OS {name}: {why}")))?;
+    }
+    for instance in after.instances.values() {
+        let check =
+            |cluster: &Cluster| GuestSpec::of(cluster, instance).check(cluster.allowed.directories.iter());
+        if let Err(why) = check(after)
+            && check(before).is_ok()
+        {
+            return Err(Refusal(format!("instance {} could no longer start: {why}", instance.name)));
+        }
+    }
+    Ok(())
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::defaults::{self, DefaultsChange};
 use crate::{
     calls::{Call, MasterCall},
     edit::Edit,
@@ -11,6 +12,7 @@ use crate::{
     master_address::MasterAddress,
     model::{Cluster, Node},
     names::ClusterName,
+    node_access::{FilePath, NodeAccessChange},
     ops::{
         CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
         Row, Submitter, addresses, examples, hooks,
@@ -81,7 +83,15 @@ impl Operation for ClusterInit {
         if let Some(address) = &self.master_address {
             addresses::master_address_free(cluster, address.ip.ip())?;
         }
-        Ok(Checked { cluster: cluster.clone(), node: node.clone() })
+        let allow = NodeAccessChange { allow_paths: self.allow_paths.clone(), ..NodeAccessChange::default() };
+        let configured = Cluster {
+            defaults: self.defaults.apply(&cluster.defaults)?,
+            ganeti_compat: self.ganeti_compat,
+            allowed: allow.apply(&cluster.allowed).map_err(Refusal)?,
+            ..(**cluster).clone()
+        };
+        defaults::check(cluster, &configured)?;
+        Ok(Checked { cluster: Box::new(configured), node: node.clone() })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -99,20 +109,21 @@ impl Operation for ClusterInit {
         }
     }
 
-    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let node = &checked.node;
         let sign = MasterCall::LocalNodeSign {
             node: node.name.clone(),
             uuid: node.uuid,
             addresses: node.addresses(),
-            hypervisor: checked.cluster.hypervisor.clone(),
+            hypervisor: checked.cluster.hypervisor_needs(),
             hooks_version: checked.cluster.hooks.version,
         };
         let address = self
             .master_address
             .clone()
             .map(|address| FollowUp { op: ClusterModify::of_address(address).into(), after: None });
-        Plan { follow_ups: address.into_iter().collect(), ..Plan::new() }
+        let warnings = self.defaults.warnings(given.cluster, &checked.cluster);
+        Plan { follow_ups: address.into_iter().collect(), warnings, ..Plan::new() }
             .step(
                 Call::Master(MasterCall::CaCreate { cluster: checked.cluster.uuid }),
                 Call::Master(MasterCall::CaRemove),
@@ -130,6 +141,9 @@ impl Operation for ClusterInit {
             hypervisor: HypervisorKind::Fake,
             hooks_version: HooksVersion::V1,
             master_address: None,
+            defaults: DefaultsChange::default(),
+            ganeti_compat: false,
+            allow_paths: Vec::new(),
         };
         let with_address = ClusterInit { master_address: Some(examples::master_address()), ..op.clone() };
         [op, with_address].map(|op| (cluster.clone(), context.clone(), op)).into()

@@ -1,9 +1,11 @@
 //! Operations on the cluster as a whole.
 
+pub(super) mod defaults;
 pub(super) mod destroy;
 pub(super) mod hook_limits;
 pub(super) mod init;
 pub(super) mod master_failover;
 pub(super) mod modify;
+pub(super) mod os_modify;
 pub(super) mod rename;
 pub(super) mod verify;

@@ -1,21 +1,24 @@
-//! OP_CLUSTER_MODIFY: changes cluster-wide parameters, such as the hook policy, fence command and master address.
+//! OP_CLUSTER_MODIFY: changes cluster-wide parameters, such as the hook policy, instance defaults and master address.
 
 use serde::{Deserialize, Serialize};
 
-use super::hook_limits::{check_max, typed};
+use super::{
+    defaults::{self, DefaultsChange},
+    hook_limits::{check_max, typed},
+};
 use crate::{
     calls::{Call, MasterCall},
     edit::Edit,
     hooks::{DirectoryPolicy, Env, ExitCodes, HookPolicy, HooksVersion, OnError, OnTimeout, OnUnreachable},
-    hypervisor::{Accel, HypervisorParams, NicMode},
     locks::{LockName, Locks},
     master_address::{MasterAddress, MasterIp},
     model::Cluster,
-    node_access::{NodeAccess, NodeAccessChange},
+    node_access::NodeAccessChange,
     ops::{
         Change, CheckInput, DirectoryChange, HookLimitsChange, HookRow, Hooks, ObjectKind, Operation, Plan,
         Refusal, Row, Submitter, addresses, examples, hooks,
     },
+    params::ParamChange,
 };
 
 /// The smallest bound of a script's kill limit: a second.
@@ -64,16 +67,6 @@ pub struct ClusterModify {
     pub allowed: NodeAccessChange,
     /// Time limits of hooks, and what differs in single directories.
     pub hook_limits: HookLimitsChange,
-}
-
-/// All parameters after the change.
-#[derive(Debug)]
-pub struct Checked {
-    hooks: HookPolicy,
-    hypervisor: HypervisorParams,
-    fence_command: Option<String>,
-    master_address: Option<MasterAddress>,
-    allowed: NodeAccess,
 }
 
 /// The longest fence command in bytes.
@@ -140,7 +133,8 @@ impl Operation for ClusterModify {
         hooks1: None,
         hooks2: Some(HookRow::both("cluster-modify", "OP_CLUSTER_SET_PARAMS", hooks::MASTER)),
     };
-    type Checked = Checked;
+    /// The cluster after the change.
+    type Checked = Cluster;
 
     fn target(&self) -> String {
         String::new()
@@ -156,7 +150,7 @@ impl Operation for ClusterModify {
         }
     }
 
-    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+    fn check(&self, given: CheckInput<'_>) -> Result<Cluster, Refusal> {
         if *self == ClusterModify::default() {
             return Err(Refusal("nothing to change: specify at least one parameter".to_owned()));
         }
@@ -184,29 +178,33 @@ impl Operation for ClusterModify {
         if self.timeout_max_ms.is_some() {
             check_max(&hooks)?;
         }
-        let before = &given.cluster.hypervisor;
-        let hypervisor = HypervisorParams {
-            kind: before.kind,
-            accel: self.accel.unwrap_or(before.accel),
-            nic: self.nic.clone().unwrap_or_else(|| before.nic.clone()),
-        };
         let fence_command = match &self.fence_command {
             None => given.cluster.fence_command.clone(),
             Some(command) => check_fence(command)?,
         };
         let allowed = self.allowed.apply(&given.cluster.allowed).map_err(Refusal)?;
         let master_address = self.master_address(given.cluster)?;
-        Ok(Checked { hooks, hypervisor, fence_command, master_address, allowed })
+        let after = Cluster {
+            hooks,
+            defaults: self.defaults.apply(&given.cluster.defaults)?,
+            ganeti_compat: self.ganeti_compat.unwrap_or(given.cluster.ganeti_compat),
+            fence_command,
+            master_address,
+            allowed,
+            ..given.cluster.clone()
+        };
+        defaults::check(given.cluster, &after)?;
+        Ok(after)
     }
 
-    fn hooks(&self, given: CheckInput<'_>, _checked: &Checked) -> Hooks {
+    fn hooks(&self, given: CheckInput<'_>, _after: &Cluster) -> Hooks {
         // Ganeti's one variable: there are no volume groups here.
         Hooks::cluster(given).with(Env::new().set("NEW_VG_NAME", ""))
     }
 
-    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { hooks, hypervisor, fence_command, master_address, allowed } = checked;
-        let mut plan = Plan::new();
+    fn plan(&self, given: CheckInput<'_>, after: &Cluster) -> Plan {
+        let Cluster { hooks, defaults, ganeti_compat, fence_command, master_address, allowed, .. } = after;
+        let mut plan = Plan { warnings: self.defaults.warnings(given.cluster, after), ..Plan::new() };
         if *master_address != given.cluster.master_address {
             let take = |address: &Option<MasterAddress>| {
                 Call::Master(MasterCall::TakeAddress { address: address.clone() })
@@ -218,9 +216,14 @@ impl Operation for ClusterModify {
         if *hooks != given.cluster.hooks {
             plan = plan.edit(Edit::HooksSet { hooks: hooks.clone() });
         }
-        if *hypervisor != given.cluster.hypervisor || *fence_command != given.cluster.fence_command {
-            let (hypervisor, fence_command) = (hypervisor.clone(), fence_command.clone());
-            plan = plan.edit(Edit::HypervisorSet { hypervisor, fence_command });
+        if *defaults != given.cluster.defaults {
+            plan = plan.edit(Edit::DefaultsSet { defaults: Box::new(defaults.clone()) });
+        }
+        if *ganeti_compat != given.cluster.ganeti_compat {
+            plan = plan.edit(Edit::GanetiCompatSet { ganeti_compat: *ganeti_compat });
+        }
+        if *fence_command != given.cluster.fence_command {
+            plan = plan.edit(Edit::FenceCommandSet { fence_command: fence_command.clone() });
         }
         if let Some(ms) = self.resume_limit_ms.filter(|ms| *ms != given.cluster.resume_limit_ms) {
             plan = plan.edit(Edit::ResumeLimitSet { ms });
@@ -238,8 +241,12 @@ impl Operation for ClusterModify {
             ..ClusterModify::default()
         };
         let guests = ClusterModify {
-            accel: Some(Accel::Tcg),
-            nic: Some(NicMode::Bridge("br0".to_owned())),
+            defaults: DefaultsChange {
+                hv: ParamChange::parse("accel=tcg").expect("it is a valid list"),
+                nic: ParamChange::parse("link=br0").expect("it is a valid list"),
+                ..DefaultsChange::default()
+            },
+            ganeti_compat: Some(true),
             fence_command: Some("/usr/local/sbin/fence".to_owned()),
             resume_limit_ms: Some(0),
             ..ClusterModify::default()
@@ -261,6 +268,7 @@ impl Operation for ClusterModify {
             allowed: NodeAccessChange {
                 allow_commands: vec!["/bin/echo *".parse().expect("it is a pattern")],
                 allow_files: vec!["/etc/motd".parse().expect("it is a path")],
+                allow_paths: vec!["/srv/kernels".parse().expect("it is a path")],
                 ..NodeAccessChange::default()
             },
             ..ClusterModify::default()

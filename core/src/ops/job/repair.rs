@@ -58,17 +58,18 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
     match call {
         NodeCall::GuestStart { guest, .. } => runs_here(guest.uuid),
         NodeCall::GuestStop { instance, .. } => !runs_here(*instance),
-        NodeCall::DiskRemove { disk } => {
+        NodeCall::DiskOpen { instance, disk, .. } => {
+            let mut disks = cluster.primaries_on(node).flat_map(|instance| &instance.disks);
+            runs_here(*instance) && disks.any(|of| of.volume == disk.volume)
+        }
+        NodeCall::DiskRemove { disk } | NodeCall::DiskClose { disk, .. } => {
             let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);
-            !disks.any(|of| of.uuid == *disk || of.mirrors.iter().any(|copy| copy.uuid == *disk))
+            !disks.any(|of| of.has_volume(*disk))
         }
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
         NodeCall::DiskResize { disk, size_mib } => {
             let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);
-            disks.any(|of| {
-                let is_file = of.uuid == *disk || of.mirrors.iter().any(|copy| copy.uuid == *disk);
-                is_file && of.size_mib == *size_mib
-            })
+            disks.any(|of| of.has_volume(*disk) && of.size_mib == *size_mib)
         }
         NodeCall::OsRename { guest, .. } => cluster
             .instances
@@ -79,7 +80,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         NodeCall::Mirror(MirrorCall::Stop { copies, .. }) => {
             let mirrors = cluster.instances.values().flat_map(|instance| &instance.disks);
             let mut mirrors = mirrors.flat_map(|disk| &disk.mirrors);
-            !mirrors.any(|mirror| copies.contains(&mirror.uuid))
+            !mirrors.any(|mirror| copies.contains(&mirror.volume.name))
         }
         NodeCall::Mirror(_)
         | NodeCall::Migration(_)
@@ -182,7 +183,7 @@ mod tests {
         let instance: &Instance = &cluster.instances[&name];
         let (start, stop) =
             (plan_parts::guest_start(&cluster, instance, false), plan_parts::guest_stop(instance, 1000));
-        let own_disk = instance.disks[0].uuid;
+        let own_disk = instance.disks[0].volume.name;
         let remove = plan_parts::disk_remove(&instance.primary.clone(), own_disk);
         let calls = vec![start.clone(), stop.clone(), remove.clone()];
         assert_eq!(

@@ -192,10 +192,10 @@ mod tests {
         );
         check(&|op| op.gateway6 = Some("2001:db8:3::1".parse().unwrap()), "the gateway 2001:db8:3::1 is no");
         let taken = |op: &mut NetworkAdd| op.gateway = Some([203, 0, 113, 140].into());
-        let (mut cluster, context, mut op) = NetworkAdd::examples().remove(0);
-        let null = cluster.instances[&examples::instance_name("null1")].clone();
-        let null = Instance { ip: Some([203, 0, 113, 140].into()), ..null };
-        cluster.instances.insert(null.name.clone(), null);
+        let (cluster, context, mut op) = NetworkAdd::examples().remove(0);
+        let cluster = examples::with_instance(cluster, "null1", |null| {
+            null.nics[0].ip = Some([203, 0, 113, 140].into())
+        });
         taken(&mut op);
         let why = "instance null1 already has the address 203.0.113.140, so it cannot be the gateway";
         examples::refused(&op, &cluster, &context, &cluster.master, why);

@@ -7,7 +7,6 @@ use crate::{
     edit::Edit,
     groups::Group,
     hooks::Env,
-    hypervisor,
     locks::{LockName, Locks},
     model::Cluster,
     names::{GroupName, NetworkName},
@@ -16,6 +15,7 @@ use crate::{
         CheckInput, HookNodes, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, hooks, lookup,
     },
+    params::{NicParams, Overrides, ParamError, ParamValue, resolve},
 };
 
 /// The operation that connects a network to a group.
@@ -31,11 +31,22 @@ pub struct NetworkConnect {
     pub vlan: String,
 }
 
-/// The network as it was, and the group.
+/// The network as it was, the group, and their connection.
 #[derive(Debug)]
 pub struct Checked {
     network: Network,
     group: Group,
+    connection: Connection,
+}
+
+impl NetworkConnect {
+    /// Validates the connection as NIC parameters, which [`Connection::params`] relies on.
+    fn connection(&self) -> Result<Connection, ParamError> {
+        let pairs = [("mode", self.mode.as_str()), ("link", &self.link), ("vlan", &self.vlan)];
+        let params: NicParams = resolve(&[&Overrides::from_pairs(pairs)?]);
+        params.check()?;
+        Ok(Connection { mode: self.mode, link: params.link.show(), vlan: params.vlan.show() })
+    }
 }
 
 /// The part in version 2 that connecting and its opposite share: both run on the group's nodes.
@@ -50,8 +61,7 @@ pub(crate) fn hooks2(
         .set("GROUP_NAME", group.name.as_str())
         .set("GROUP_NETWORK_MODE", connection.mode.as_str())
         .set("GROUP_NETWORK_LINK", connection.link.as_str())
-        // There are none here.
-        .set("GROUP_NETWORK_VLAN", "");
+        .set("GROUP_NETWORK_VLAN", connection.vlan.as_str());
     Hooks::on_master(given, HookObject::Network(Box::new(network.clone())))
         .at(HookNodes::both(nodes))
         .with(own)
@@ -89,20 +99,17 @@ impl Operation for NetworkConnect {
                 self.network, self.group
             )));
         }
-        if !hypervisor::is_interface(&self.link) {
-            return Err(Refusal(format!("the link {:?} is not a valid interface name", self.link)));
-        }
-        Ok(Checked { network: network.clone(), group: group.clone() })
+        let connection = self.connection().map_err(|why| Refusal(why.0))?;
+        Ok(Checked { network: network.clone(), group: group.clone(), connection })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        let connection = Connection { mode: self.mode, link: self.link.clone() };
-        hooks2(given, &checked.network, &checked.group, &connection)
+        hooks2(given, &checked.network, &checked.group, &checked.connection)
     }
 
     fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
         let mut network = checked.network.clone();
-        network.groups.insert(checked.group.uuid, Connection { mode: self.mode, link: self.link.clone() });
+        network.groups.insert(checked.group.uuid, checked.connection.clone());
         Plan::new().edit(Edit::NetworkPut { network: Box::new(network) })
     }
 
@@ -112,6 +119,7 @@ impl Operation for NetworkConnect {
             group: examples::group_name("default"),
             mode: LinkMode::Routed,
             link: "lab0".to_owned(),
+            vlan: String::new(),
         };
         vec![(examples::networked(), examples::context(), op)]
     }
@@ -132,7 +140,20 @@ mod tests {
         check("lan", "rack2", "br0", "network lan is already connected to group rack2");
         check("lam", "rack2", "br0", "there is no network lam; did you mean la");
         check("lab", "rack3", "br0", "there is no group rack3; did you mean rack2?");
-        check("lab", "rack2", "br 0", "the link \"br 0\" is not a valid interface name");
-        check("lab", "rack2", "", "the link \"\" is not a valid interface name");
+        check("lab", "rack2", "br 0", "invalid NIC parameter link=br 0: expected a bridge or routing table");
+    }
+
+    #[test]
+    fn connections_are_validated_as_nic_parameters() {
+        let connect = |mode, link: &str, vlan: &str| {
+            let (.., op) = NetworkConnect::examples().remove(0);
+            let op = NetworkConnect { mode, link: link.to_owned(), vlan: vlan.to_owned(), ..op };
+            op.connection().map(|connection| connection.params().to_string()).map_err(|why| why.0)
+        };
+        assert_eq!(connect(LinkMode::Routed, "", "").unwrap(), "link=,mode=routed,vlan=");
+        assert_eq!(connect(LinkMode::Bridged, "br0", "7:9").unwrap(), "link=br0,mode=bridged,vlan=.7:9");
+        assert!(connect(LinkMode::Bridged, "", "").unwrap_err().contains("link=BRIDGE"));
+        assert!(connect(LinkMode::Bridged, "br0", "5000").unwrap_err().contains("vlan=5000"));
+        assert!(connect(LinkMode::Routed, "", "7").unwrap_err().contains("unless the mode is bridged"));
     }
 }

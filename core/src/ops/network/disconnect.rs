@@ -96,7 +96,8 @@ impl Operation for NetworkDisconnect {
         let rack = cluster.nodes[&examples::node_name("node3")].group;
         let lab = cluster.networks.values_mut().find(|it| it.name == network).expect("it is an example");
         let link = "lab1".to_owned();
-        lab.groups.insert(rack, Connection { mode: crate::networks::LinkMode::Bridged, link });
+        lab.groups
+            .insert(rack, Connection { mode: crate::networks::LinkMode::Bridged, link, vlan: String::new() });
         vec![(cluster, examples::context(), op)]
     }
 }

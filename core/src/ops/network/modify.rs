@@ -68,8 +68,9 @@ impl NetworkModify {
 /// Refuses to withhold what an instance has.
 fn check_instances(cluster: &Cluster, after: &Network) -> Result<(), Refusal> {
     for instance in cluster.instances_in(after.uuid) {
-        let Some(ip) = instance.ip else { continue };
-        if let Err(why) = allocation::fits(after, ip) {
+        let mut ips =
+            instance.nics.iter().filter(|nic| nic.network == Some(after.uuid)).filter_map(|nic| nic.ip);
+        if let Some((ip, why)) = ips.find_map(|ip| Some((ip, allocation::fits(after, ip).err()?))) {
             return Err(Refusal(format!(
                 "instance {} has the address {ip}, and after this change {why}",
                 instance.name
@@ -197,7 +198,8 @@ mod tests {
         network.subnet6 = Some(Subnet6::parse("2001:db8:1::/64").unwrap());
         let uuid = network.uuid;
         let web = cluster.instances.get_mut(&examples::instance_name("web1")).unwrap();
-        (web.network, web.ip) = (Some(uuid), Some(IpAddr::V6("2001:db8:1::7".parse().unwrap())));
+        let ip = Some(IpAddr::V6("2001:db8:1::7".parse().unwrap()));
+        web.nics.push(crate::model::Nic { network: Some(uuid), ip, ..web.nics[0].clone() });
         (op.subnet6, op.gateway6) = (Some(Change::Clear), None);
         let text = "instance web1 has the address 2001:db8:1::7";
         examples::refused(&op, &cluster, &context, &cluster.master, text);

@@ -93,7 +93,7 @@ mod tests {
         let mut cluster = examples::networked();
         check(&cluster, "lan", "network lan is used by instances: mail1, web1");
         check(&cluster, "lann", "there is no network lann; did you mean lan?");
-        cluster.instances.update(|instance| instance.network = None);
+        cluster.instances.update(|instance| instance.nics.iter_mut().for_each(|nic| nic.network = None));
         check(&cluster, "lan", "network lan is connected to groups: default, rack2; disconnect it first");
     }
 }

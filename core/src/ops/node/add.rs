@@ -196,7 +196,7 @@ impl Operation for NodeAdd {
             .harmless(Call::Master(MasterCall::PendingDeliver {
                 node: node.name.clone(),
                 address,
-                hypervisor: given.cluster.hypervisor.clone(),
+                hypervisor: given.cluster.hypervisor_needs(),
             }));
         let plan = match known.filter(|known| known.master_candidate) {
             // After all that can fail: the host that had the name is not asked, and does not come back as a candidate.

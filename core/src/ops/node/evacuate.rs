@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{FailoverOptions, Load, Relocation, RelocationRequest, primary_after};
+use super::relocate::{Load, MoveOptions, Relocation, RelocationRequest, primary_after};
 use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -120,7 +120,11 @@ impl Operation for NodeEvacuate {
             }
             lookup::node_for_instances(cluster, node)?;
         }
-        let leave = FailoverOptions { ignore_consistency: self.ignore_consistency, fenced: self.fenced };
+        let leave = MoveOptions {
+            ignore_consistency: self.ignore_consistency,
+            fenced: self.fenced,
+            ignore_cpu_mismatch: false,
+        };
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
         if self.which != EvacuationScope::Secondaries {
             for instance in cluster.primaries_on(&self.name) {

@@ -34,7 +34,7 @@ pub(crate) fn check_old_primary(
     if !node.offline {
         return Ok(OldPrimary::Stops);
     }
-    if fenced || !cluster.hypervisor.kind.writes_to_disks() {
+    if fenced || !cluster.hypervisor.writes_to_disks() {
         return Ok(OldPrimary::Gone);
     }
     match &cluster.fence_command {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{FailoverOptions, Load, Relocation, RelocationRequest};
+use super::relocate::{Load, MoveOptions, Relocation, RelocationRequest};
 use crate::{
     hooks::Env,
     locks::{LockName, Locks},
@@ -55,8 +55,9 @@ impl Operation for NodeMigrate {
         let cluster = given.cluster;
         lookup::node_online(cluster, &self.name)?;
         let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
+        let options = MoveOptions { ignore_cpu_mismatch: self.ignore_cpu_mismatch, ..MoveOptions::default() };
         for instance in cluster.primaries_on(&self.name) {
-            relocation.leave_primary(given, instance, FailoverOptions::default(), &mut load);
+            relocation.leave_primary(given, instance, options, &mut load);
         }
         relocation.leaving(&self.name, self.ignore_unmovable)
     }
@@ -76,7 +77,11 @@ impl Operation for NodeMigrate {
             (
                 cluster,
                 examples::context(),
-                NodeMigrate { name: examples::node_name(name), ignore_unmovable: false },
+                NodeMigrate {
+                    name: examples::node_name(name),
+                    ignore_unmovable: false,
+                    ignore_cpu_mismatch: false,
+                },
             )
         };
         vec![migrate(examples::in_sync("mail1"), "node2"), migrate(examples::cluster(), "node3")]
@@ -92,14 +97,22 @@ mod tests {
     };
 
     fn jobs(cluster: &Cluster, name: &str) -> Vec<FollowUp> {
-        let op = NodeMigrate { name: examples::node_name(name), ignore_unmovable: false };
+        let op = NodeMigrate {
+            name: examples::node_name(name),
+            ignore_unmovable: false,
+            ignore_cpu_mismatch: false,
+        };
         examples::prepared(&op, cluster, &examples::context(), &cluster.master).plan.follow_ups
     }
 
     #[test]
     fn refusals() {
         let check = |cluster: &Cluster, name: &str, text: &str| {
-            let op = NodeMigrate { name: examples::node_name(name), ignore_unmovable: false };
+            let op = NodeMigrate {
+                name: examples::node_name(name),
+                ignore_unmovable: false,
+                ignore_cpu_mismatch: false,
+            };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
         let cluster = examples::cluster();
@@ -121,8 +134,26 @@ mod tests {
         cluster.instances.get_mut(&op.instance).unwrap().up = false;
         assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
         cluster.instances.get_mut(&op.instance).unwrap().up = true;
-        cluster.hypervisor.kind = HypervisorKind::Fake;
+        cluster.defaults.be = examples::overrides("always_failover");
+        assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
+        cluster.defaults.be = examples::overrides("");
+        cluster.hypervisor = HypervisorKind::Fake;
         assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
         assert_eq!(jobs(&cluster, "node3"), [], "a node that is the primary of nothing has nothing to do");
+    }
+
+    #[test]
+    fn the_cpu_option_is_passed_on_and_offline_instances_fail_over() {
+        let cluster = examples::in_sync("mail1");
+        let op = NodeMigrate {
+            name: examples::node_name("node2"),
+            ignore_unmovable: false,
+            ignore_cpu_mismatch: true,
+        };
+        let asked = examples::prepared(&op, &cluster, &examples::context(), &cluster.master).plan.follow_ups;
+        assert!(matches!(&asked[0].op, Op::InstanceMigrate(op) if op.ignore_cpu_mismatch));
+        let cluster =
+            examples::with_instance(cluster, "mail1", |mail| (mail.up, mail.offline) = (false, true));
+        assert!(matches!(&jobs(&cluster, "node2")[..], [FollowUp { op: Op::InstanceFailover(_), .. }]));
     }
 }

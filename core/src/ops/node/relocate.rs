@@ -16,13 +16,14 @@ use crate::{
 /// Most jobs that one job asks for.
 const FOLLOW_UPS_MAX: usize = 1_000;
 
-/// The operator's options for all failovers of a relocation.
+/// The operator's options for all failovers and migrations of a relocation.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct FailoverOptions {
+pub(crate) struct MoveOptions {
     /// Goes on from copies that miss writes.
     pub(crate) ignore_consistency: bool,
     /// The node, which is marked offline, runs nothing any more.
     pub(crate) fenced: bool,
+    pub(crate) ignore_cpu_mismatch: bool,
 }
 
 /// The jobs collected so far, and the reasons why some instances cannot be moved.
@@ -40,7 +41,7 @@ impl Relocation {
         &mut self,
         given: CheckInput<'_>,
         instance: &Instance,
-        leave: FailoverOptions,
+        leave: MoveOptions,
         load: &mut Load,
     ) -> Option<usize> {
         match leave_job(given, instance, leave, load) {
@@ -141,11 +142,12 @@ impl RelocationRequest {
     }
 }
 
-/// A guest that computes migrates where guests can; one that is down, or whose node is marked offline, fails over.
+/// Chooses a migration for a running guest. An instance that is down or offline, has `always_failover`, or is on an offline
+/// node fails over instead, which does not start it unless it is configured to be up.
 fn leave_job(
     given: CheckInput<'_>,
     instance: &Instance,
-    leave: FailoverOptions,
+    leave: MoveOptions,
     load: &mut Load,
 ) -> Result<Op, Refusal> {
     let is_away = lookup::node(given.cluster, &instance.primary)?.offline;
@@ -166,12 +168,13 @@ fn leave_job(
         }
     };
     let name = instance.name.clone();
-    if instance.up && !is_away && given.cluster.hypervisor.kind.migrates_live() {
-        let op = InstanceMigrate { instance: name, node };
+    let MoveOptions { ignore_consistency, fenced, ignore_cpu_mismatch } = leave;
+    let migrates = given.cluster.hypervisor.migrates_live() && !given.cluster.be_of(instance).always_failover;
+    if instance.up && !is_away && migrates {
+        let op = InstanceMigrate { instance: name, node, ignore_cpu_mismatch, allow_failover: false };
         op.check(given)?;
         return Ok(Op::InstanceMigrate(op));
     }
-    let FailoverOptions { ignore_consistency, fenced } = leave;
     let op = InstanceFailover { instance: name, node, ignore_consistency, fenced, shutdown_timeout_s: None };
     op.check(given)?;
     Ok(Op::InstanceFailover(op))
@@ -185,8 +188,9 @@ impl Load {
     pub(crate) fn of(cluster: &Cluster) -> Self {
         let mut load: BTreeMap<NodeName, u64> = cluster.nodes.keys().map(|name| (name.clone(), 0)).collect();
         for instance in cluster.instances.values() {
+            let memory_mib = cluster.be_of(instance).memory_mib();
             for node in std::iter::once(instance.primary.clone()).chain(instance.secondaries()) {
-                *load.entry(node).or_default() += instance.memory_mib;
+                *load.entry(node).or_default() += memory_mib;
             }
         }
         Load(load)
@@ -218,7 +222,7 @@ impl Load {
                 "no other node in the group of {primary} can take {what} (it must be online and not drained){hint}"
             ))
         })?;
-        *self.0.entry(node.clone()).or_default() += instance.memory_mib;
+        *self.0.entry(node.clone()).or_default() += cluster.be_of(instance).memory_mib();
         Ok(node)
     }
 }

@@ -25,6 +25,7 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_TAGS_DEL",
         "OP_NODE_EVACUATE",
         "OP_BACKUP_REMOVE",
+        "OP_OS_MODIFY",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {
