@@ -6,6 +6,7 @@
 mod callback;
 mod connection;
 mod error;
+pub mod fields;
 pub mod filter;
 mod follow;
 mod line;

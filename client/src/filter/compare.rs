@@ -6,6 +6,9 @@ use serde_json::Value as Json;
 
 use super::tree::{FilterError, Literal, Operator, Test, excerpt};
 
+/// Pairs of words that mean the same in Muster and in Ganeti.
+const SYNONYMS: [[&str; 2]; 2] = [["mirror", "drbd"], ["qemu", "kvm"]];
+
 /// The value of one field of one row.
 #[derive(Debug, Clone)]
 pub enum Value {
@@ -16,6 +19,8 @@ pub enum Value {
     Text(String),
     /// The name of an instance or node: equal in any case, and with a trailing dot.
     Host(String),
+    /// A word, and its other spelling.
+    Keyword(String, &'static str),
     /// A moment in RFC 3339.
     Time(String),
     Bool(bool),
@@ -68,13 +73,26 @@ impl Value {
         }
     }
 
+    /// Makes a disk template or hypervisor match both Muster's and Ganeti's word for it.
+    #[must_use]
+    pub fn into_keyword(self) -> Self {
+        let Value::Text(word) = self else { return self };
+        let pair = SYNONYMS.into_iter().find(|pair| pair.contains(&word.as_str()));
+        match pair.into_iter().flatten().find(|other| *other != word) {
+            Some(other) => Value::Keyword(word, other),
+            None => Value::Text(word),
+        }
+    }
+
     /// Returns whether `test` holds for the text of the value, or of any of its items.
     fn any_text(&self, test: &dyn Fn(&str) -> bool) -> bool {
         match self {
             Value::Unknown | Value::Absent => test(""),
-            Value::Text(text) | Value::Host(text) | Value::Time(text) | Value::Number(_, text, _) => {
-                test(text)
-            }
+            Value::Text(text)
+            | Value::Host(text)
+            | Value::Keyword(text, _)
+            | Value::Time(text)
+            | Value::Number(_, text, _) => test(text),
             Value::Bool(truth) => test(if *truth { "Y" } else { "N" }),
             Value::List(items) => items.iter().any(|item| item.any_text(test)),
             Value::Object(object) => test(&object.to_string()),
@@ -84,7 +102,9 @@ impl Value {
     fn is_set(&self) -> bool {
         match self {
             Value::Unknown | Value::Absent => false,
-            Value::Text(text) | Value::Host(text) | Value::Time(text) => !text.is_empty(),
+            Value::Text(text) | Value::Host(text) | Value::Keyword(text, _) | Value::Time(text) => {
+                !text.is_empty()
+            }
             Value::Bool(truth) => *truth,
             Value::Number(number, ..) => *number != 0.0,
             Value::List(items) => !items.is_empty(),
@@ -103,6 +123,18 @@ type Relation = Result<Option<Ordering>, Mismatch>;
 pub(super) fn holds(name: &str, test: &Test, value: &Value) -> Result<Option<bool>, FilterError> {
     if matches!(value, Value::Unknown) {
         return Ok(None);
+    }
+    if let Value::Keyword(word, other) = value {
+        let holds_for = |word: &str| holds(name, test, &Value::Text(word.to_owned()));
+        let (first, second) = (holds_for(word)? == Some(true), holds_for(other)? == Some(true));
+        return Ok(Some(match test {
+            Test::Compare(Operator::Equal, _) | Test::Matches(_) | Test::SubstringOrMatches(..) => {
+                first || second
+            }
+            Test::Compare(Operator::NotEqual, _) => first && second,
+            Test::Substring(part) => first || part == other,
+            Test::IsSet | Test::Compare(..) | Test::Has(_) => first,
+        }));
     }
     let mismatch = |literal: &Literal, kind: Mismatch| {
         let literal = match literal {
@@ -132,13 +164,16 @@ fn has(value: &Value, literal: &Literal) -> Result<bool, Mismatch> {
     match (value, literal) {
         (Value::List(items), _) => any_item(items, Operator::Equal, literal),
         (Value::Absent, _) => Ok(false),
-        (Value::Text(text) | Value::Host(text), Literal::Word(part) | Literal::Json(Json::String(part))) => {
-            Ok(text.contains(part))
-        }
+        (
+            Value::Text(text) | Value::Host(text) | Value::Keyword(text, _),
+            Literal::Word(part) | Literal::Json(Json::String(part)),
+        ) => Ok(text.contains(part)),
         (Value::Object(object), Literal::Word(key) | Literal::Json(Json::String(key))) => {
             Ok(object.get(key).is_some())
         }
-        (Value::Text(_) | Value::Host(_) | Value::Object(_), Literal::Json(_)) => Err("text"),
+        (Value::Text(_) | Value::Host(_) | Value::Keyword(..) | Value::Object(_), Literal::Json(_)) => {
+            Err("text")
+        }
         (Value::Unknown | Value::Time(_) | Value::Bool(_) | Value::Number(..), _) => {
             Err("neither a list nor text")
         }
@@ -188,7 +223,7 @@ fn equal_if(is_equal: bool) -> Option<Ordering> {
 fn equal_to_word(value: &Value, word: &str) -> Relation {
     match value {
         Value::Absent => Ok(equal_if(word.is_empty())),
-        Value::Text(text) | Value::Host(text) => Ok(equal_if(text == word)),
+        Value::Text(text) | Value::Host(text) | Value::Keyword(text, _) => Ok(equal_if(text == word)),
         // Any field can be compared with '', which asks whether it exists.
         Value::Unknown
         | Value::Time(_)
@@ -213,7 +248,7 @@ fn order_to_word(value: &Value, word: &str) -> Relation {
         Value::Time(_) if !word.starts_with(|first: char| first.is_ascii_digit()) => {
             Err("a time, for example 2026-11-30 or 2026-11-30T08:00")
         }
-        Value::Text(text) | Value::Host(text) | Value::Time(text) => {
+        Value::Text(text) | Value::Host(text) | Value::Keyword(text, _) | Value::Time(text) => {
             Ok((!text.is_empty()).then(|| natural_order(text, word)))
         }
         Value::Bool(truth) => match word.to_ascii_lowercase().as_str() {
@@ -236,10 +271,11 @@ fn relation_to_json(value: &Value, json: &Json) -> Relation {
         (Value::Unknown | Value::Absent, _) | (_, Json::Null) => {
             Ok(equal_if(matches!(value, Value::Absent) && json.is_null()))
         }
-        (Value::Text(text) | Value::Host(text) | Value::Time(text), Json::String(other)) => {
-            Ok(Some(text.cmp(other)))
-        }
-        (Value::Text(_) | Value::Host(_) | Value::Time(_), _) => Err("text"),
+        (
+            Value::Text(text) | Value::Host(text) | Value::Keyword(text, _) | Value::Time(text),
+            Json::String(other),
+        ) => Ok(Some(text.cmp(other))),
+        (Value::Text(_) | Value::Host(_) | Value::Keyword(..) | Value::Time(_), _) => Err("text"),
         (Value::Number(number, ..), Json::Number(other)) => {
             Ok(other.as_f64().and_then(|other| number.partial_cmp(&other)))
         }
@@ -263,7 +299,7 @@ fn relation_to_json(value: &Value, json: &Json) -> Relation {
 }
 
 /// Orders texts with their runs of digits as numbers: `9.1` comes before `10.0.2`.
-fn natural_order(ours: &str, theirs: &str) -> Ordering {
+pub fn natural_order(ours: &str, theirs: &str) -> Ordering {
     let (ours, theirs) = (runs(ours), runs(theirs));
     for (ours, theirs) in ours.iter().zip(&theirs) {
         let is_number = |run: &str| run.starts_with(|first: char| first.is_ascii_digit());

@@ -10,5 +10,5 @@ mod tests;
 mod text_form;
 mod tree;
 
-pub use compare::{Unit, Value};
+pub use compare::{Unit, Value, natural_order};
 pub use tree::{Filter, FilterError};

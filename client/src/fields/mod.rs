@@ -1,0 +1,22 @@
+//! The fields of instances, with Ganeti's names: one table for `gnt-instance list` and the remote API's queries.
+//!
+//! - [`instance_fields`] is the table, and [`instance_field`] finds a row by name.
+//! - [`Field::value`] returns a field of an instance as JSON, in Ganeti's types: sizes are MiB, and times are seconds since
+//!   1970. A value that does not exist is null, and so is one that is unknown ([`Field::is_unknown`]).
+//! - A [`Context`] supplies what an instance's own message lacks. Only fields with [`Field::needs_context`] read it.
+//! - [`Kind::for_filters`] prepares a value for [`crate::filter::Filter::matches`].
+//!
+//! The fields of parameters are generated from the tables in [`muster_core::params`].
+
+mod devices;
+mod field;
+mod instance;
+mod params;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use field::{Context, Field, Kind};
+pub use instance::{admin_state, hypervisor, is_running};
+pub use params::{all_settings, param_json};
+pub use table::{instance_field, instance_fields};

@@ -1,0 +1,22 @@
+//! The assembly of the field table.
+
+use std::{collections::HashSet, sync::LazyLock};
+
+use super::{Field, devices, instance, params};
+
+static FIELDS: LazyLock<Vec<Field>> = LazyLock::new(|| {
+    let mut names = HashSet::new();
+    let all = [instance::fields(), devices::fields(), params::fields()].into_iter().flatten();
+    // The first row of a name wins, so that a written row can replace a generated one.
+    all.filter(|field| names.insert(field.name.clone())).collect()
+});
+
+/// Returns all fields of instances.
+pub fn instance_fields() -> &'static [Field] {
+    &FIELDS
+}
+
+/// Finds a field by its name.
+pub fn instance_field(name: &str) -> Option<&'static Field> {
+    FIELDS.iter().find(|field| field.name == name)
+}
