@@ -8,6 +8,12 @@ pub(crate) enum Failure {
     /// What was typed makes no sense here.
     #[error("{0}")]
     Usage(String),
+    /// A listing has no field of that name.
+    #[error("{0}")]
+    UnknownField(String),
+    /// The same in a cluster with `ganeti_compat`.
+    #[error("{0}")]
+    GanetiUnknownField(String),
     /// No master answers, or it is elsewhere.
     #[error("{0}")]
     Unreachable(String),
@@ -34,9 +40,10 @@ impl Failure {
         match self {
             Failure::OutputClosed => 0,
             Failure::Refused(_) | Failure::NotConfirmed | Failure::Told => 1,
-            Failure::Usage(_) => 2,
+            Failure::Usage(_) | Failure::UnknownField(_) => 2,
             Failure::Unreachable(_) => 3,
             Failure::Impossible(_) => 4,
+            Failure::GanetiUnknownField(_) => 14,
         }
     }
 
@@ -45,6 +52,8 @@ impl Failure {
         match self {
             Failure::Told | Failure::OutputClosed => None,
             Failure::Usage(_)
+            | Failure::UnknownField(_)
+            | Failure::GanetiUnknownField(_)
             | Failure::Unreachable(_)
             | Failure::Refused(_)
             | Failure::Impossible(_)

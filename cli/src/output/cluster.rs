@@ -4,12 +4,14 @@ use muster_proto::v1::{ClientInfo, ClusterInfo, HookPolicy, QueueInfo, VerifyFin
 use serde_json::{Value as Json, json};
 
 use super::{
+    defaults,
     fields::{Field, Value, field, whole_object, whole_text},
     grouping::{by_key, distinct},
     hook_policy,
     scripts::script_json,
     text::{counted, duration, rfc3339, visible_line},
     words,
+    yaml::Yaml,
 };
 
 /// What is told of the queue.
@@ -68,6 +70,9 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "master_ip": cluster.master_ip,
         "allowed_commands": cluster.allowed_commands,
         "allowed_files": cluster.allowed_files,
+        "allowed_paths": cluster.allowed_paths,
+        "ganeti_compat": cluster.ganeti_compat,
+        "defaults": defaults::json(cluster),
         "hooks_version": cluster.hooks.as_ref().and_then(|policy| policy.version),
         "hooks": policy_json(&cluster.hooks.clone().unwrap_or_default()),
         "clients": cluster.clients.iter().map(|client| json!({
@@ -95,10 +100,10 @@ fn policy_json(policy: &HookPolicy) -> Json {
     })
 }
 
-/// The cluster for people.
+/// Returns `gnt-cluster info`, which is YAML: the cluster's own settings in aligned lines, and then the defaults.
 pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
     let policy = cluster.hooks.clone().unwrap_or_default();
-    let mut lines = vec![
+    let lines = [
         ("name", cluster.name.clone()),
         ("uuid", cluster.uuid.clone()),
         ("master", cluster.master.clone()),
@@ -109,10 +114,7 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
         ("instances", cluster.instances.to_string()),
         ("groups", cluster.groups.to_string()),
         ("networks", cluster.networks.to_string()),
-        (
-            "tags",
-            Some(cluster.tags.join(",")).filter(|tags| !tags.is_empty()).unwrap_or_else(|| "-".to_owned()),
-        ),
+        ("tags", cluster.tags.join(",")),
         ("clients", cluster.clients.len().to_string()),
         ("CA digest", cluster.ca_digest.clone()),
         ("CA valid for", format!("{} days", cluster.ca_days)),
@@ -142,13 +144,23 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
         ("hook_kill_limit", policy.kill_ms.map_or_else(|| "?".to_owned(), duration)),
         ("hook_phase_budget", policy.budget_ms.map_or_else(|| "none".to_owned(), duration)),
         ("hook_policy", hook_policy::directories(policy)),
+        ("ganeti_compat", words::yes_no(cluster.ganeti_compat).to_owned()),
     ];
-    for (name, allowed) in
-        [("allowed command", &cluster.allowed_commands), ("allowed file", &cluster.allowed_files)]
-    {
-        lines.extend(allowed.iter().map(|allowed| (name, allowed.clone())));
-    }
-    lines.iter().map(|(name, value)| format!("{:<22}{}\n", format!("{name}:"), visible_line(value))).collect()
+    let allowed = Yaml::map([
+        ("allowed commands", Yaml::texts(&cluster.allowed_commands)),
+        ("allowed files", Yaml::texts(&cluster.allowed_files)),
+        ("allowed paths", Yaml::texts(&cluster.allowed_paths)),
+    ]);
+    let lines: String = lines.iter().map(|(name, value)| aligned(name, value)).collect();
+    lines + &allowed.render() + &defaults::yaml(cluster).render()
+}
+
+/// Formats a setting as a line of YAML. Counts and switches are not quoted, so that they load with their types.
+fn aligned(name: &str, value: &str) -> String {
+    let is_typed = value.parse::<u64>().is_ok() || value == "yes" || value == "no";
+    let is_name = ["name", "master", "tags"].contains(&name);
+    let value = if is_typed && !is_name { Yaml::Scalar(value.to_owned()) } else { Yaml::text_or_null(value) };
+    format!("{:<22}{}", format!("{name}:"), value.inline().unwrap_or_default()).trim_end().to_owned() + "\n"
 }
 
 /// Converts to seconds in JSON: an integer where that is exact.

@@ -1,5 +1,6 @@
 //! Fields of `gnt-backup list`.
 
+use muster_client::fields::Kind;
 use muster_proto::v1::ExportInfo;
 
 use super::fields::{Field, Value, field};
@@ -7,13 +8,23 @@ use super::fields::{Field, Value, field};
 /// The fields of `gnt-backup list` without `-o`.
 pub(crate) const DEFAULT: &[&str] = &["node", "export", "size", "ctime"];
 
+/// The same with `ganeti_compat`.
+pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
+
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
-    field("node", "Node", |export: &ExportInfo| Value::text(&export.node)).host_names(),
-    field("export", "Export", |export: &ExportInfo| Value::text(&export.instance)).host_names(),
-    field("size", "Size", |export: &ExportInfo| Value::Size(export.size_mib)),
-    field("ctime", "CTime", |export: &ExportInfo| Value::Time(export.created_ms)),
-    field("shutdown", "Shutdown", |export: &ExportInfo| Value::Bool(export.did_shutdown)),
-    field("path", "Path", |export: &ExportInfo| Value::text(&export.path)),
-    field("uuid", "UUID", |export: &ExportInfo| Value::text(&export.uuid)),
+    field("node", "Node", |export: &ExportInfo| Value::text(&export.node))
+        .about(Kind::Host, "Node that stores the export"),
+    field("export", "Export", |export: &ExportInfo| Value::text(&export.instance))
+        .about(Kind::Host, "Name of the exported instance"),
+    field("size", "Size", |export: &ExportInfo| Value::Size(export.size_mib))
+        .about(Kind::Size, "Total size of its disks"),
+    field("ctime", "CTime", |export: &ExportInfo| Value::Time(export.created_ms))
+        .about(Kind::Time, "Time of the export"),
+    field("shutdown", "Shutdown", |export: &ExportInfo| Value::Bool(export.did_shutdown))
+        .about(Kind::Bool, "Whether the instance was shut down for it"),
+    field("path", "Path", |export: &ExportInfo| Value::text(&export.path))
+        .about(Kind::Text, "Directory on the node"),
+    field("uuid", "UUID", |export: &ExportInfo| Value::text(&export.uuid))
+        .about(Kind::Text, "UUID of the export"),
 ];

@@ -1,105 +1,56 @@
 //! Field tables for listings, and the selection of fields by `-o`.
 
-use muster_client::filter::{self, Filter};
-use serde_json::{Value as Json, json};
+use std::{ops::Deref, rc::Rc};
 
-use super::{filter::comparable, text};
-use crate::{args::ListFlags, exit::Failure};
+use muster_client::{
+    fields::{self as shared, Context, Kind},
+    filter::{self, Filter},
+};
+use serde_json::Value as Json;
 
-/// The value of one field of one object.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Value {
-    Text(String),
-    Number(i64),
-    /// A size in MiB.
-    Size(u64),
-    Bool(bool),
-    List(Vec<String>),
-    /// A moment, ms since 1970.
-    Time(u64),
-    /// A span in milliseconds; seconds in JSON.
-    Span(u64),
-    /// Something with parts: a short text, and the whole as JSON.
-    Parts(String, Json),
-    /// Does not exist here.
-    Absent,
-    /// Exists, but nobody knows it at the moment (a silent node).
-    Unknown,
+pub(crate) use super::value::Value;
+use super::{filter::comparable, yaml::Yaml};
+use crate::{
+    args::{ListFlags, Units},
+    exit::Failure,
+};
+
+/// An object with the cluster and the groups, which some of its fields read.
+pub(crate) struct Row<T> {
+    pub(crate) object: T,
+    pub(crate) context: Rc<Context>,
 }
 
-impl Value {
-    /// A text, or nothing where it is empty.
-    pub(crate) fn text(text: &str) -> Value {
-        if text.is_empty() { Value::Absent } else { Value::Text(text.to_owned()) }
-    }
+impl<T> Deref for Row<T> {
+    type Target = T;
 
-    /// A count of whatever width.
-    pub(crate) fn number(number: impl TryInto<i64>) -> Value {
-        Value::Number(number.try_into().unwrap_or(i64::MAX))
+    fn deref(&self) -> &T {
+        &self.object
     }
+}
 
-    /// The value made by `value`, or nothing.
-    pub(crate) fn optional<T>(option: Option<T>, value: fn(T) -> Value) -> Value {
-        option.map_or(Value::Absent, value)
+#[cfg(test)]
+impl<T> From<T> for Row<T> {
+    fn from(object: T) -> Self {
+        Row { object, context: Rc::default() }
     }
+}
 
-    /// For people: one line, sizes with units.
-    fn for_people(&self) -> String {
-        match self {
-            Value::Size(mib) => text::size(*mib),
-            Value::Span(ms) => text::duration(*ms),
-            Value::Time(ms) => text::rfc3339(*ms / 1_000 * 1_000),
-            // A hole in a line would shift the columns for awk and for the eye.
-            Value::List(items) if items.is_empty() => "-".to_owned(),
-            Value::Text(_)
-            | Value::Number(_)
-            | Value::Bool(_)
-            | Value::List(_)
-            | Value::Parts(..)
-            | Value::Absent
-            | Value::Unknown => self.for_scripts(),
-        }
-    }
+/// The places in which a field appears unasked. `-o`, `-F` and `list-fields` know all fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    /// In `--json`, in `info`, and in the error for an unknown field.
+    Main,
+    /// Only in that error.
+    Alias,
+    /// Nowhere.
+    Extra,
+}
 
-    /// For programs that cut lines at a separator: sizes in MiB, spans in seconds.
-    pub(crate) fn for_scripts(&self) -> String {
-        match self {
-            Value::Text(line) | Value::Parts(line, _) => text::visible_line(line),
-            Value::Number(number) => number.to_string(),
-            Value::Size(mib) => mib.to_string(),
-            Value::Bool(truth) => (if *truth { "Y" } else { "N" }).to_owned(),
-            Value::List(items) => text::visible_line(&items.join(",")),
-            Value::Time(ms) => text::rfc3339(*ms),
-            Value::Span(ms) => format!("{}.{:03}", ms / 1_000, ms % 1_000),
-            Value::Absent => "-".to_owned(),
-            Value::Unknown => "?".to_owned(),
-        }
-    }
-
-    /// With its type; what is absent or unknown is null.
-    pub(crate) fn json(&self) -> Json {
-        match self {
-            Value::Text(text) => json!(text),
-            Value::Number(number) => json!(number),
-            Value::Size(mib) => json!(mib),
-            Value::Bool(truth) => json!(truth),
-            Value::List(items) => json!(items),
-            Value::Time(ms) => json!(text::rfc3339(*ms)),
-            Value::Span(ms) => json!(std::time::Duration::from_millis(*ms).as_secs_f64()),
-            Value::Parts(_, whole) => whole.clone(),
-            Value::Absent | Value::Unknown => Json::Null,
-        }
-    }
-
-    /// Whether there is none.
-    fn says_nothing(&self) -> bool {
-        self.for_people() == "-"
-    }
-
-    /// Whether columns of it stand on the right.
-    fn on_the_right(&self) -> bool {
-        matches!(self, Value::Number(_) | Value::Size(_) | Value::Span(_))
-    }
+enum Source<T> {
+    Own(fn(&T) -> Value),
+    /// A field of the client library, and the function that reads it.
+    Shared(&'static shared::Field, fn(&shared::Field, &T) -> Value),
 }
 
 /// A field that `-o` can name.
@@ -107,41 +58,92 @@ pub(crate) struct Field<T: 'static> {
     /// The name for `-o` and in JSON.
     pub(crate) name: &'static str,
     pub(crate) title: &'static str,
-    pub(crate) value: fn(&T) -> Value,
-    /// A second name for another field: works with `-o`, left out of "all fields".
-    pub(crate) alias: bool,
-    /// It holds names of instances or nodes, which a filter matches in any case.
-    has_host_names: bool,
+    pub(super) kind: Kind,
+    pub(super) description: &'static str,
+    source: Source<T>,
+    rank: Rank,
+    /// Whether its value takes further requests to the master.
+    needs_context: bool,
 }
 
 impl<T> Field<T> {
-    /// Marks the field as holding names of instances or nodes.
-    pub(crate) const fn host_names(self) -> Self {
-        Field { has_host_names: true, ..self }
+    /// Wraps a field of the client library.
+    pub(crate) fn shared(
+        field: &'static shared::Field,
+        rank: Rank,
+        read: fn(&shared::Field, &T) -> Value,
+    ) -> Self {
+        Field {
+            name: &field.name,
+            title: &field.title,
+            kind: field.kind,
+            description: &field.description,
+            source: Source::Shared(field, read),
+            rank,
+            needs_context: field.needs_context,
+        }
     }
 
-    fn comparable(&self, row: &T) -> filter::Value {
-        let value = comparable(&(self.value)(row));
-        if self.has_host_names { value.into_host_names() } else { value }
+    /// Marks the field as holding names of instances or nodes, which a filter matches in any case.
+    pub(crate) const fn host_names(self) -> Self {
+        Field { kind: Kind::Host, ..self }
+    }
+
+    /// Describes the field for `list-fields`.
+    pub(crate) const fn about(self, kind: Kind, description: &'static str) -> Self {
+        Field { kind, description, ..self }
+    }
+
+    pub(crate) const fn needs_context(self) -> Self {
+        Field { needs_context: true, ..self }
+    }
+
+    fn value(&self, row: &T) -> Value {
+        match self.source {
+            Source::Own(read) => read(row),
+            Source::Shared(field, read) => read(field, row),
+        }
     }
 }
 
 /// A field in a table of fields.
 pub(crate) const fn field<T>(name: &'static str, title: &'static str, value: fn(&T) -> Value) -> Field<T> {
-    Field { name, title, value, alias: false, has_host_names: false }
+    let source = Source::Own(value);
+    Field { name, title, kind: Kind::Other, description: "", source, rank: Rank::Main, needs_context: false }
 }
 
 /// A second name for a field.
 pub(crate) const fn alias<T>(name: &'static str, title: &'static str, value: fn(&T) -> Value) -> Field<T> {
-    Field { name, title, value, alias: true, has_host_names: false }
+    Field { rank: Rank::Alias, ..field(name, title, value) }
 }
+
+/// A field that appears only when it is asked for.
+pub(crate) const fn extra<T>(name: &'static str, title: &'static str, value: fn(&T) -> Value) -> Field<T> {
+    Field { rank: Rank::Extra, ..field(name, title, value) }
+}
+
+/// A field of Ganeti for which Muster has no data.
+pub(crate) const fn missing<T>(
+    name: &'static str,
+    title: &'static str,
+    kind: Kind,
+    why: &'static str,
+) -> Field<T> {
+    extra(name, title, |_| Value::Absent).about(kind, why)
+}
+
+/// Reasons for [`missing`] fields.
+pub(crate) const NOT_RECORDED: &str = "Not available: it is not recorded";
+pub(crate) const NO_NODE_PARAMETERS: &str = "Not available: there are no node parameters";
 
 /// A listing's selected fields, filter and output format.
 pub(crate) struct Selection<T: 'static> {
     fields: Vec<&'static Field<T>>,
     form: Form,
-    filter: Option<Filter>,
-    /// The fields that the filter may read.
+    units: Option<Units>,
+    /// A row must pass all of them.
+    filters: Vec<Filter>,
+    /// The fields that the filters may read.
     all: &'static [Field<T>],
 }
 
@@ -166,7 +168,7 @@ pub(crate) fn select<T>(
         (None, false) => Form::Columns { headers },
     };
     let standard: Vec<&'static Field<T>> = if flags.json {
-        all.iter().filter(|field| !field.alias).collect()
+        all.iter().filter(|field| field.rank == Rank::Main).collect()
     } else {
         default.iter().filter_map(|name| all.iter().find(|field| field.name == *name)).collect()
     };
@@ -178,31 +180,29 @@ pub(crate) fn select<T>(
         },
     };
     for name in wanted.into_iter().flat_map(|wanted| wanted.split(',')).map(str::trim) {
-        let known = all.iter().find(|field| field.name == name).ok_or_else(|| unknown_field(all, name))?;
+        let known = find(all, name)?;
         if !(matches!(form, Form::Json) && fields.iter().any(|field| field.name == name)) {
             fields.push(known);
         }
     }
-    let filter = flags.filter.as_deref().map(|text| filter_of(all, text)).transpose()?;
-    Ok(Selection { fields, form, filter, all })
+    Selection { fields, form, units: flags.units, filters: Vec::new(), all }.narrowed(flags.filter.as_slice())
 }
 
-/// Parses a filter, and refuses one that reads an unknown field.
-fn filter_of<T>(all: &[Field<T>], text: &str) -> Result<Filter, Failure> {
-    let filter = Filter::parse(text).map_err(|error| Failure::Usage(error.to_string()))?;
-    match filter.fields().into_iter().find(|name| all.iter().all(|field| field.name != *name)) {
-        Some(name) => Err(unknown_field(all, name)),
-        None => Ok(filter),
-    }
+/// Finds a field by its name.
+pub(super) fn find<'a, T>(all: &'a [Field<T>], name: &str) -> Result<&'a Field<T>, Failure> {
+    all.iter().find(|field| field.name == name).ok_or_else(|| unknown_field(all, name))
 }
 
 fn unknown_field<T>(all: &[Field<T>], name: &str) -> Failure {
-    let names: Vec<&str> = all.iter().map(|field| field.name).collect();
-    let near = match nearest(name, &names) {
+    let names =
+        |rank| all.iter().filter(|field| field.rank <= rank).map(|field| field.name).collect::<Vec<_>>();
+    let near = match nearest(name, &names(Rank::Extra)) {
         Some(near) => format!("; did you mean {near:?}?"),
         None => ".".to_owned(),
     };
-    Failure::Usage(format!("unknown field {name:?}{near} Known fields: {}", names.join(", ")))
+    let common = names(Rank::Alias);
+    let more = if common.len() < all.len() { "; list-fields shows more" } else { "" };
+    Failure::UnknownField(format!("unknown field {name:?}{near} Known fields: {}{more}", common.join(", ")))
 }
 
 /// The known name that was meant; letters that changed places count as one mistake.
@@ -213,17 +213,40 @@ fn nearest<'a>(unknown: &str, known: &[&'a str]) -> Option<&'a str> {
 }
 
 impl<T> Selection<T> {
+    /// Adds filters, and refuses one that reads an unknown field.
+    pub(crate) fn narrowed(mut self, filters: &[String]) -> Result<Self, Failure> {
+        for text in filters {
+            let filter = Filter::parse(text).map_err(|error| Failure::Usage(error.to_string()))?;
+            filter.fields().into_iter().try_for_each(|name| find(self.all, name).map(|_| ()))?;
+            self.filters.push(filter);
+        }
+        Ok(self)
+    }
+
+    /// Returns the fields that the filters read.
+    fn filtered(&self) -> Vec<&'static Field<T>> {
+        self.filters.iter().flat_map(Filter::fields).filter_map(|name| find(self.all, name).ok()).collect()
+    }
+
+    /// Whether a column or a filter needs further requests to the master.
+    pub(crate) fn needs_context(&self) -> bool {
+        self.fields.iter().chain(&self.filtered()).any(|field| field.needs_context)
+    }
+
     /// The whole listing.
     ///
-    /// Refused where a value of the filter cannot be compared with the field that it names.
+    /// Refused where a value of a filter cannot be compared with the field that it names.
     pub(crate) fn render(&self, rows: &[T]) -> Result<String, Failure> {
-        let mut passing: Vec<&T> = Vec::new();
+        let (filtered, mut passing) = (self.filtered(), Vec::new());
         for row in rows {
-            let value = |name: &str| {
-                let field = self.all.iter().find(|field| field.name == name);
-                field.map_or(filter::Value::Unknown, |field| field.comparable(row))
+            let value = |name: &str| match filtered.iter().find(|field| field.name == name) {
+                Some(field) => field.kind.for_filters(comparable(&field.value(row))),
+                None => filter::Value::Unknown,
             };
-            let passes = self.filter.as_ref().map_or(Ok(true), |filter| filter.matches(&value));
+            let passes = self
+                .filters
+                .iter()
+                .try_fold(true, |all, filter| filter.matches(&value).map(|one| all && one));
             if passes.map_err(|error| Failure::Usage(error.to_string()))? {
                 passing.push(row);
             }
@@ -238,11 +261,17 @@ impl<T> Selection<T> {
         })
     }
 
+    /// Formats a value: a size as `--units` asks, and anything else with `plain`.
+    fn cell(&self, value: &Value, plain: fn(&Value) -> String) -> String {
+        self.units.and_then(|units| value.size_in(units)).unwrap_or_else(|| plain(value))
+    }
+
     fn separated(&self, rows: &[&T], separator: &str, headers: bool) -> String {
         let titles =
             headers.then(|| self.fields.iter().map(|field| field.title.to_owned()).collect::<Vec<_>>());
-        let lines =
-            rows.iter().map(|row| self.fields.iter().map(|field| (field.value)(row).for_scripts()).collect());
+        let lines = rows.iter().map(|row| {
+            self.fields.iter().map(|field| self.cell(&field.value(row), Value::for_scripts)).collect()
+        });
         titles.into_iter().chain(lines).map(|cells| cells.join(separator) + "\n").collect()
     }
 
@@ -253,11 +282,11 @@ impl<T> Selection<T> {
         }
         let mut right = vec![false; self.fields.len()];
         for row in rows {
-            let values: Vec<Value> = self.fields.iter().map(|field| (field.value)(row)).collect();
+            let values: Vec<Value> = self.fields.iter().map(|field| field.value(row)).collect();
             for (right, value) in right.iter_mut().zip(&values) {
                 *right |= value.on_the_right();
             }
-            table.row(values.iter().map(Value::for_people));
+            table.row(values.iter().map(|value| self.cell(value, Value::for_people)));
         }
         table.render(&right)
     }
@@ -265,14 +294,14 @@ impl<T> Selection<T> {
 
 /// An object with these fields.
 fn object<T>(fields: &[&'static Field<T>], row: &T) -> Json {
-    Json::Object(fields.iter().map(|field| (field.name.to_owned(), (field.value)(row).json())).collect())
+    Json::Object(fields.iter().map(|field| (field.name.to_owned(), field.value(row).json())).collect())
 }
 
 /// An object with all fields of a kind, second names left out.
 pub(crate) fn whole_object<T>(all: &'static [Field<T>], row: &T) -> serde_json::Map<String, Json> {
     all.iter()
-        .filter(|field| !field.alias)
-        .map(|field| (field.name.to_owned(), (field.value)(row).json()))
+        .filter(|field| field.rank == Rank::Main)
+        .map(|field| (field.name.to_owned(), field.value(row).json()))
         .collect()
 }
 
@@ -283,17 +312,32 @@ pub(crate) fn whole_text<T>(all: &'static [Field<T>], row: &T) -> String {
 
 /// The same of some of the fields.
 pub(crate) fn some_text<T>(all: &'static [Field<T>], row: &T, is_shown: impl Fn(&str) -> bool) -> String {
-    let fields: Vec<_> = all.iter().filter(|field| !field.alias && is_shown(field.name)).collect();
+    let fields: Vec<_> =
+        all.iter().filter(|field| field.rank == Rank::Main && is_shown(field.name)).collect();
     let width = fields.iter().map(|field| field.name.len()).max().unwrap_or(0) + 1;
-    let lines = fields.iter().map(|field| (field.name, (field.value)(row)));
+    let lines = fields.iter().map(|field| (field.name, field.value(row)));
     let telling = lines.filter(|(_, value)| !value.says_nothing());
     telling
         .map(|(name, value)| format!("  {:<width$} {}\n", format!("{name}:"), value.for_people()))
         .collect()
 }
 
+/// Returns the main fields that have a value as YAML entries, except for those named in `skipped`.
+pub(crate) fn yaml_entries<T>(
+    all: &'static [Field<T>],
+    row: &T,
+    skipped: &[&str],
+) -> Vec<(&'static str, Yaml)> {
+    let fields = all.iter().filter(|field| field.rank == Rank::Main && !skipped.contains(&field.name));
+    let values =
+        fields.map(|field| (field.name, field.value(row))).filter(|(_, value)| !value.says_nothing());
+    values.map(|(name, value)| (name, value.yaml())).collect()
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     struct Pet {
@@ -364,6 +408,17 @@ mod tests {
     fn separated_fields_are_for_scripts() {
         let flags = ListFlags { separator: Some("|".to_owned()), ..output("name,size,age") };
         assert_eq!(render(&flags).unwrap(), "Name|Size|Age\na\\nb|2048|1.500\ncat|5|?\n");
+    }
+
+    #[test]
+    fn units_apply_to_sizes_in_both_forms() {
+        let sizes = |units, separator: Option<&str>| {
+            let separator = separator.map(str::to_owned);
+            render(&ListFlags { units: Some(units), separator, no_headers: true, ..output("size") }).unwrap()
+        };
+        assert_eq!(sizes(Units::Mib, None), "2048\n   5\n");
+        assert_eq!(sizes(Units::Gib, None), "2.0\n0.0\n");
+        assert_eq!(sizes(Units::Human, Some("|")), "2.0G\n5M\n");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use muster_client::filter::{self, Unit};
 
-use super::fields::Value;
+use super::value::Value;
 use crate::args::{duration, size_mib};
 
 const SIZE: Unit = Unit {
@@ -27,6 +27,7 @@ pub(super) fn comparable(value: &Value) -> filter::Value {
         Value::Absent => filter::Value::Absent,
         Value::Text(_) | Value::Parts(..) => filter::Value::Text(text),
         Value::List(items) => filter::Value::List(items.iter().cloned().map(filter::Value::Text).collect()),
+        Value::Structured(whole) => filter::Value::from(whole),
         Value::Bool(truth) => filter::Value::Bool(*truth),
         Value::Time(_) => filter::Value::Time(text),
         Value::Number(_) => number(Unit::NONE),
@@ -142,7 +143,7 @@ mod tests {
         let all = [
             names(nodes::FIELDS),
             names(nodes::PENDING_FIELDS),
-            names(instances::FIELDS),
+            names(&instances::FIELDS),
             names(jobs::FIELDS),
             names(cluster::CLIENT_FIELDS),
             names(exports::FIELDS),

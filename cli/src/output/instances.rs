@@ -1,107 +1,109 @@
-//! Output for instances: listings, `info` and JSON.
+//! Output for instances: listings and JSON. The fields are those of the client library.
 
-use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus};
+use std::{sync::LazyLock, time::Duration};
+
+use muster_client::fields::{self as shared, Kind};
+use muster_core::params::{BeParams, DiskParams, HvParams, NicParams};
+use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest};
 use serde_json::{Value as Json, json};
 
 use super::{
-    fields::{Field, Value, alias, field, some_text, whole_object},
-    text,
+    fields::{Field, Rank, Row, Value, whole_object},
+    params,
 };
+
+pub(crate) type InstanceRow = Row<InstanceInfo>;
 
 /// The fields of `gnt-instance list` without `-o`.
 pub(crate) const DEFAULT: &[&str] = &["name", "disk_template", "os", "pnode", "snodes", "status", "oper_ram"];
 
+/// The same with `ganeti_compat`.
+pub(crate) const GANETI_DEFAULT: &[&str] = &["name", "hypervisor", "os", "pnode", "status", "oper_ram"];
+
+/// The fields of `--json`.
+const MAIN: &str = "name uuid pnode snodes os status admin_state admin_up oper_state oper_ram memory vcpus disk_template \
+    disk.count disk.sizes sda_size sdb_size ip mac network tags ctime age blocked hypervisor mtime serial_no pending \
+    disk.names nic.count nic.macs nic.ips custom_beparams custom_hvparams custom_osparams";
+const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.size/1 disk.uuids nic.ip/0 nic.network.name/0 nic.mac/0";
+
 /// All fields of an instance.
-pub(crate) const FIELDS: &[Field<InstanceInfo>] = &[
-    field("name", "Instance", |instance: &InstanceInfo| Value::text(&instance.name)).host_names(),
-    field("uuid", "UUID", |instance: &InstanceInfo| Value::text(&instance.uuid)),
-    field("pnode", "Primary_node", |instance: &InstanceInfo| Value::text(&instance.primary)).host_names(),
-    field("snodes", "Secondary_Nodes", |instance: &InstanceInfo| Value::List(instance.secondaries.clone()))
-        .host_names(),
-    field("os", "OS", |instance: &InstanceInfo| Value::text(&instance.os)),
-    field("status", "Status", |instance: &InstanceInfo| Value::text(&instance.status)),
-    field("admin_state", "InstanceState", |instance: &InstanceInfo| {
-        Value::text(if instance.admin_up { "up" } else { "down" })
-    }),
-    field("admin_up", "Autostart", |instance: &InstanceInfo| Value::Bool(instance.admin_up)),
-    field("oper_state", "Running", |instance: &InstanceInfo| match runs(instance) {
-        Some(runs) => Value::Bool(runs),
-        None => Value::Unknown,
-    }),
-    field("oper_ram", "Memory", |instance: &InstanceInfo| {
-        while_running(instance, Value::Size(instance.memory_mib))
-    }),
-    field("memory", "ConfigMaxMem", |instance: &InstanceInfo| Value::Size(instance.memory_mib)),
-    field("vcpus", "ConfigVCPUs", |instance: &InstanceInfo| Value::number(instance.vcpus)),
-    field("disk_template", "Disk_template", |instance: &InstanceInfo| Value::text(&instance.disk_template)),
-    field("disk.count", "Disks", |instance: &InstanceInfo| Value::number(instance.disks.len())),
-    field("disk.sizes", "Disk_sizes", |instance: &InstanceInfo| {
-        let sizes: Vec<u64> = instance.disks.iter().map(|disk| disk.size_mib).collect();
-        let words: Vec<String> = sizes.iter().map(ToString::to_string).collect();
-        Value::Parts(words.join(","), json!(sizes))
-    }),
-    field("sda_size", "SDA_Size", |instance: &InstanceInfo| disk_size(instance, "sda")),
-    field("sdb_size", "SDB_Size", |instance: &InstanceInfo| disk_size(instance, "sdb")),
-    field("ip", "IP_address", |instance: &InstanceInfo| {
-        Value::text(instance.ip.as_deref().unwrap_or_default())
-    }),
-    field("mac", "MAC_address", |instance: &InstanceInfo| Value::text(&instance.mac)),
-    field("network", "Network", |instance: &InstanceInfo| {
-        Value::text(instance.network.as_deref().unwrap_or_default())
-    }),
-    field("tags", "Tags", |instance: &InstanceInfo| Value::List(instance.tags.clone())),
-    field("ctime", "CTime", |instance: &InstanceInfo| Value::Time(instance.created_ms)),
-    field("age", "Age", |instance: &InstanceInfo| instance.state_age_ms.map_or(Value::Unknown, Value::Span)),
-    field("blocked", "Blocked", |instance: &InstanceInfo| {
-        Value::optional(instance.blocked_by, Value::number)
-    }),
-    alias("be/memory", "ConfigMaxMem", |instance: &InstanceInfo| Value::Size(instance.memory_mib)),
-    alias("be/maxmem", "ConfigMaxMem", |instance: &InstanceInfo| Value::Size(instance.memory_mib)),
-    alias("be/vcpus", "ConfigVCPUs", |instance: &InstanceInfo| Value::number(instance.vcpus)),
-    alias("oper_vcpus", "VCPUs", |instance: &InstanceInfo| {
-        while_running(instance, Value::number(instance.vcpus))
-    }),
-    alias("disk.size/0", "Disk/0", |instance: &InstanceInfo| disk_size(instance, "sda")),
-    alias("disk.size/1", "Disk/1", |instance: &InstanceInfo| disk_size(instance, "sdb")),
-    alias("disk.uuids", "Disk_UUIDs", |instance: &InstanceInfo| {
-        Value::List(instance.disks.iter().map(|disk| disk.uuid.clone()).collect())
-    }),
-    alias("nic.ip/0", "NicIP/0", |instance: &InstanceInfo| {
-        Value::text(instance.ip.as_deref().unwrap_or_default())
-    }),
-    alias("nic.network.name/0", "NicNetworkName/0", |instance: &InstanceInfo| {
-        Value::text(instance.network.as_deref().unwrap_or_default())
-    }),
-    alias("nic.mac/0", "NicMAC/0", |instance: &InstanceInfo| Value::text(&instance.mac)),
-];
+pub(crate) static FIELDS: LazyLock<Vec<Field<InstanceRow>>> = LazyLock::new(|| {
+    let ranks = [(MAIN, Rank::Main), (ALIASES, Rank::Alias)];
+    let ranked: Vec<(&str, Rank)> =
+        ranks.into_iter().flat_map(|(names, rank)| names.split(' ').map(move |name| (name, rank))).collect();
+    let rank =
+        |name: &str| ranked.iter().find(|(known, _)| *known == name).map_or(Rank::Extra, |(_, rank)| *rank);
+    shared::instance_fields().iter().map(|field| Field::shared(field, rank(&field.name), read)).collect()
+});
 
-/// Whether a guest runs; `None` while its node is silent.
-fn runs(instance: &InstanceInfo) -> Option<bool> {
-    match instance.status.as_str() {
-        "running" | "paused" | "ERROR_up" | "ERROR_wrongnode" => Some(true),
-        "ADMIN_down" | "USER_down" | "ERROR_down" | "ERROR_crashed" => Some(false),
-        _ => None,
-    }
+/// Converts seconds to the nearest number of milliseconds.
+fn millis(seconds: &Json) -> Option<u64> {
+    let duration = Duration::try_from_secs_f64(seconds.as_f64()? + 0.000_5).ok()?;
+    u64::try_from(duration.as_millis()).ok()
 }
 
-fn while_running(instance: &InstanceInfo, value: Value) -> Value {
-    match runs(instance) {
-        Some(true) => value,
-        Some(false) => Value::Absent,
-        None => Value::Unknown,
+fn read(field: &shared::Field, instance: &InstanceRow) -> Value {
+    if field.is_unknown(instance) {
+        return Value::Unknown;
     }
-}
-
-fn disk_size(instance: &InstanceInfo, name: &str) -> Value {
-    let disk = instance.disks.iter().find(|disk| disk.name == name);
-    Value::optional(disk.map(|disk| disk.size_mib), Value::Size)
+    let json = field.value(instance, &instance.context);
+    match field.kind {
+        Kind::Text | Kind::Host | Kind::Keyword => Value::optional(json.as_str(), Value::text),
+        Kind::Bool => Value::optional(json.as_bool(), Value::Bool),
+        Kind::Number => Value::optional(json.as_i64(), Value::Number),
+        Kind::Size => Value::optional(json.as_u64(), Value::Size),
+        Kind::Time => Value::optional(millis(&json), Value::Time),
+        Kind::Duration => Value::optional(millis(&json), Value::Span),
+        Kind::Hosts | Kind::Other if json.is_null() => Value::Absent,
+        // Filters compare this list as text, such as `1024,512`.
+        Kind::Other if field.name == "disk.sizes" => {
+            Value::Parts(Value::Structured(json.clone()).for_scripts(), json)
+        }
+        Kind::Hosts | Kind::Other => Value::Structured(json),
+    }
 }
 
 /// Everything of an instance as JSON.
-pub(crate) fn instance_json(instance: &InstanceInfo) -> Json {
-    let mut object = whole_object(FIELDS, instance);
+pub(crate) fn instance_json(instance: &InstanceRow) -> Json {
+    let mut object = whole_object(&FIELDS, instance);
+    let parameters = json!({
+        "hv": params::json::<HvParams>(&instance.hv_params),
+        "be": params::json::<BeParams>(&instance.be_params),
+        "os": params::os_json(&instance.os_params),
+    });
+    object.insert("parameters".to_owned(), parameters);
     object.insert("disks".to_owned(), instance.disks.iter().map(disk_json).collect());
+    object.insert("nics".to_owned(), instance.nics.iter().map(nic_json).collect());
+    object.insert("running".to_owned(), instance.running.as_ref().map(running_json).unwrap_or_default());
     Json::Object(object)
+}
+
+fn running_json(guest: &RunningGuest) -> Json {
+    let pending = guest.pending.iter().map(
+        |change| json!({ "field": change.field, "running": change.running, "configured": change.configured }),
+    );
+    let machine = guest.machine.as_ref();
+    json!({
+        "memory": guest.memory_mib,
+        "vcpus": guest.vcpus,
+        "machine_type": machine.map(|machine| &machine.machine_type),
+        "accel": machine.map(|machine| &machine.accel),
+        "cpu": machine.map(|machine| &machine.cpu),
+        "overrides": { "hv": guest.hv_params, "be": guest.be_params },
+        "pending": pending.collect::<Vec<_>>(),
+    })
+}
+
+fn nic_json(nic: &NicInfo) -> Json {
+    json!({
+        "uuid": nic.uuid,
+        "name": nic.name,
+        "mac": nic.mac,
+        "ip": nic.ip,
+        "network": nic.network,
+        "slot": nic.slot,
+        "parameters": params::json::<NicParams>(&nic.params),
+    })
 }
 
 fn disk_json(disk: &DiskInfo) -> Json {
@@ -115,11 +117,21 @@ fn disk_json(disk: &DiskInfo) -> Json {
             "percent": mirror.percent,
         })
     });
-    json!({ "name": disk.name, "uuid": disk.uuid, "size": disk.size_mib, "mirrors": mirrors.collect::<Vec<_>>() })
+    json!({
+        "name": disk.name,
+        "id": disk.id,
+        "uuid": disk.uuid,
+        "pool": disk.pool,
+        "size": disk.size_mib,
+        "slot": disk.slot,
+        "serial": disk.serial,
+        "parameters": params::json::<DiskParams>(&disk.params),
+        "mirrors": mirrors.collect::<Vec<_>>(),
+    })
 }
 
 /// What a copy's mirror does, where somebody knows.
-fn mirror_word(mirror: &MirrorInfo) -> Option<&'static str> {
+pub(super) fn mirror_word(mirror: &MirrorInfo) -> Option<&'static str> {
     match mirror.mirror() {
         MirrorStatus::Unspecified => None,
         MirrorStatus::Syncing => Some("syncing"),
@@ -128,37 +140,18 @@ fn mirror_word(mirror: &MirrorInfo) -> Option<&'static str> {
     }
 }
 
-/// Everything of an instance for people.
-pub(crate) fn instance_text(instance: &InstanceInfo) -> String {
-    // The field `age` is that of the node's report, but here it would read as the instance's own.
-    let mut text =
-        format!("Instance {}\n{}", instance.name, some_text(FIELDS, instance, |name| name != "age"));
-    if let Some(ms) = instance.state_age_ms {
-        text += &format!("  {:<14} {} ago\n", "last report:", text::duration(ms));
-    }
-    for disk in &instance.disks {
-        text += &format!("  disk {}, {}, uuid {}\n", disk.name, text::size(disk.size_mib), disk.uuid);
-        for mirror in &disk.mirrors {
-            let follows = match (mirror_word(mirror), mirror.percent) {
-                (None, _) => String::new(),
-                (Some(word), None) => format!(" ({word})"),
-                (Some(word), Some(percent)) => format!(" ({word}, {percent} %)"),
-            };
-            text += &format!(
-                "    replica, DISK_ID {}, on {}, {}{follows}, uuid {}\n",
-                mirror.disk_id, mirror.node, mirror.state, mirror.uuid
-            );
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{args::ListFlags, output::fields::select};
+    use crate::{
+        args::ListFlags,
+        output::{
+            fields::select,
+            instance_info::{Scope, yaml},
+        },
+    };
 
-    fn instances() -> Vec<InstanceInfo> {
+    fn instances() -> [InstanceRow; 3] {
         let mirror = |disk_id, node: &str| MirrorInfo {
             disk_id,
             node: node.to_owned(),
@@ -178,7 +171,7 @@ mod tests {
             state_age_ms: Some(1_500),
             ..InstanceInfo::default()
         };
-        vec![
+        [
             InstanceInfo {
                 secondaries: vec!["node2".into()],
                 disk_template: "mirror".into(),
@@ -188,17 +181,19 @@ mod tests {
                     uuid: "d".into(),
                     size_mib: 10_240,
                     mirrors: vec![mirror(0, "node1"), mirror(1, "node2")],
+                    ..DiskInfo::default()
                 }],
                 ..instance("web1", "running")
             },
             instance("web2", "ADMIN_down"),
             InstanceInfo { state_age_ms: None, ..instance("web3", "ERROR_nodedown") },
         ]
+        .map(Row::from)
     }
 
     #[test]
     fn default_columns() {
-        let text = select(FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&instances()).unwrap();
+        let text = select(&FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&instances()).unwrap();
         let expected = "\
 Instance Disk_template OS   Primary_node Secondary_Nodes Status         Memory
 web1     mirror        none node1        node2           running          2.0G
@@ -210,14 +205,15 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
 
     #[test]
     fn info_shows_each_mirrors_disk_id() {
-        let text = instance_text(&instances()[0]);
-        assert!(text.ends_with(
-            "  disk sda, 10.0G, uuid d
-    replica, DISK_ID 0, on node1, consistent, uuid m0
-    replica, DISK_ID 1, on node2, consistent (syncing, 34 %), uuid m1
-"
-        ));
-        assert!(text.contains("  last report:   1.5 s ago\n") && !text.contains(" age:"), "{text}");
+        let text = yaml(&instances()[0], Scope::Everything).render();
+        let replica = "      - DISK_ID: 1\n        node: node2\n        state: consistent (syncing, 34 %)\n";
+        for part in
+            [replica, "m1 (N/A:N/A) *RECOVERING* 34%, status *DEGRADED*\n", "Last report: 1.5 s ago\n"]
+        {
+            assert!(text.contains(part), "{text}");
+        }
+        let text = yaml(&instances()[0], Scope::Configuration).render();
+        assert!(text.contains("State: configured to be up\n") && !text.contains("syncing"), "{text}");
         let value = instance_json(&instances()[0]);
         assert_eq!(value["disks"][0]["mirrors"][1]["disk_id"], json!(1));
         assert_eq!((&value["sda_size"], &value["sdb_size"]), (&json!(10_240), &Json::Null));
@@ -228,6 +224,10 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
 
     #[test]
     fn default_fields_exist() {
-        assert!(DEFAULT.iter().all(|name| FIELDS.iter().any(|field| field.name == *name)));
+        let names =
+            [DEFAULT, GANETI_DEFAULT].concat().into_iter().chain(MAIN.split(' ')).chain(ALIASES.split(' '));
+        for name in names {
+            assert!(shared::instance_field(name).is_some(), "{name}");
+        }
     }
 }

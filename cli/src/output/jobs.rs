@@ -1,11 +1,12 @@
 //! Output for jobs: listings and JSON.
 
+use muster_client::fields::Kind;
 use muster_proto::v1::{Dependency, Job, LogLine};
 use serde_json::{Value as Json, json};
 
 use super::{
     denial::blocked_text,
-    fields::{Field, Value, alias, field, whole_object},
+    fields::{Field, Value, alias, extra, field, whole_object},
     scripts::{objection_json, report_json},
     text::{rfc3339, visible},
     words,
@@ -16,35 +17,76 @@ pub(crate) const DEFAULT: &[&str] = &["id", "status", "summary"];
 
 /// All fields of a job.
 pub(crate) const FIELDS: &[Field<Job>] = &[
-    field("id", "ID", |job: &Job| Value::number(job.id)),
-    field("status", "Status", |job: &Job| Value::text(words::status(job.status()))),
-    field("summary", "Summary", |job: &Job| Value::text(&job.summary)),
-    field("op_id", "OpID", |job: &Job| Value::text(&job.op_id)),
-    alias("ops", "OpCodes", |job: &Job| Value::List(vec![job.op_id.clone()])),
-    field("uuid", "UUID", |job: &Job| Value::text(&job.uuid)),
-    field("user", "User", |job: &Job| Value::text(&job.user)),
-    field("reason", "Reason", |job: &Job| Value::text(&job.reason)),
-    field("dry_run", "DryRun", |job: &Job| Value::Bool(job.dry_run)),
-    field("received_ts", "Received", |job: &Job| Value::Time(job.submitted_ms)),
-    field("start_ts", "Start", |job: &Job| Value::optional(job.started_ms, Value::Time)),
-    field("end_ts", "End", |job: &Job| Value::optional(job.ended_ms, Value::Time)),
-    field("phase", "Phase", |job: &Job| Value::text(&job.phase)),
-    field("title", "Title", |job: &Job| Value::text(&job.title)),
-    field("doing", "Doing", |job: &Job| Value::text(&job.doing)),
-    field("waiting_for", "WaitingFor", |job: &Job| Value::text(&job.waiting_for)),
-    field("priority", "Priority", |job: &Job| Value::number(job.priority)),
-    field("depends", "Depends", depends),
+    field("id", "ID", |job: &Job| Value::number(job.id)).about(Kind::Number, "Number of the job"),
+    field("status", "Status", |job: &Job| Value::text(words::status(job.status())))
+        .about(Kind::Text, "queued, waiting, running, canceling, canceled, success or error"),
+    field("summary", "Summary", |job: &Job| Value::text(&job.summary))
+        .about(Kind::Text, "Operation and its target"),
+    field("op_id", "OpID", |job: &Job| Value::text(&job.op_id))
+        .about(Kind::Text, "Code of the operation, as hooks see it"),
+    alias("ops", "OpCodes", |job: &Job| Value::List(vec![job.op_id.clone()]))
+        .about(Kind::Other, "op_id as a list"),
+    field("uuid", "UUID", |job: &Job| Value::text(&job.uuid)).about(Kind::Text, "UUID of the job"),
+    field("user", "User", |job: &Job| Value::text(&job.user)).about(Kind::Text, "Submitter"),
+    field("reason", "Reason", |job: &Job| Value::text(&job.reason)).about(Kind::Text, "Text of --reason"),
+    field("dry_run", "DryRun", |job: &Job| Value::Bool(job.dry_run))
+        .about(Kind::Bool, "Whether it only checks"),
+    field("received_ts", "Received", |job: &Job| Value::Time(job.submitted_ms))
+        .about(Kind::Time, "Time of submission"),
+    field("start_ts", "Start", |job: &Job| Value::optional(job.started_ms, Value::Time))
+        .about(Kind::Time, "Time at which it started"),
+    field("end_ts", "End", |job: &Job| Value::optional(job.ended_ms, Value::Time))
+        .about(Kind::Time, "Time at which it finished"),
+    field("phase", "Phase", |job: &Job| Value::text(&job.phase))
+        .about(Kind::Text, "Current phase, such as pre-hooks or steps"),
+    field("title", "Title", |job: &Job| Value::text(&job.title)).about(Kind::Text, "Operation in words"),
+    field("doing", "Doing", |job: &Job| Value::text(&job.doing))
+        .about(Kind::Text, "Current activity of a running job"),
+    field("waiting_for", "WaitingFor", |job: &Job| Value::text(&job.waiting_for))
+        .about(Kind::Text, "Reason why it has not started"),
+    field("priority", "Priority", |job: &Job| Value::number(job.priority))
+        .about(Kind::Number, "Priority, from -20 (first) to 19 (last)"),
+    field("depends", "Depends", depends)
+        .about(Kind::Other, "Jobs that it waits for, with the states that it accepts"),
     field("parent", "Parent", |job: &Job| match job.parent_job {
         0 => Value::Absent,
         parent => Value::number(parent),
-    }),
-    field("children", "Children", children),
-    field("killed", "Killed", |job: &Job| Value::Bool(job.killed)),
-    field("committed", "Committed", |job: &Job| Value::Bool(job.committed)),
-    field("blocked", "Blocked", blocked),
-    field("archived", "Archived", |job: &Job| Value::Bool(job.archived)),
-    field("error", "Error", error),
+    })
+    .about(Kind::Number, "Job that submitted it"),
+    field("children", "Children", children).about(Kind::Other, "Jobs that it submitted"),
+    field("killed", "Killed", |job: &Job| Value::Bool(job.killed)).about(Kind::Bool, "Whether it was killed"),
+    field("committed", "Committed", |job: &Job| Value::Bool(job.committed))
+        .about(Kind::Bool, "Whether its changes are in the configuration"),
+    field("blocked", "Blocked", blocked)
+        .about(Kind::Other, "Node call that still holds a killed job's locks"),
+    field("archived", "Archived", |job: &Job| Value::Bool(job.archived))
+        .about(Kind::Bool, "Whether it is archived"),
+    field("error", "Error", error).about(Kind::Other, "Kind and message of its error"),
+    // Ganeti has these for each operation of a job. A job of Muster has one operation.
+    extra("opstatus", "OpCode_status", |job: &Job| only(words::status(job.status()).into()))
+        .about(Kind::Other, "status as a list"),
+    extra("oppriority", "OpCode_prio", |job: &Job| only(job.priority.into()))
+        .about(Kind::Other, "priority as a list"),
+    extra("opstart", "OpCode_start", |job: &Job| only(job.started_ms.map(rfc3339).into()))
+        .about(Kind::Other, "start_ts as a list"),
+    extra("opexec", "OpCode_exec", |job: &Job| only(job.started_ms.map(rfc3339).into()))
+        .about(Kind::Other, "Same as opstart"),
+    extra("opend", "OpCode_end", |job: &Job| only(job.ended_ms.map(rfc3339).into()))
+        .about(Kind::Other, "end_ts as a list"),
+    extra("opresult", "OpCode_result", |job: &Job| {
+        only(job.error.as_ref().map_or_else(|| json!(job.result), |error| json!(error.message)))
+    })
+    .needs_context()
+    .about(Kind::Other, "Its result or error message, as a list"),
+    extra("oplog", "OpCode_log", |job: &Job| only(job.log.iter().map(log_json).collect()))
+        .needs_context()
+        .about(Kind::Other, "Its log, as a list"),
 ];
+
+/// Makes a list of one item.
+fn only(item: Json) -> Value {
+    Value::Structured(Json::Array(vec![item]))
+}
 
 /// For example `12:success 13:error,canceled`.
 fn depends(job: &Job) -> Value {

@@ -3,8 +3,10 @@
 //! The submodules are pure functions from messages to text or JSON. Only this module writes.
 
 pub(crate) mod cluster;
+mod defaults;
 pub(crate) mod explain;
 pub(crate) mod exports;
+pub(crate) mod field_list;
 pub(crate) mod fields;
 pub(crate) mod filter;
 pub(crate) mod groups;
@@ -13,6 +15,7 @@ pub(crate) mod hook_runs;
 pub(crate) mod hook_sets;
 pub(crate) mod hooks;
 pub(crate) mod host;
+pub(crate) mod instance_info;
 pub(crate) mod instances;
 pub(crate) mod job_info;
 pub(crate) mod jobs;
@@ -20,13 +23,18 @@ pub(crate) mod lint;
 pub(crate) mod list;
 pub(crate) mod networks;
 pub(crate) mod node_commands;
+pub(crate) mod node_info;
 pub(crate) mod nodes;
 pub(crate) mod oses;
+mod params;
+mod policy;
 pub(crate) mod progress;
 pub(crate) mod rehearse;
 pub(crate) mod scripts;
 pub(crate) mod tags;
 pub(crate) mod upgrade;
+mod value;
+pub(crate) mod yaml;
 
 use std::io::{self, Write};
 

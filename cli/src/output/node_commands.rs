@@ -70,6 +70,24 @@ pub(crate) fn text(results: &[NodeCommandResult]) -> String {
     results.iter().map(|result| format!("{RULE}\nnode: {}\n{}", result.node, body(result))).collect()
 }
 
+/// Whether the program exited with 0.
+pub(crate) fn has_succeeded(result: &NodeCommandResult) -> bool {
+    matches!(&result.result, Some(Answer::Done(done)) if return_code(done) == Some(0))
+}
+
+/// Formats the results with the node's name before each line, except a return code's, as Ganeti's `-M` does.
+pub(crate) fn prefixed(results: &[NodeCommandResult]) -> String {
+    let block = |result: &NodeCommandResult| {
+        let body = body(result);
+        let mut lines: Vec<&str> = body.lines().collect();
+        let code = lines.pop_if(|_| has_answered(result)).map(|line| format!("{line}\n"));
+        let lines: String =
+            lines.iter().map(|line| format!("{}: {line}\n", result.node)).chain(code).collect();
+        format!("{RULE}\n{lines}")
+    };
+    results.iter().map(block).collect()
+}
+
 /// The same, with equal ones shown once.
 pub(crate) fn folded(results: &[NodeCommandResult]) -> String {
     let mut groups: Vec<(String, Vec<&str>)> = Vec::new();

@@ -1,14 +1,15 @@
-//! Output for nodes (listings, `info` and JSON) and for hosts that are waiting to join.
+//! Fields of nodes, and of hosts that are waiting to join.
 
-use std::collections::BTreeMap;
-
-use muster_proto::v1::{CopyState, ExportInfo, GuestState, InstanceInfo, NodeInfo, NodeState, PendingNode};
-use serde_json::{Value as Json, json};
+use muster_client::fields::Kind;
+use muster_proto::v1::{CopyState, NodeInfo, NodeState, PendingNode, RunState};
+use serde_json::json;
 
 use super::{
-    fields::{Field, Value, alias, field, whole_object, whole_text},
-    host, text, words,
+    fields::{Field, NO_NODE_PARAMETERS, NOT_RECORDED, Row, Value, alias, extra, field, missing},
+    host,
 };
+
+pub(crate) type NodeRow = Row<NodeInfo>;
 
 /// The fields of `gnt-node list` without `-o`.
 pub(crate) const DEFAULT: &[&str] = &[
@@ -26,76 +27,163 @@ pub(crate) const DEFAULT: &[&str] = &[
     "age",
 ];
 
+/// The same with `ganeti_compat`.
+pub(crate) const GANETI_DEFAULT: &[&str] =
+    &["name", "dtotal", "dfree", "mtotal", "mnode", "mfree", "pinst_cnt", "sinst_cnt"];
+
+const NOT_REPORTED: &str = "Not available: nodes do not report it";
+
 /// A copy that is further behind has not just missed the last moment.
 const COPY_BEHIND_MAX: u64 = 100;
 
 /// All fields of a node.
-pub(crate) const FIELDS: &[Field<NodeInfo>] = &[
-    field("name", "Node", |node: &NodeInfo| Value::text(&node.name)).host_names(),
-    field("state", "State", |node: &NodeInfo| Value::text(state(node))),
-    field("pip", "PrimaryIP", |node: &NodeInfo| Value::text(&node.primary_ip)),
-    field("sip", "SecondaryIP", |node: &NodeInfo| Value::text(&node.secondary_ip)),
-    field("port", "Port", |node: &NodeInfo| Value::number(node.port)),
-    field("pinst_cnt", "Pinst", |node: &NodeInfo| Value::number(node.primary_instances.len())),
-    field("sinst_cnt", "Sinst", |node: &NodeInfo| Value::number(node.secondary_instances.len())),
-    field("pinst_list", "PriInstances", |node: &NodeInfo| Value::List(node.primary_instances.clone()))
-        .host_names(),
-    field("sinst_list", "SecInstances", |node: &NodeInfo| Value::List(node.secondary_instances.clone()))
-        .host_names(),
-    field("mtotal", "MTotal", |node: &NodeInfo| live(node, |state| Value::Size(state.memory_total_mib))),
-    field("mfree", "MFree", |node: &NodeInfo| live(node, |state| Value::Size(state.memory_free_mib))),
-    field("dtotal", "DTotal", |node: &NodeInfo| live(node, |state| Value::Size(state.disk_total_mib))),
-    field("dfree", "DFree", |node: &NodeInfo| live(node, |state| Value::Size(state.disk_free_mib))),
-    field("ctotal", "CTotal", |node: &NodeInfo| live(node, |state| Value::number(state.cpus))),
-    field("role", "Role", |node: &NodeInfo| Value::text(role(node))),
-    field("group", "Group", |node: &NodeInfo| Value::text(&node.group)),
-    field("tags", "Tags", |node: &NodeInfo| Value::List(node.tags.clone())),
-    field("offline", "Offline", |node: &NodeInfo| Value::Bool(node.offline)),
-    field("drained", "Drained", |node: &NodeInfo| Value::Bool(node.drained)),
-    field("master_candidate", "MasterC", |node: &NodeInfo| Value::Bool(node.master_candidate)),
-    field("copy", "Copy", |node: &NodeInfo| node.copy.as_ref().map_or(Value::Absent, copy)),
-    field("master", "IsMaster", |node: &NodeInfo| Value::Bool(node.master)),
-    field("uuid", "UUID", |node: &NodeInfo| Value::text(&node.uuid)),
+pub(crate) const FIELDS: &[Field<NodeRow>] = &[
+    field("name", "Node", |node: &NodeRow| Value::text(&node.name)).about(Kind::Host, "Name of the node"),
+    field("state", "State", |node: &NodeRow| Value::text(state(node)))
+        .about(Kind::Text, "online, drained, offline, silent or incompatible"),
+    field("pip", "PrimaryIP", |node: &NodeRow| Value::text(&node.primary_ip))
+        .about(Kind::Text, "Address for traffic between nodes"),
+    field("sip", "SecondaryIP", |node: &NodeRow| Value::text(&node.secondary_ip))
+        .about(Kind::Text, "Address for disk replication"),
+    field("port", "Port", |node: &NodeRow| Value::number(node.port))
+        .about(Kind::Number, "Port of the node daemon"),
+    field("pinst_cnt", "Pinst", |node: &NodeRow| Value::number(node.primary_instances.len()))
+        .about(Kind::Number, "Number of primary instances"),
+    field("sinst_cnt", "Sinst", |node: &NodeRow| Value::number(node.secondary_instances.len()))
+        .about(Kind::Number, "Number of secondary instances"),
+    field("pinst_list", "PriInstances", |node: &NodeRow| Value::List(node.primary_instances.clone()))
+        .about(Kind::Hosts, "Names of the primary instances"),
+    field("sinst_list", "SecInstances", |node: &NodeRow| Value::List(node.secondary_instances.clone()))
+        .about(Kind::Hosts, "Names of the secondary instances"),
+    field("mtotal", "MTotal", |node: &NodeRow| live(node, |state| Value::Size(state.memory_total_mib)))
+        .about(Kind::Size, "Total memory"),
+    field("mfree", "MFree", |node: &NodeRow| live(node, |state| Value::Size(state.memory_free_mib)))
+        .about(Kind::Size, "Free memory"),
+    field("dtotal", "DTotal", |node: &NodeRow| live(node, |state| Value::Size(state.disk_total_mib)))
+        .about(Kind::Size, "Size of the file system for disks"),
+    field("dfree", "DFree", |node: &NodeRow| live(node, |state| Value::Size(state.disk_free_mib)))
+        .about(Kind::Size, "Free space for disks"),
+    field("ctotal", "CTotal", |node: &NodeRow| live(node, |state| Value::number(state.cpus)))
+        .about(Kind::Number, "Number of logical CPUs"),
+    field("role", "Role", |node: &NodeRow| Value::text(role(node)))
+        .about(Kind::Text, "M master, C master candidate, R regular, D drained or O offline"),
+    field("group", "Group", |node: &NodeRow| Value::text(&node.group)).about(Kind::Text, "Name of its group"),
+    field("tags", "Tags", |node: &NodeRow| Value::List(node.tags.clone()))
+        .about(Kind::Other, "Tags of the node"),
+    field("offline", "Offline", |node: &NodeRow| Value::Bool(node.offline))
+        .about(Kind::Bool, "Whether it is marked offline"),
+    field("drained", "Drained", |node: &NodeRow| Value::Bool(node.drained))
+        .about(Kind::Bool, "Whether it is closed to new instances"),
+    field("master_candidate", "MasterC", |node: &NodeRow| Value::Bool(node.master_candidate))
+        .about(Kind::Bool, "Whether it can become the master"),
+    field("copy", "Copy", |node: &NodeRow| node.copy.as_ref().map_or(Value::Absent, copy))
+        .about(Kind::Text, "Position of a master candidate's copy of the configuration"),
+    field("master", "IsMaster", |node: &NodeRow| Value::Bool(node.master))
+        .about(Kind::Bool, "Whether it is the master"),
+    field("uuid", "UUID", |node: &NodeRow| Value::text(&node.uuid)).about(Kind::Text, "UUID of the node"),
     // Of a node that answers everything here is of the last few seconds.
-    field("age", "Age", |node: &NodeInfo| match state(node) {
+    field("age", "Age", |node: &NodeRow| match state(node) {
         "silent" | "incompatible" => node.state_age_ms.map_or(Value::Unknown, Value::Span),
         _ => Value::Absent,
-    }),
-    field("version", "Version", |node: &NodeInfo| live(node, |state| Value::text(&state.version))),
-    field("hooks_only", "HooksOnly", |node: &NodeInfo| live(node, |state| Value::Bool(state.hooks_only))),
-    field("cert_days", "CertDays", |node: &NodeInfo| {
+    })
+    .about(Kind::Duration, "Time since an unreachable node's last report"),
+    field("version", "Version", |node: &NodeRow| live(node, |state| Value::text(&state.version)))
+        .about(Kind::Text, "Version of the node daemon"),
+    field("hooks_only", "HooksOnly", |node: &NodeRow| live(node, |state| Value::Bool(state.hooks_only)))
+        .about(Kind::Bool, "Whether it runs hooks but no guests"),
+    field("cert_days", "CertDays", |node: &NodeRow| {
         live(node, |state| Value::Number(state.certificate_days))
-    }),
-    field("not_reached", "NotReached", |node: &NodeInfo| {
+    })
+    .about(Kind::Number, "Days until its certificate expires"),
+    field("not_reached", "NotReached", |node: &NodeRow| {
         Value::text(node.not_reached.as_deref().unwrap_or_default())
-    }),
-    field("hook_set", "HookSet", |node: &NodeInfo| {
+    })
+    .about(Kind::Text, "Reason why it is unreachable"),
+    field("hook_set", "HookSet", |node: &NodeRow| {
         live(node, |state| Value::text(&super::hook_sets::short(state.hook_set.as_deref().unwrap_or("none"))))
-    }),
-    field("blocked", "Blocked", |node: &NodeInfo| Value::optional(node.blocked_by, Value::number)),
-    field("cpus", "CPUs", |node: &NodeInfo| host::cpus(node.host.as_ref())),
-    field("cpu_model", "CPUModel", |node: &NodeInfo| host::text(node.host.as_ref(), |host| &host.cpu_model)),
-    field("host_memory", "Memory", |node: &NodeInfo| host::memory(node.host.as_ref())),
-    field("host_disks", "Disks", |node: &NodeInfo| host::disks(node.host.as_ref())),
-    field("host_addresses", "Addresses", |node: &NodeInfo| {
+    })
+    .about(Kind::Text, "Digest of the hook set that it uses"),
+    field("blocked", "Blocked", |node: &NodeRow| Value::optional(node.blocked_by, Value::number))
+        .about(Kind::Number, "Killed job that still holds its lock"),
+    field("cpus", "CPUs", |node: &NodeRow| host::cpus(node.host.as_ref()))
+        .about(Kind::Number, "Number of CPUs, from the host's facts"),
+    field("cpu_model", "CPUModel", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.cpu_model))
+        .about(Kind::Text, "Model name of the CPU"),
+    field("host_memory", "Memory", |node: &NodeRow| host::memory(node.host.as_ref()))
+        .about(Kind::Size, "Memory, from the host's facts"),
+    field("host_disks", "Disks", |node: &NodeRow| host::disks(node.host.as_ref()))
+        .about(Kind::Other, "Block devices with their sizes"),
+    field("host_addresses", "Addresses", |node: &NodeRow| {
         host::list(node.host.as_ref(), |host| &host.addresses)
-    }),
-    field("os_name", "OS", |node: &NodeInfo| host::text(node.host.as_ref(), |host| &host.os_name)),
-    field("os_version", "OSVersion", |node: &NodeInfo| {
+    })
+    .about(Kind::Other, "IP addresses of the host"),
+    field("os_name", "OS", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_name))
+        .about(Kind::Text, "ID of the host's operating system"),
+    field("os_version", "OSVersion", |node: &NodeRow| {
         host::text(node.host.as_ref(), |host| &host.os_version)
-    }),
-    field("os_sp", "OSSP", |node: &NodeInfo| host::text(node.host.as_ref(), |host| &host.os_sp)),
-    field("os_string", "System", |node: &NodeInfo| host::text(node.host.as_ref(), |host| &host.os_string)),
-    field("kernel", "Kernel", |node: &NodeInfo| host::text(node.host.as_ref(), |host| &host.kernel)),
-    field("hypervisors", "Hypervisors", |node: &NodeInfo| {
+    })
+    .about(Kind::Text, "Version of that system"),
+    field("os_sp", "OSSP", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_sp))
+        .about(Kind::Text, "Service pack of that system"),
+    field("os_string", "System", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_string))
+        .about(Kind::Text, "Full name of that system"),
+    field("kernel", "Kernel", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.kernel))
+        .about(Kind::Text, "Kernel release"),
+    field("hypervisors", "Hypervisors", |node: &NodeRow| {
         host::list(node.host.as_ref(), |host| &host.hypervisors)
-    }),
-    field("qemu_version", "QEMU", |node: &NodeInfo| {
-        host::text(node.host.as_ref(), |host| &host.qemu_version)
-    }),
-    field("facts_age", "FactsAge", |node: &NodeInfo| node.host_age_ms.map_or(Value::Unknown, Value::Span)),
-    alias("address", "PrimaryIP", |node: &NodeInfo| Value::text(&node.primary_ip)),
+    })
+    .about(Kind::Other, "Hypervisors that it can run"),
+    field("qemu_version", "QEMU", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.qemu_version))
+        .about(Kind::Text, "Version of QEMU"),
+    field("facts_age", "FactsAge", |node: &NodeRow| node.host_age_ms.map_or(Value::Unknown, Value::Span))
+        .about(Kind::Duration, "Time since the host's facts were collected"),
+    alias("address", "PrimaryIP", |node: &NodeRow| Value::text(&node.primary_ip))
+        .about(Kind::Text, "Same as pip"),
+    extra("group.uuid", "GroupUUID", |node: &NodeRow| {
+        Value::optional(node.context.group_of(&node.name), |group| Value::text(&group.uuid))
+    })
+    .needs_context()
+    .about(Kind::Text, "UUID of its group"),
+    extra("mnode", "MNode", |node: &NodeRow| live(node, host_memory_used))
+        .about(Kind::Size, "Used memory, less that of the guests"),
+    extra("master_capable", "MasterCapable", |_: &NodeRow| Value::Bool(true))
+        .about(Kind::Bool, "Always true: any node can be made a master candidate"),
+    extra("vm_capable", "VMCapable", |node: &NodeRow| Value::Bool(is_vm_capable(node)))
+        .about(Kind::Bool, "Whether it can run guests"),
+    missing("ctime", "CTime", Kind::Time, NOT_RECORDED),
+    missing("mtime", "MTime", Kind::Time, NOT_RECORDED),
+    missing("serial_no", "SerialNo", Kind::Number, NOT_RECORDED),
+    missing("bootid", "BootID", Kind::Text, NOT_REPORTED),
+    missing("cnodes", "CNodes", Kind::Number, NOT_REPORTED),
+    missing("cnos", "CNOs", Kind::Number, NOT_REPORTED),
+    missing("csockets", "CSockets", Kind::Number, NOT_REPORTED),
+    missing("disk_state", "DiskState", Kind::Other, NOT_REPORTED),
+    missing("hv_state", "HypervisorState", Kind::Other, NOT_REPORTED),
+    missing("powered", "Powered", Kind::Bool, NOT_REPORTED),
+    missing("spfree", "SpFree", Kind::Number, NOT_REPORTED),
+    missing("sptotal", "SpTotal", Kind::Number, NOT_REPORTED),
+    missing("ndparams", "NodeParameters", Kind::Other, NO_NODE_PARAMETERS),
+    missing("custom_ndparams", "CustomNodeParameters", Kind::Other, NO_NODE_PARAMETERS),
+    missing("ndp/cpu_speed", "ndp/cpu_speed", Kind::Number, NO_NODE_PARAMETERS),
+    missing("ndp/exclusive_storage", "ExclusiveStorage", Kind::Bool, NO_NODE_PARAMETERS),
+    missing("ndp/oob_program", "OutOfBandProgram", Kind::Text, NO_NODE_PARAMETERS),
+    missing("ndp/ovs", "OpenvSwitch", Kind::Bool, NO_NODE_PARAMETERS),
+    missing("ndp/ovs_link", "OpenvSwitchLink", Kind::Text, NO_NODE_PARAMETERS),
+    missing("ndp/ovs_name", "OpenvSwitchName", Kind::Text, NO_NODE_PARAMETERS),
+    missing("ndp/spindle_count", "SpindleCount", Kind::Number, NO_NODE_PARAMETERS),
+    missing("ndp/ssh_port", "ndp/ssh_port", Kind::Number, NO_NODE_PARAMETERS),
 ];
+
+pub(super) fn is_vm_capable(node: &NodeInfo) -> bool {
+    !node.state.as_ref().is_some_and(|state| state.hooks_only)
+}
+
+fn host_memory_used(state: &NodeState) -> Value {
+    let guests =
+        state.guests.iter().filter(|guest| matches!(guest.state(), RunState::Running | RunState::Paused));
+    let of_guests: u64 = guests.map(|guest| guest.memory_mib).sum();
+    Value::Size(state.memory_total_mib.saturating_sub(state.memory_free_mib).saturating_sub(of_guests))
+}
 
 /// How a master candidate's copy of the configuration stands.
 fn copy(copy: &CopyState) -> Value {
@@ -118,7 +206,7 @@ fn state(node: &NodeInfo) -> &'static str {
 }
 
 /// What the node says of itself, where that is known now.
-fn report(node: &NodeInfo) -> Option<&NodeState> {
+pub(super) fn report(node: &NodeInfo) -> Option<&NodeState> {
     node.state.as_ref().filter(|_| node.not_reached.is_none() && !node.offline)
 }
 
@@ -136,87 +224,6 @@ fn role(node: &NodeInfo) -> &'static str {
         (false, false, false, true) => "C",
         (false, false, false, false) => "R",
     }
-}
-
-/// Everything of a node as JSON.
-pub(crate) fn node_json(node: &NodeInfo) -> Json {
-    let mut object = whole_object(FIELDS, node);
-    object.insert("fingerprints".to_owned(), json!(node.fingerprints));
-    let report = node.state.as_ref().map(|state| {
-        json!({
-            "guests": state.guests.iter().map(guest_json).collect::<Vec<_>>(),
-            "disks": state.disks.iter().map(|disk| json!({
-                "uuid": disk.uuid, "size": disk.size_mib, "used_bytes": disk.used_bytes,
-            })).collect::<Vec<_>>(),
-            "exports": state.exports,
-            "unknown_files": state.unknown_files,
-            "problems": state.problems,
-            "epoch_seen": state.epoch_seen,
-            "facts_serial": state.facts_serial,
-            "certificate_fingerprint": state.certificate_fingerprint,
-        })
-    });
-    object.insert("last_report".to_owned(), report.unwrap_or_default());
-    Json::Object(object)
-}
-
-fn guest_json(guest: &GuestState) -> Json {
-    json!({
-        "instance_uuid": guest.instance_uuid,
-        "state": words::run_state(guest.state()),
-        "memory": guest.memory_mib,
-        "vcpus": guest.vcpus,
-    })
-}
-
-/// The names of instances, disks and exports, by the uuids that nodes know them by.
-pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTreeMap<String, String> {
-    let mut names = BTreeMap::new();
-    for instance in instances {
-        names.insert(instance.uuid.clone(), instance.name.clone());
-        for disk in &instance.disks {
-            let name = format!("{} of {}", disk.name, instance.name);
-            names.extend(disk.mirrors.iter().map(|copy| (copy.uuid.clone(), format!("replica of {name}"))));
-            names.insert(disk.uuid.clone(), name);
-        }
-    }
-    names.extend(exports.iter().map(|export| (export.uuid.clone(), export.instance.clone())));
-    names
-}
-
-/// Everything of a node for people. What nobody knows the name of has its uuid.
-pub(crate) fn node_text(node: &NodeInfo, names: &BTreeMap<String, String>) -> String {
-    let name = |uuid: &str| names.get(uuid).map_or(uuid, String::as_str).to_owned();
-    let mut text = format!("Node {}\n{}", node.name, whole_text(FIELDS, node));
-    for fingerprint in &node.fingerprints {
-        text += &format!("  certificate: {fingerprint}\n");
-    }
-    let Some(state) = &node.state else { return text };
-    if report(node).is_none() {
-        let age = node.state_age_ms.map(|ms| format!(", {} ago", text::duration(ms)));
-        text += &format!("  last report{}:\n", age.unwrap_or_default());
-    }
-    for guest in &state.guests {
-        text += &format!(
-            "  guest:       {} {}, {}, {}\n",
-            name(&guest.instance_uuid),
-            words::run_state(guest.state()),
-            text::size(guest.memory_mib),
-            text::counted(guest.vcpus, "vcpu"),
-        );
-    }
-    for disk in &state.disks {
-        text += &format!("  disk:        {} {}\n", name(&disk.uuid), text::size(disk.size_mib));
-    }
-    for export in &state.exports {
-        text += &format!("  export:      {}\n", name(export));
-    }
-    for (title, lines) in [("unknown file:", &state.unknown_files), ("problem:", &state.problems)] {
-        for line in lines {
-            text += &format!("  {title:<12} {}\n", text::visible_line(line));
-        }
-    }
-    text
 }
 
 /// The fields of `gnt-node pending` without `-o`.
@@ -266,10 +273,16 @@ pub(crate) const PENDING_FIELDS: &[Field<PendingNode>] = &[
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{args::ListFlags, output::fields::select};
+    use muster_proto::v1::{GuestState, InstanceInfo};
+    use serde_json::Value as Json;
 
-    fn nodes() -> Vec<NodeInfo> {
+    use super::*;
+    use crate::{
+        args::ListFlags,
+        output::{fields::select, node_info},
+    };
+
+    fn nodes() -> [NodeRow; 3] {
         let state = NodeState {
             memory_total_mib: 4096,
             memory_free_mib: 512,
@@ -293,7 +306,7 @@ mod tests {
             primary_ip: "192.0.2.1".into(),
             ..NodeInfo::default()
         };
-        vec![
+        [
             NodeInfo {
                 master: true,
                 state: Some(state.clone()),
@@ -311,6 +324,7 @@ mod tests {
                 ..node("node3")
             },
         ]
+        .map(Row::from)
     }
 
     #[test]
@@ -328,18 +342,18 @@ node3 silent       ?     ?      ?     ?     0     0 D    -    ?            2 min
     #[test]
     fn what_a_silent_node_said_last_is_marked_as_old_and_has_names() {
         let instance = InstanceInfo { name: "web1".into(), uuid: "g".into(), ..InstanceInfo::default() };
-        let names = names(&[instance], &[]);
-        let [online, _, silent] = &nodes()[..] else { panic!("three nodes") };
-        let guest = "  guest:       web1 running, 512M, 1 vcpu\n";
-        let text = node_text(silent, &names);
-        assert!(text.ends_with(&format!("  last report, 2 min ago:\n{guest}")), "{text}");
-        let text = node_text(online, &names);
-        assert!(text.ends_with(guest) && !text.contains("last report"), "{text}");
+        let names = node_info::names(&[instance], &[]);
+        let [online, _, silent] = &nodes();
+        let guest = "  guests:\n    - web1 running, 512M, 1 vcpu\n";
+        let text = node_info::yaml(silent, &names).render();
+        assert!(text.ends_with(&format!("last report:\n  age: 2 min\n{guest}")), "{text}");
+        let text = node_info::yaml(online, &names).render();
+        assert!(text.ends_with(&format!("last report:\n{guest}")), "{text}");
     }
 
     #[test]
     fn json_has_typed_values_and_null_for_what_is_unknown() {
-        let values: Vec<Json> = nodes().iter().map(node_json).collect();
+        let values: Vec<Json> = nodes().iter().map(node_info::json).collect();
         assert_eq!(values[0]["mtotal"], json!(4096));
         assert_eq!(values[0]["pinst_list"], json!(["web1", "web2"]));
         assert_eq!((&values[0]["age"], &values[2]["age"]), (&Json::Null, &json!(120.0)));
@@ -353,7 +367,12 @@ node3 silent       ?     ?      ?     ?     0     0 D    -    ?            2 min
 
     #[test]
     fn default_fields_exist() {
-        assert!(DEFAULT.iter().all(|name| FIELDS.iter().any(|field| field.name == *name)));
+        assert!(
+            [DEFAULT, GANETI_DEFAULT]
+                .concat()
+                .iter()
+                .all(|name| FIELDS.iter().any(|field| field.name == *name))
+        );
         assert!(PENDING_DEFAULT.iter().all(|name| PENDING_FIELDS.iter().any(|field| field.name == *name)));
     }
 }

@@ -1,7 +1,8 @@
 //! Output for OS definitions: one row per definition, or one per definition and node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use muster_core::names::OsName;
 use muster_proto::v1::{NodeOses, OsInfo};
 use serde_json::{Value as Json, json};
 
@@ -30,6 +31,8 @@ pub(crate) const FIELDS: &[Field<Definition>] = &[
     field("not_reached", "NotReached", |os: &Definition| {
         Value::List(os.nodes(|state| matches!(state, State::NotReached)))
     }),
+    field("variants", "Variants", |os: &Definition| Value::List(os.variants.clone())),
+    field("parameters", "Parameters", |os: &Definition| parameters(&os.parameters)),
 ];
 
 /// The fields of `gnt-os diagnose` without `-o`.
@@ -47,8 +50,31 @@ pub(crate) const PLACE_FIELDS: &[Field<NodeDefinition>] = &[
     }),
     field("kind", "Kind", |place: &NodeDefinition| Value::text(&place.kind)),
     field("path", "Path", |place: &NodeDefinition| Value::text(&place.path)),
-    field("detail", "Detail", |place: &NodeDefinition| detail(&place.detail)),
+    field("detail", "Detail", |place: &NodeDefinition| match place.state {
+        State::Valid => features(place),
+        State::Broken | State::Missing | State::NotReached => detail(&place.detail),
+    }),
+    field("variants", "Variants", |place: &NodeDefinition| Value::List(place.variants.clone())),
+    field("parameters", "Parameters", |place: &NodeDefinition| parameters(&place.parameters)),
+    field("api_versions", "ApiVersions", |place: &NodeDefinition| {
+        Value::Structured(json!(place.api_versions))
+    }),
 ];
+
+/// Shows the names of parameters. JSON has their descriptions too.
+fn parameters(described: &BTreeMap<String, String>) -> Value {
+    let names = described.keys().cloned().collect::<Vec<_>>().join(",");
+    Value::Parts(if names.is_empty() { "-".to_owned() } else { names }, json!(described))
+}
+
+/// Summarises a valid definition for a table cell. JSON has fields for these.
+fn features(place: &NodeDefinition) -> Value {
+    let lists =
+        [("variants", place.variants.clone()), ("parameters", place.parameters.keys().cloned().collect())];
+    let lists = lists.iter().filter(|(_, names)| !names.is_empty());
+    let parts: Vec<String> = lists.map(|(title, names)| format!("{title}: {}", names.join(", "))).collect();
+    if parts.is_empty() { Value::Absent } else { Value::Parts(parts.join("; "), Json::Null) }
+}
 
 /// Joins the lines of a program's output for a table cell, which would otherwise show `\n`. JSON keeps the original.
 fn detail(text: &str) -> Value {
@@ -88,6 +114,10 @@ pub(crate) struct NodeDefinition {
     kind: String,
     path: String,
     detail: String,
+    variants: Vec<String>,
+    /// Descriptions by name.
+    parameters: BTreeMap<String, String>,
+    api_versions: Vec<u32>,
 }
 
 /// An OS definition across all nodes.
@@ -95,11 +125,27 @@ pub(crate) struct NodeDefinition {
 pub(crate) struct Definition {
     pub(crate) name: String,
     kind: String,
+    /// The variants that every node with a valid definition has.
+    variants: Vec<String>,
+    /// The parameters that all those nodes have.
+    parameters: BTreeMap<String, String>,
     /// A row for each node.
     pub(crate) places: Vec<NodeDefinition>,
 }
 
 impl Definition {
+    /// Returns a row named `NAME+VARIANT` for each variant, or itself if it has none.
+    pub(crate) fn by_variant(&self) -> Vec<Definition> {
+        let row = |variant| Definition { name: format!("{}+{variant}", self.name), ..self.clone() };
+        if self.variants.is_empty() { vec![self.clone()] } else { self.variants.iter().map(row).collect() }
+    }
+
+    /// Whether a name is that of the definition or of one of its variants.
+    pub(crate) fn is_named(&self, name: &OsName) -> bool {
+        let has = |variant: &str| self.variants.iter().any(|known| known == variant);
+        self.name == name.base().as_str() && name.variant().is_none_or(has)
+    }
+
     /// `valid` where it can be used on every node that was reached, `partial` on some, `broken` on none.
     fn status(&self) -> &'static str {
         let any = |wanted: State| self.places.iter().any(|place| place.state == wanted);
@@ -129,7 +175,14 @@ fn definition(name: &str, nodes: &[NodeOses]) -> Definition {
             kinds.push(place.kind.clone());
         }
     }
-    Definition { name: name.to_owned(), kind: kinds.join(","), places }
+    let mut valid = places.iter().filter(|place| place.state == State::Valid);
+    let (mut variants, mut parameters) =
+        valid.next().map(|first| (first.variants.clone(), first.parameters.clone())).unwrap_or_default();
+    for place in valid {
+        variants.retain(|variant| place.variants.contains(variant));
+        parameters.retain(|name, _| place.parameters.contains_key(name));
+    }
+    Definition { name: name.to_owned(), kind: kinds.join(","), variants, parameters, places }
 }
 
 fn place(name: &str, node: &NodeOses) -> NodeDefinition {
@@ -140,18 +193,26 @@ fn place(name: &str, node: &NodeOses) -> NodeDefinition {
         kind: String::new(),
         path: String::new(),
         detail: detail.to_owned(),
+        variants: Vec::new(),
+        parameters: BTreeMap::new(),
+        api_versions: Vec::new(),
     };
     match (&node.not_reached, node.oses.iter().find(|os| os.name == name)) {
         (Some(why), _) => nothing(State::NotReached, why),
         (None, None) => nothing(State::Missing, ""),
-        (None, Some(OsInfo { path, kind, problem, .. })) => NodeDefinition {
-            kind: kind.clone(),
-            path: path.clone(),
-            ..match problem {
-                Some(why) => nothing(State::Broken, why),
-                None => nothing(State::Valid, ""),
+        (None, Some(OsInfo { path, kind, problem, variants, parameters, api_versions, .. })) => {
+            NodeDefinition {
+                kind: kind.clone(),
+                path: path.clone(),
+                variants: variants.clone(),
+                parameters: parameters.clone().into_iter().collect(),
+                api_versions: api_versions.clone(),
+                ..match problem {
+                    Some(why) => nothing(State::Broken, why),
+                    None => nothing(State::Valid, ""),
+                }
             }
-        },
+        }
     }
 }
 
@@ -170,6 +231,9 @@ pub(crate) fn os_json(os: &Definition) -> Json {
 /// Everything of a definition for people.
 pub(crate) fn os_text(os: &Definition) -> String {
     let mut text = format!("OS {}\n{}", visible_line(&os.name), whole_text(FIELDS, os));
+    for (name, description) in &os.parameters {
+        text += &format!("  parameter {}: {}\n", visible_line(name), visible_line(description));
+    }
     for place in &os.places {
         let parts = [&place.path, &place.detail].into_iter().filter(|part| !part.is_empty());
         let more: String = parts.map(|part| format!(", {}", visible_line(&one_line(part)))).collect();
@@ -189,6 +253,7 @@ mod tests {
             path: format!("/srv/os/{name}"),
             kind: "scripts".to_owned(),
             problem: problem.map(str::to_owned),
+            ..OsInfo::default()
         };
         let node = |node: &str, oses: Vec<OsInfo>, why: Option<&str>| NodeOses {
             node: node.to_owned(),
@@ -224,6 +289,19 @@ deb  valid   scripts node1,node2
 half partial scripts node1
 ";
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn only_variants_that_all_nodes_have_are_listed() {
+        let mut nodes = nodes();
+        nodes[0].oses[1].variants = vec!["trixie".into(), "sid".into()];
+        nodes[1].oses[0].variants = vec!["trixie".into()];
+        let rows: Vec<Definition> = definitions(&nodes).iter().flat_map(Definition::by_variant).collect();
+        assert_eq!(
+            rows.iter().map(|row| row.name.as_str()).collect::<Vec<_>>(),
+            ["bad", "deb+trixie", "half"]
+        );
+        assert_eq!(features(&rows[1].places[0]).for_scripts(), "variants: trixie, sid");
     }
 
     #[test]

@@ -1,0 +1,30 @@
+//! `gnt-backup list` and `list-fields`.
+
+use muster_client::{answer, filter::natural_order};
+use muster_proto::v1::ListExportsRequest;
+
+use super::listing::Listing;
+use crate::{
+    args::{BackupQuery, ConnectionFlags},
+    commands::texts,
+    exit::Failure,
+    output::{exports as render, print},
+};
+
+pub(crate) async fn run(connection: &ConnectionFlags, query: BackupQuery) -> Result<(), Failure> {
+    let table =
+        Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    match query {
+        BackupQuery::List { nodes, list } => {
+            let (master, selection) = table.open(connection, &list, &[]).await?;
+            let request = ListExportsRequest { nodes: texts(nodes) };
+            let mut exports = answer(master.queries().list_exports(request)).await?.exports;
+            exports.sort_by(|left, right| {
+                natural_order(&left.node, &right.node)
+                    .then_with(|| natural_order(&left.instance, &right.instance))
+            });
+            print(&selection.render(&exports)?)
+        }
+        BackupQuery::ListFields(flags) => table.list_fields(connection, &flags).await,
+    }
+}

@@ -1,0 +1,56 @@
+//! `gnt-node list`, `list-fields` and `info`.
+
+use muster_client::{Master, answer};
+use muster_proto::v1::{ListExportsRequest, ListInstancesRequest, ListNodesRequest, NodeInfo};
+
+use super::listing::{self, Listing};
+use crate::{
+    args::{ConnectionFlags, NodeQuery},
+    commands::texts,
+    exit::Failure,
+    output::{node_info, nodes as render, note, one_or_array, print, print_json, upgrade, yaml::Yaml},
+};
+
+pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Result<(), Failure> {
+    let table =
+        Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    match query {
+        NodeQuery::List { names, live, list } => {
+            let (master, selection) = table.open(connection, &list, &names).await?;
+            let nodes = fetch(&master, listing::names(&names), live).await?;
+            print(
+                &selection
+                    .render(&listing::rows(&master, nodes.clone(), selection.needs_context()).await?)?,
+            )?;
+            warn_of_old_hosts(&master, &nodes).await;
+            Ok(())
+        }
+        NodeQuery::ListFields(flags) => table.list_fields(connection, &flags).await,
+        NodeQuery::Info { names, live, json } => {
+            let (master, named) = (Master::connect(connection).await?, names.len());
+            let rows = listing::rows(&master, fetch(&master, texts(names), live).await?, false).await?;
+            if json.json {
+                return print_json(&one_or_array(rows.iter().map(node_info::json).collect(), named));
+            }
+            let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?;
+            let exports = answer(master.queries().list_exports(ListExportsRequest::default())).await?;
+            let names = node_info::names(&instances.instances, &exports.exports);
+            print(&Yaml::list(rows.iter().map(|node| node_info::yaml(node, &names))).render())
+        }
+    }
+}
+
+async fn fetch(master: &Master, names: Vec<String>, live: bool) -> Result<Vec<NodeInfo>, Failure> {
+    let nodes =
+        answer(master.queries().list_nodes(ListNodesRequest { names: names.clone(), live })).await?.nodes;
+    Ok(listing::ordered(nodes, &names, |node| &node.name))
+}
+
+/// Warns on stderr, so that the columns which scripts read stay as they are.
+pub(crate) async fn warn_of_old_hosts(master: &Master, nodes: &[NodeInfo]) {
+    // The listing is complete without it.
+    let Ok(cluster) = listing::cluster(master).await else { return };
+    if let Some(warning) = upgrade::warning(nodes, &cluster.version) {
+        note(&warning);
+    }
+}

@@ -1,0 +1,194 @@
+//! `gnt-instance info`: Ganeti's keys in Ganeti's order, followed by Muster's own in each mapping.
+
+use muster_client::fields::{admin_state, hypervisor, is_running};
+use muster_core::params::{BeParams, DiskParams, HvParams, NicParams};
+use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest};
+
+use super::{
+    instances::{InstanceRow, mirror_word},
+    params, text,
+    yaml::Yaml,
+};
+
+/// The extent of the output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Without anything that nodes report.
+    Configuration,
+    Everything,
+}
+
+type Entries = Vec<(&'static str, Yaml)>;
+
+/// Returns one instance.
+pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
+    let nics = instance.nics.iter().enumerate().map(|(index, it)| nic(index, it));
+    let disks = instance.disks.iter().enumerate().map(|(index, it)| disk(instance, index, it, scope));
+    let mut entries = vec![
+        ("Instance name", Yaml::text(&instance.name)),
+        ("UUID", Yaml::text(&instance.uuid)),
+        ("Serial number", Yaml::number(instance.serial)),
+        ("Creation time", timestamp(instance.created_ms)),
+        ("Modification time", timestamp(instance.modified_ms.max(instance.created_ms))),
+        ("State", state(instance, scope)),
+        ("Nodes", nodes(instance)),
+        ("Operating system", Yaml::text(&instance.os)),
+        ("Operating system parameters", params::of_os(&instance.os_params)),
+        ("Allocated network port", Yaml::text_or_none(None)),
+        ("Hypervisor", Yaml::text(hypervisor(&instance.hypervisor))),
+        ("Hypervisor parameters", Yaml::map(params::of_instance::<HvParams>(&instance.hv_params))),
+        ("Back-end parameters", backend(instance)),
+        ("NICs", Yaml::list(nics)),
+        ("Disk template", Yaml::text(&instance.disk_template)),
+        ("Disks", Yaml::list(disks)),
+        ("Tags", Yaml::texts(&instance.tags)),
+    ];
+    entries.extend(instance.blocked_by.map(|job| ("Blocked by job", Yaml::number(job))));
+    if scope == Scope::Everything {
+        entries.push(("Status", Yaml::text(&instance.status)));
+        let age = instance.state_age_ms.map(|ms| format!("{} ago", text::duration(ms)));
+        entries.push(("Last report", Yaml::text_or_none(age.as_deref())));
+        entries.extend(instance.running.iter().flat_map(running));
+    }
+    Yaml::map(entries)
+}
+
+/// Returns a time in Ganeti's form, which YAML reads as UTC.
+fn timestamp(ms: u64) -> Yaml {
+    match text::rfc3339(ms / 1_000 * 1_000).strip_suffix('Z') {
+        Some(time) => Yaml::Scalar(time.replace('T', " ")),
+        None => Yaml::text_or_none(None),
+    }
+}
+
+fn state(instance: &InstanceInfo, scope: Scope) -> Yaml {
+    let actual = match (scope, is_running(instance)) {
+        (Scope::Configuration, _) | (Scope::Everything, None) => "",
+        (Scope::Everything, Some(true)) => ", actual state is up",
+        (Scope::Everything, Some(false)) => ", actual state is down",
+    };
+    Yaml::text(&format!("configured to be {}{actual}", admin_state(instance)))
+}
+
+fn nodes(instance: &InstanceRow) -> Yaml {
+    let group = |node: &str| instance.context.group_of(node);
+    let of_primary = group(&instance.primary).map(|group| format!("{} (UUID {})", group.name, group.uuid));
+    let secondary = |node: &String| match group(node) {
+        Some(group) => format!("{node} (group {}, group UUID {})", group.name, group.uuid),
+        None => node.clone(),
+    };
+    let secondaries: Vec<String> = instance.secondaries.iter().map(secondary).collect();
+    Yaml::list([
+        Yaml::map([
+            ("primary", Yaml::text(&instance.primary)),
+            ("group", Yaml::text_or_none(of_primary.as_deref())),
+        ]),
+        Yaml::map([("secondaries", Yaml::text_or_null(&secondaries.join(", ")))]),
+    ])
+}
+
+/// Returns the backend parameters, with Ganeti's `memory` as a second name of `maxmem`.
+fn backend(instance: &InstanceInfo) -> Yaml {
+    let mut entries = params::of_instance::<BeParams>(&instance.be_params);
+    let maxmem = entries.iter().find(|(name, _)| *name == "maxmem").map(|(_, value)| value.clone());
+    entries.extend(maxmem.map(|value| ("memory", value)));
+    entries.sort_by_key(|(name, _)| *name);
+    Yaml::map(entries)
+}
+
+/// Returns a device, whose first key holds its index.
+fn device(key: String, summary: &str, entries: Entries) -> Yaml {
+    let rest = entries.into_iter().map(|(key, value)| (key.to_owned(), value));
+    Yaml::map(std::iter::once((key, Yaml::text_or_null(summary))).chain(rest))
+}
+
+fn nic(index: usize, nic: &NicInfo) -> Yaml {
+    let mut entries = vec![("MAC", Yaml::text(&nic.mac)), ("IP", Yaml::text_or_none(nic.ip.as_deref()))];
+    entries.extend(params::of_device::<NicParams>(&nic.params));
+    entries.extend([
+        ("network", Yaml::text_or_none(nic.network.as_deref())),
+        ("UUID", Yaml::text(&nic.uuid)),
+        ("name", Yaml::text_or_none(nic.name.as_deref())),
+        ("slot", Yaml::text(&nic.slot)),
+    ]);
+    device(format!("nic/{index}"), "", entries)
+}
+
+fn disk(instance: &InstanceInfo, index: usize, disk: &DiskInfo, scope: Scope) -> Yaml {
+    let mut own = params::of_device::<DiskParams>(&disk.params);
+    own.retain(|(name, _)| *name != "mode");
+    let mode = muster_proto::convert::params::resolved::<DiskParams>(&disk.params).mode;
+    let mut entries = vec![
+        ("access mode", Yaml::text(mode.as_str())),
+        // Pool and volume names have no quotes.
+        ("logical_id", Yaml::Scalar(format!("['{}', '{}']", disk.pool, disk.uuid))),
+    ];
+    if scope == Scope::Everything {
+        entries.push(("on primary", Yaml::text(&format!("{} (N/A:N/A)", disk.uuid))));
+        let secondary = disk.mirrors.iter().find(|mirror| mirror.node != instance.primary);
+        entries.extend(secondary.map(|mirror| ("on secondary", on_secondary(mirror))));
+    }
+    entries.extend([
+        ("name", Yaml::text_or_none(disk.given_name.as_deref())),
+        ("UUID", Yaml::text(&disk.id)),
+        ("slot", Yaml::text(&disk.slot)),
+        ("serial", Yaml::text(&disk.serial)),
+    ]);
+    entries.extend(own);
+    if !disk.mirrors.is_empty() {
+        entries.push(("replicas", Yaml::list(disk.mirrors.iter().map(|mirror| replica(mirror, scope)))));
+    }
+    let summary = format!("{}, size {}", instance.disk_template, text::size(disk.size_mib));
+    device(format!("disk/{index}"), &summary, entries)
+}
+
+/// Describes a replica with the words that monitoring scripts for Ganeti look for.
+fn on_secondary(mirror: &MirrorInfo) -> Yaml {
+    let status = match (mirror.mirror(), mirror.state == "consistent") {
+        (MirrorStatus::Syncing, _) => {
+            format!("*RECOVERING* {}%, status *DEGRADED*", mirror.percent.unwrap_or(0))
+        }
+        (MirrorStatus::Ready | MirrorStatus::Unspecified, true) => "in sync, status ok".to_owned(),
+        (MirrorStatus::Broken, _) | (_, false) => "status *DEGRADED*".to_owned(),
+    };
+    Yaml::text(&format!("{} (N/A:N/A) {status}", mirror.uuid))
+}
+
+fn replica(mirror: &MirrorInfo, scope: Scope) -> Yaml {
+    let activity = match (mirror_word(mirror).filter(|_| scope == Scope::Everything), mirror.percent) {
+        (None, _) => String::new(),
+        (Some(word), None) => format!(" ({word})"),
+        (Some(word), Some(percent)) => format!(" ({word}, {percent} %)"),
+    };
+    Yaml::map([
+        ("DISK_ID", Yaml::number(mirror.disk_id)),
+        ("node", Yaml::text(&mirror.node)),
+        ("state", Yaml::text(&format!("{}{activity}", mirror.state))),
+        ("volume", Yaml::text(&mirror.uuid)),
+    ])
+}
+
+fn running(guest: &RunningGuest) -> Entries {
+    let mut entries = vec![("memory", Yaml::number(guest.memory_mib)), ("vcpus", Yaml::number(guest.vcpus))];
+    if let Some(machine) = &guest.machine {
+        entries.extend([
+            ("machine type", Yaml::text(&machine.machine_type)),
+            ("accelerator", Yaml::text(&machine.accel)),
+            ("CPU model", Yaml::text(&machine.cpu)),
+        ]);
+    }
+    for (key, values) in [
+        ("hypervisor parameters of this start", &guest.hv_params),
+        ("back-end parameters of this start", &guest.be_params),
+    ] {
+        entries.extend((!values.is_empty()).then(|| (key, params::overrides(values))));
+    }
+    let pending = guest.pending.iter().map(|change| {
+        let values =
+            [("running", Yaml::text(&change.running)), ("configured", Yaml::text(&change.configured))];
+        (change.field.as_str(), Yaml::map(values))
+    });
+    let mut all = vec![("Running guest", Yaml::map(entries))];
+    all.extend((!guest.pending.is_empty()).then(|| ("Pending changes", Yaml::map(pending))));
+    all
+}
