@@ -62,6 +62,7 @@ struct Written {
     shared_storage_dir: Option<String>,
     os_dir: Option<String>,
     export_dir: Option<String>,
+    tap_script: Option<String>,
     host_root: Option<String>,
     guest_uids: Option<String>,
     log: Option<String>,
@@ -126,6 +127,8 @@ pub struct Config {
     pub os_dir: PathBuf,
     /// Exports.
     pub export_dir: PathBuf,
+    /// The site's script that sets up tap devices, if it is executable.
+    pub tap_script: PathBuf,
     /// The host's root directory as the daemon sees it; another one than `/` in a container. Facts are read below it.
     pub host_root: PathBuf,
     /// As which users guests run, by number; where nothing is said the node daemon chooses.
@@ -183,6 +186,7 @@ impl Config {
             shared_storage_dir: optional("shared_storage_dir", &written.shared_storage_dir)?,
             os_dir: directory("os_dir", &written.os_dir, "/srv/muster/os")?,
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
+            tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
             host_root: directory("host_root", &written.host_root, "/")?,
             guest_uids: guest_uids
                 .map(|text| check.value("guest_uids", text, parse_uids(text)))
@@ -342,6 +346,7 @@ mod tests {
             shared_storage_dir = "/a/shared"
             os_dir = "/a/os"
             export_dir = "/a/export"
+            tap_script = "/a/ifup"
             guest_uids = "7000-7999"
             log = "/a/log"
         "#;
@@ -350,6 +355,7 @@ mod tests {
         assert_eq!((config.hooks_source, config.hooks_on_change), (Some("/a/source".into()), true));
         assert_eq!((config.state_dir, config.log), ("/a/state".into(), Some("/a/log".into())));
         assert_eq!(config.guest_uids, Some(7000..=7999));
+        assert_eq!(config.tap_script, Path::new("/a/ifup"));
         assert_eq!(parse("listen = '127.64.0.1:1'").unwrap().advertised_ip(), "127.64.0.1".parse().ok());
     }
 

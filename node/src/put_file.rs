@@ -99,6 +99,7 @@ impl Protected {
             &config.run_dir,
             &config.storage_dir,
             &config.export_dir,
+            &config.tap_script,
             &config.file,
             &beside,
             Path::new(CONFIG_DIR),

@@ -11,6 +11,7 @@ pub mod hypervisor;
 mod image;
 mod job_locks;
 mod nbd_handshake;
+mod network;
 mod node;
 mod os;
 mod part;
@@ -18,6 +19,8 @@ mod process;
 mod program_log;
 mod progress;
 pub mod qmp;
+#[cfg(test)]
+mod samples;
 mod service;
 mod serving;
 pub mod storage;
@@ -25,6 +28,7 @@ mod transfers;
 
 pub use cancel::{Cancel, Cancelled};
 pub use guest_users::GuestUserError;
+pub use network::NetworkError;
 pub use node::NodeError;
 pub use part::GUESTS;
 pub use progress::{Progress, ProgressFn};

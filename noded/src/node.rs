@@ -13,6 +13,7 @@ use crate::{
     guest_users::{GuestUserError, GuestUsers},
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
     job_locks::JobLocks,
+    network::configure_site_script,
     os::{OsError, Oses},
     serving::{Serving, ServingError, UnservedDisks},
     storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
@@ -68,6 +69,7 @@ impl Node {
     /// When a directory can't be made or the journal can't be read.
     pub(crate) async fn open(config: &Config, changes: watch::Sender<()>) -> Result<Self, NodeError> {
         let folder = config.node_dir();
+        configure_site_script(&config.tap_script);
         let users = GuestUsers::open(config)?;
         let own_disks = file_disks(&config.storage_dir)?;
         // Guests change by themselves.

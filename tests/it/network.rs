@@ -1,6 +1,7 @@
-//! Guests at a bridge: they have the addresses that the cluster gave them, reach each other, and leave no device behind.
+//! Bridged and routed NICs of real guests, in a network namespace of the test's own: guests reach each other, and leave
+//! nothing behind.
 
-use std::{fs, process::Command};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use crate::{
     cluster::{Cluster, run, wait_for},
@@ -17,12 +18,39 @@ fn may_make_networks() -> bool {
     command.output().is_ok_and(|output| output.status.success())
 }
 
-/// How many devices are at the bridge, in the network of this process.
-fn devices(of: rustix::process::Pid) -> usize {
+/// Returns a command that runs a program in the cluster's namespaces.
+fn entering(cluster: &Cluster) -> Command {
+    let master = fs::read_to_string(cluster.dir().join("master/masterd.pid")).unwrap();
     let mut command = Command::new("nsenter");
-    command.args(["--target", &of.as_raw_nonzero().to_string(), "--net"]);
-    command.args(["ip", "-oneline", "link", "show", "master", "br0"]);
-    run(command).exits(0).stdout.lines().count()
+    command.args(["--target", master.trim(), "--net", "--mount"]);
+    command
+}
+
+/// Runs a shell command in the cluster's network, and returns its output.
+#[track_caller]
+fn on_node(cluster: &Cluster, line: &str) -> String {
+    let mut command = entering(cluster);
+    command.args(["sh", "-ec", line]);
+    run(command).exits(0).stdout
+}
+
+/// Counts the ports of the bridge.
+fn devices(cluster: &Cluster) -> usize {
+    on_node(cluster, "ip -oneline link show master br0").lines().count()
+}
+
+fn taps(cluster: &Cluster) -> String {
+    on_node(cluster, "ip -oneline link show type tun")
+}
+
+/// Gives eth0 of web1 and web2 the addresses 10.9.8.1 and 10.9.8.2, and makes the first ping the second.
+fn guests_reach_each_other(cluster: &Cluster) {
+    for (number, name) in [(1, "web1"), (2, "web2")] {
+        let up = format!("ifconfig eth0 10.9.8.{number} netmask 255.255.255.0 up && echo network $?\n");
+        ask(cluster, name, &up, "network 0");
+    }
+    // The first packet may wait too long for the other's address.
+    ask(cluster, "web1", "until ping -c 1 -W 5 10.9.8.2; do sleep 1; done\n", " 0% packet loss");
 }
 
 /// QEMU's bridge helper needs privileges that the sandbox forbids, so a guest on a bridge must work without
@@ -41,17 +69,13 @@ fn guests_at_a_bridge_reach_each_other_and_leave_no_device() {
         booted(&cluster, node, name, 1);
         let mac = cluster.instance(name).mac;
         ask(&cluster, name, "cat /sys/class/net/eth0/address\n", &mac);
-        let up = format!("ifconfig eth0 10.9.8.{node} netmask 255.255.255.0 up && echo network $?\n");
-        ask(&cluster, name, &up, "network 0");
     }
-    // The first packet may wait too long for the other's address.
-    ask(&cluster, "web1", "until ping -c 1 -W 5 10.9.8.2; do sleep 1; done\n", " 0% packet loss");
+    guests_reach_each_other(&cluster);
     each_guest_has_its_own_disks_and_no_others(&cluster);
-    let kept = pid(&cluster, 2, "web2");
-    assert_eq!(devices(kept), 2);
+    assert_eq!(devices(&cluster), 2);
 
     cluster.ok("instance shutdown --timeout 1 web1");
-    wait_for("the device of a guest goes with it", || devices(kept) == 1);
+    wait_for("the device of a guest goes with it", || devices(&cluster) == 1);
     a_bridge_that_is_not_there_is_named(&cluster);
 }
 
@@ -84,4 +108,128 @@ fn a_bridge_that_is_not_there_is_named(cluster: &Cluster) {
     cluster.ok("cluster modify --nic bridge:br0");
     cluster.ok("instance start web1");
     cluster.ok("cluster verify");
+}
+
+#[test]
+fn routed_guests_reach_each_other_and_leave_no_route_or_rule() {
+    if !may_make_networks() {
+        return not_run("routed guests: this needs root, `ip`, network namespaces and /dev/net/tun");
+    }
+    // The rule of a device that went away while no daemon ran, and one of the site's own.
+    let cluster =
+        isolated_cluster(2, "ip rule add iif tap0 table 9 protocol 181; ip rule add iif site0 table 8");
+    let add = "instance add -t diskless -n node1 -m 96M -o tiny";
+    cluster.ok(&format!("{add} --net 0:mode=routed,ip=10.9.8.1 -H virtio_net_queues=2 web1"));
+    cluster.ok(&format!(
+        "{add} --net 0:mode=routed,ip=10.9.8.2 --net 1:mode=routed,ip=10.9.7.2,link=100 \
+         --net 2:mode=routed,ip=2001:db8::2,link=100 web2"
+    ));
+    for name in ["web1", "web2"] {
+        booted(&cluster, 1, name, 1);
+    }
+    guests_reach_each_other(&cluster);
+    assert!(on_node(&cluster, "ip -details link show tap0").contains("multi_queue"));
+    let routing = || on_node(&cluster, "ip route show table all; ip -4 rule; ip -6 rule");
+    let now = routing();
+    for line in [
+        "10.9.7.2 dev tap2 table 100",
+        "iif tap2 lookup 100",
+        "2001:db8::2 dev tap3 table 100",
+        "iif tap3 lookup 100",
+    ] {
+        assert!(now.contains(line), "{line} is not in {now}");
+    }
+    assert!(!now.contains("lookup 9"), "{now}");
+    assert_eq!(on_node(&cluster, "cd /proc/sys/net/ipv6/conf/tap3; cat proxy_ndp forwarding"), "1\n1\n");
+
+    // The nodes share one network here, so a route that the target added early would replace the source's.
+    cluster.faults(1, "[migration]\ndelay_ms = 2000\n");
+    let migration = cluster.begin("instance migrate -f -n node2 web1");
+    wait_for("the target prepares to receive the guest", || taps(&cluster).contains("alias muster-nic-"));
+    assert!(routing().contains("10.9.8.1 dev tap0"));
+    cluster.faults(1, "");
+    migration.finish().exits(0);
+    assert!(routing().contains("10.9.8.1 dev tap4"));
+    guests_reach_each_other(&cluster);
+
+    cluster.ok("instance shutdown --timeout 0 web1 web2");
+    wait_for("routes and rules go with their devices", || !routing().contains("tap"));
+    assert!(routing().contains("iif site0"));
+    cluster.ok("instance modify --net 0:modify,link=nowhere web1");
+    cluster.gnt("instance start web1").exits(1).says(&["cannot connect NIC 0 of web1", "nowhere"]);
+    assert_eq!(taps(&cluster), "");
+}
+
+#[test]
+fn vlans_and_vhost_net_work_or_say_what_the_node_lacks() {
+    if !may_make_networks() {
+        return not_run("VLANs: this needs root, `ip`, network namespaces and /dev/net/tun");
+    }
+    let cluster = isolated_cluster(1, BRIDGE);
+    let add = "instance add -t diskless -n node1 -m 96M -o tiny --no-start";
+    cluster.ok(&format!("{add} --net 0:link=br0 --net 1:link=br0,vlan=100 web0"));
+    let advice = "ip link set br0 type bridge vlan_filtering 1";
+    cluster.gnt("instance start web0").exits(1).says(&["cannot connect NIC 1 of web0", advice]);
+    assert_eq!(taps(&cluster), "");
+
+    cluster.ok("instance modify --net 1:remove -H vhost_net=true web0");
+    if Path::new("/dev/vhost-net").exists() {
+        cluster.ok("instance start web0");
+        cluster.ok("instance shutdown --timeout 0 web0");
+    } else {
+        cluster.gnt("instance start web0").exits(1).says(&["modprobe vhost_net"]);
+    }
+
+    // Some kernels are built without VLAN filtering.
+    if on_node(&cluster, &format!("{advice} && echo filters || true")).is_empty() {
+        return;
+    }
+    for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
+        cluster.ok(&format!("{add} --net 0:link=br0,vlan={vlan} {name}"));
+        cluster.ok(&format!("instance start {name}"));
+        booted(&cluster, 1, name, 1);
+    }
+    guests_reach_each_other(&cluster);
+    let vlans = on_node(&cluster, "bridge -json vlan show");
+    assert!(vlans.contains(r#"[{"vlan":20},{"vlan":100,"flags":["PVID","Egress Untagged"]}]"#), "{vlans}");
+}
+
+#[test]
+fn the_site_script_sets_up_the_tap_device_instead() {
+    if !may_make_networks() {
+        return not_run("the tap script: this needs root, `ip`, network namespaces and /dev/net/tun");
+    }
+    let cluster = isolated_cluster(1, BRIDGE);
+    let (script, dump) = (cluster.dir().join("tap-script"), cluster.dir().join("tap-env"));
+    let config = cluster.node_dir(1).join("noded.toml");
+    fs::write(&config, fs::read_to_string(&config).unwrap() + &format!("tap_script = {script:?}\n")).unwrap();
+    for verb in ["kill", "start"] {
+        let (inner, mut command) = (cluster.devcluster_command(&[verb, "node1"]), entering(&cluster));
+        command.arg(inner.get_program()).args(inner.get_args());
+        run(command).exits(0);
+    }
+    let write = |body: &str, mode| {
+        fs::write(&script, format!("#!/bin/sh\n{body}\n")).unwrap();
+        fs::set_permissions(&script, PermissionsExt::from_mode(mode)).unwrap();
+    };
+    cluster.ok("instance add -t diskless -n node1 -m 96M -o none --no-start --tags a,b --net 0:mode=user \
+                --net 1:link=br7,vlan=100:20,ip=10.9.8.1,mac=aa:00:00:12:34:56,name=back web1");
+    write("exit 0", 0o644);
+    cluster.gnt("instance start web1").exits(1).says(&["cannot join bridge br7"]);
+    write("echo no such tenant; exit 3", 0o755);
+    cluster
+        .gnt("instance start web1")
+        .exits(1)
+        .says(&["tap-script` failed with exit status 3", "no such tenant"]);
+    assert_eq!(taps(&cluster), "");
+
+    write(&format!("env >{}; ip link set $INTERFACE master br0 up", dump.display()), 0o755);
+    cluster.ok("instance start web1");
+    assert_eq!(devices(&cluster), 1);
+    let env = fs::read_to_string(dump).unwrap();
+    let expected = "INSTANCE=web1,TAGS=a b,INTERFACE=tap0,INTERFACE_INDEX=1,INTERFACE_NAME=back,MAC=aa:00:00:12:34:56,\
+                    IP=10.9.8.1,MODE=bridged,LINK=br7,BRIDGE=br7,VLAN=.100:20";
+    for variable in expected.split(',') {
+        assert!(env.lines().any(|line| line == variable), "{variable} is not in {env}");
+    }
 }

@@ -1,0 +1,16 @@
+//! Connects the NICs of guests to the node's network, through tap devices.
+//!
+//! The daemon creates each device and passes it to QEMU open, so QEMU needs no privileges for it. The kernel removes the
+//! device, with its bridge port, VLANs and routes, when its last descriptor is closed.
+
+mod bridged;
+mod connect;
+mod program;
+mod routed;
+mod site_script;
+mod tap;
+
+pub use connect::NetworkError;
+pub(crate) use connect::{add_deferred_routes, connect};
+pub(crate) use routed::Routing;
+pub(crate) use site_script::configure_site_script;
