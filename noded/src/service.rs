@@ -12,7 +12,6 @@ use muster_proto::{
     transport::Peer,
     v1::{self, execute_event, image_ref, node_service_server::NodeService, write_image_request::Part},
 };
-use prost::Message;
 use tokio::{
     runtime::Handle,
     sync::mpsc,
@@ -243,8 +242,7 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.context.take())?;
         let id =
             CallId::parse(&request.call_id).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        // Without the context, which differs when the call is repeated after a restart of the master.
-        let digest = RequestDigest::of(&request.encode_to_vec());
+        let digest = RequestDigest::of(&muster_proto::convert::protocol2::repeat_key(&request));
         let node_call = calls::parse(request.call)?;
         let _turn = self.agent.admit_greeted(&peer, context, Access::Write).await?;
         // A call that was begun and not answered before a crash is carried out again: each may come twice.
@@ -339,6 +337,9 @@ impl NodeService for NodeGrpc {
             path: os.path.display().to_string(),
             kind: os.kind.to_owned(),
             problem: os.problem,
+            variants: os.declared.variants,
+            parameters: os.declared.parameters.into_iter().collect(),
+            api_versions: os.declared.api_versions,
         };
         Ok(Response::new(v1::ListOsesResponse { oses: listed.into_iter().map(info).collect() }))
     }

@@ -2,13 +2,13 @@
 
 use std::{fs::File, ops::ControlFlow, path::Path};
 
-use muster_core::{calls::Guest, names::InstanceName};
+use muster_core::{names::InstanceName, spec::GuestSpec};
 use muster_host::failed;
 
 use super::{
     OsError, Oses,
-    definition::{Definition, Scripts},
-    environment::{Purpose, environment},
+    definition::{Definition, Scripts, VERIFY},
+    environment::{Purpose, definition_environment, environment},
     script::Run,
 };
 use crate::{
@@ -22,7 +22,7 @@ impl Oses {
     /// Installs a guest's system. The guest is down. May come again after it was broken off anywhere.
     pub(crate) fn create(
         &self,
-        guest: &Guest,
+        guest: &GuestSpec,
         reinstall: bool,
         disks: &DiskStores,
         tell: ProgressFn<'_>,
@@ -38,6 +38,7 @@ impl Oses {
                 None => Ok(()),
             },
             Definition::Scripts(scripts) => {
+                self.verify(guest, &scripts, cancel)?;
                 let purpose = if reinstall { Purpose::Reinstall } else { Purpose::Create };
                 self.run_script(guest, &scripts, "create", purpose, disks, cancel)
             }
@@ -47,7 +48,7 @@ impl Oses {
     /// Tells a guest's definition that the instance has another name. The guest is down.
     pub(crate) fn rename(
         &self,
-        guest: &Guest,
+        guest: &GuestSpec,
         old_name: &InstanceName,
         disks: &DiskStores,
         cancel: &Cancel,
@@ -65,39 +66,53 @@ impl Oses {
         }
     }
 
+    /// Lets the definition check the guest's OS parameters, before anything is written to its disks.
+    fn verify(&self, guest: &GuestSpec, scripts: &Scripts, cancel: &Cancel) -> Result<(), OsError> {
+        if !scripts.verifies() {
+            return Ok(());
+        }
+        let (arguments, env) = (&["parameters".to_owned()], &definition_environment(guest, scripts));
+        self.run(
+            &Run { instance: guest.uuid, name: &guest.os, scripts, script: VERIFY.0, arguments, env },
+            cancel,
+        )
+    }
+
     fn run_script(
         &self,
-        guest: &Guest,
+        guest: &GuestSpec,
         scripts: &Scripts,
         script: &'static str,
         purpose: Purpose<'_>,
         disks: &DiskStores,
         cancel: &Cancel,
     ) -> Result<(), OsError> {
-        let addresses = guest.disks.iter().map(|(_, disk, _)| disks.of(*disk).address(*disk));
+        let addresses =
+            guest.disks.iter().map(|disk| disks.of_volume(&disk.volume)?.address(disk.volume.name));
         let addresses = addresses.collect::<Result<Vec<_>, _>>()?;
-        let env = environment(guest, &addresses, scripts.version, purpose);
-        self.run(&Run { instance: guest.uuid, name: &guest.os, scripts, script, env: &env }, cancel)
+        let env = &environment(guest, &addresses, scripts, purpose);
+        self.run(&Run { instance: guest.uuid, name: &guest.os, scripts, script, arguments: &[], env }, cancel)
     }
 }
 
 /// Makes an image the content of the first disk; holes stay holes.
 fn copy(
-    guest: &Guest,
+    guest: &GuestSpec,
     image: &Path,
     disks: &DiskStores,
     tell: ProgressFn<'_>,
     cancel: &Cancel,
 ) -> Result<(), OsError> {
-    let Some((_, disk, _)) = guest.disks.first() else {
+    let Some(volume) = guest.disks.first().map(|disk| &disk.volume) else {
         return Err(OsError::NoDisk { name: guest.os.clone(), instance: guest.name.to_string() });
     };
     let image_error = |source| OsError::Image { name: guest.os.clone(), source };
     let from = File::open(image).map_err(failed("open", image))?;
     let length = from.metadata().map_err(failed("inspect", image))?.len();
-    let store = disks.of(*disk);
-    let target = Target::Disk(store.size(*disk)?);
-    let mut writer = ImageWriter::begin(store.open_write(*disk)?, target, length).map_err(image_error)?;
+    let store = disks.of_volume(volume)?;
+    let target = Target::Disk(store.size(volume.name)?);
+    let mut writer =
+        ImageWriter::begin(store.open_write(volume.name)?, target, length).map_err(image_error)?;
     let mut stopped = None;
     let mut copying = CopyProgress::begin(tell, length);
     read_data(&from, length, |offset, data| {
@@ -135,20 +150,16 @@ mod tests {
         time::{Duration, Instant},
     };
 
-    use muster_core::{
-        hypervisor::HypervisorParams,
-        names::{DiskName, OsName},
-    };
     use uuid::Uuid;
 
     use super::*;
-    use crate::{progress::Progress, storage::file_disks};
+    use crate::{progress::Progress, samples, storage::file_disks};
 
     struct Bench {
         folder: tempfile::TempDir,
         oses: Oses,
         disks: DiskStores,
-        guest: Guest,
+        guest: GuestSpec,
     }
 
     impl Bench {
@@ -157,18 +168,7 @@ mod tests {
             let disks = DiskStores::new(file_disks(&folder.path().join("storage")).unwrap());
             let disk = Uuid::from_u128(2);
             disks.own().create(disk, 2).unwrap();
-            let guest = Guest {
-                uuid: Uuid::from_u128(1),
-                name: InstanceName::parse("web1").unwrap(),
-                memory_mib: 96,
-                vcpus: 1,
-                disks: vec![(DiskName::Sda, disk, 2)],
-                ip: None,
-                mac: "aa:00:00:00:00:01".to_owned(),
-                os: OsName::parse("os1").unwrap(),
-                hypervisor: HypervisorParams::default(),
-                generation: 0,
-            };
+            let guest = samples::guest("os1");
             fs::create_dir_all(folder.path().join("os/os1")).unwrap();
             let oses = Oses::open(folder.path().join("os"), folder.path().join("work")).unwrap();
             Bench { folder, oses, disks, guest }
@@ -256,6 +256,25 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn verify_runs_before_create_from_version_20() {
+        let bench = Bench::new();
+        bench.scripts("touch created");
+        bench.write("verify", "#!/bin/sh\necho \"$1 of $OS_NAME are wrong\"; exit 1\n");
+        blocking(move || {
+            let error = bench.create(&Cancel::default()).unwrap_err();
+            let expected =
+                "verify of OS definition os1 failed with exit status 1; output: parameters of os1 are wrong";
+            assert_eq!(error, expected);
+            let created = bench.folder.path().join("os/os1/created");
+            assert!(!created.exists());
+            bench.write("ganeti_api_version", "15\n");
+            bench.create(&Cancel::default()).unwrap();
+            assert!(created.exists());
+        })
+        .await;
+    }
+
+    #[tokio::test]
     async fn a_script_ends_with_its_call_and_with_all_that_it_started() {
         let bench = Bench::new();
         let pids = bench.folder.path().join("pids");
@@ -300,7 +319,7 @@ mod tests {
             File::options().write(true).open(image).unwrap().set_len(2 * 1024 * 1024 + 1).unwrap();
             let error = bench.create(&Cancel::default()).unwrap_err();
             assert!(error.contains("does not fit"), "{error}");
-            let diskless = Guest { disks: Vec::new(), ..bench.guest.clone() };
+            let diskless = GuestSpec { disks: Vec::new(), ..bench.guest.clone() };
             let created = bench.oses.create(&diskless, true, &bench.disks, &|_| (), &Cancel::default());
             let error = created.unwrap_err();
             assert!(error.to_string().contains("has no disk"), "{error}");

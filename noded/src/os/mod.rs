@@ -15,7 +15,7 @@ use muster_core::names::{OsName, nearest};
 use muster_host::{FileError, SurvivedKill, end_writers, error_chain, failed};
 use tokio::runtime::Handle;
 
-use self::definition::{Definition, Problem};
+use self::definition::{Declared, Definition, Problem};
 use crate::{
     cancel::ENDED,
     hypervisor::Boot,
@@ -44,6 +44,8 @@ pub(crate) struct OsReport {
     pub(crate) kind: &'static str,
     /// Why it can't be used.
     pub(crate) problem: Option<String>,
+    /// Empty for an image, and for a broken definition.
+    pub(crate) declared: Declared,
 }
 
 /// An error using an OS definition.
@@ -82,7 +84,7 @@ pub(crate) enum OsError {
     /// A script did not succeed.
     #[error("{script} of OS definition {name} {ended}{said}")]
     Script {
-        /// `create` or `rename`.
+        /// `verify`, `create` or `rename`.
         script: &'static str,
         name: OsName,
         ended: String,
@@ -120,12 +122,17 @@ impl Oses {
             let path = self.folder.join(&name);
             let read = definition::read(&path);
             let kind = definition::kind(&path);
-            let problem = match (OsName::parse(&name), read) {
-                (Err(error), _) => Some(error.to_string()),
-                (Ok(_), Err(problem)) => Some(error_chain(&problem)),
-                (Ok(_), Ok(_)) => None,
+            let (problem, declared) = match (OsName::parse(&name), read) {
+                (Err(error), _) => (Some(error.to_string()), Declared::default()),
+                (Ok(os), _) if os.variant().is_some() => (
+                    Some("its name contains a +, which introduces a variant".to_owned()),
+                    Declared::default(),
+                ),
+                (Ok(_), Err(problem)) => (Some(error_chain(&problem)), Declared::default()),
+                (Ok(_), Ok(Definition::Image(_))) => (None, Declared::default()),
+                (Ok(_), Ok(Definition::Scripts(scripts))) => (None, scripts.declared),
             };
-            reports.push(OsReport { name, path, kind, problem });
+            reports.push(OsReport { name, path, kind, problem, declared });
         }
         Ok(reports)
     }
@@ -147,7 +154,9 @@ impl Oses {
         }
     }
 
-    fn definition(&self, name: &OsName) -> Result<Definition, OsError> {
+    /// Reads the definition of an OS, whatever its variant.
+    fn definition(&self, os: &OsName) -> Result<Definition, OsError> {
+        let name = &os.base();
         let path = self.folder.join(name.as_str());
         if !path.is_dir() {
             return Err(OsError::Unknown { name: name.clone(), hint: self.hint(name)? });
@@ -271,6 +280,7 @@ mod tests {
         assert_eq!(bench.oses().boot(&name("windows"), true).unwrap(), None);
         assert_eq!(bench.oses().boot(&name("none"), false).unwrap(), None);
         assert_eq!(bench.oses().boot(&name("alpine"), false).unwrap(), None);
+        assert_eq!(bench.oses().boot(&name("alpine+edge"), false).unwrap(), None);
     }
 
     #[tokio::test]

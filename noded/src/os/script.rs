@@ -20,8 +20,9 @@ pub(super) struct Run<'a> {
     pub(super) instance: Uuid,
     pub(super) name: &'a OsName,
     pub(super) scripts: &'a Scripts,
-    /// `create` or `rename`.
+    /// `verify`, `create` or `rename`.
     pub(super) script: &'static str,
+    pub(super) arguments: &'a [String],
     pub(super) env: &'a [(String, String)],
 }
 
@@ -37,7 +38,8 @@ impl Oses {
         let path = folder.join(run.script);
         let log = File::create(&path).map_err(failed("write", &path))?;
         let (program, directory) = (run.scripts.folder.join(run.script), &run.scripts.folder);
-        let tool = Command { program: &program, arguments: &[], env: run.env, directory, log: &log };
+        let tool =
+            Command { program: &program, arguments: run.arguments, env: run.env, directory, log: &log };
         let ended = |ended: String| {
             let said = tail(&path);
             self.keep_failed(&path);

@@ -71,6 +71,14 @@ async fn definitions_are_told_with_what_is_wrong() {
         ("debian", "scripts", &None)
     );
     assert_eq!(good[0].path, program.path("os_dir/debian").display().to_string());
+    fs::write(program.path("os_dir/debian/variants.list"), "trixie\nbookworm\n").unwrap();
+    fs::write(program.path("os_dir/debian/parameters.list"), "fs The file system\n").unwrap();
+    let declared = list().await.remove(0);
+    assert_eq!(
+        (declared.variants.join(" "), declared.api_versions),
+        ("trixie bookworm".to_owned(), vec![20])
+    );
+    assert_eq!(declared.parameters["fs"], "The file system");
     fs::remove_file(program.path("os_dir/debian/export")).unwrap();
     let problem = list().await[0].problem.clone().unwrap();
     assert!(problem.contains("export"), "{problem}");
