@@ -5,20 +5,25 @@
 
 use std::{error::Error, time::Duration};
 
-use muster_core::calls::{Guest, Machine, MigrationCall, MirrorCall, NodeCall, Output};
+use muster_core::{
+    calls::{MigrationCall, MirrorCall, NodeCall, Output},
+    spec::GuestSpec,
+};
 use muster_host::error_chain;
 use muster_node::CallRegistry;
 use muster_proto::v1;
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
 use tonic::Status;
 use uuid::Uuid;
 
 use crate::{
     cancel::Cancel,
     hypervisor::{
-        Destination, GuestReport, GuestSpec, HypervisorError, Hypervisors, LiveMigration, MirrorTarget,
-        Mirrors,
+        Destination, HypervisorError, HypervisorKind, Hypervisors, LiveMigration, MirrorTarget, Mirrors,
+        StartRequest,
     },
+    network::add_deferred_routes,
     os::{OsError, Oses},
     progress::ProgressFn,
     serving::Serving,
@@ -67,26 +72,8 @@ pub(crate) fn uuid(what: &str, text: &str) -> Result<Uuid, Status> {
 /// Checks a call from the wire.
 pub(crate) fn parse(wire: Option<v1::NodeCall>) -> Result<NodeCall, Status> {
     let call = NodeCall::try_from(wire.ok_or_else(|| invalid("the call is missing"))?)?;
-    match &call {
-        NodeCall::GuestStart { guest, .. }
-        | NodeCall::OsCreate { guest, .. }
-        | NodeCall::OsRename { guest, .. }
-        | NodeCall::Migration(MigrationCall::Receive { guest, .. }) => check_guest(guest)?,
-        NodeCall::ExportPublish { manifest, .. } => check_manifest(manifest)?,
-        NodeCall::DiskCreate { .. }
-        | NodeCall::DiskRemove { .. }
-        | NodeCall::DiskAbsent { .. }
-        | NodeCall::DiskPresent { .. }
-        | NodeCall::DiskResize { .. }
-        | NodeCall::GuestResume { .. }
-        | NodeCall::GuestStop { .. }
-        | NodeCall::GuestReboot { .. }
-        | NodeCall::ExportStage { .. }
-        | NodeCall::ExportRemove { .. }
-        | NodeCall::ExportCheck { .. }
-        | NodeCall::DisksSnapshot { .. }
-        | NodeCall::Mirror(_)
-        | NodeCall::Migration(_) => {}
+    if let NodeCall::ExportPublish { manifest, .. } = &call {
+        check_manifest(manifest)?;
     }
     Ok(call)
 }
@@ -100,23 +87,26 @@ pub(crate) fn perform(
     cancel: &Cancel,
 ) -> Result<Output, String> {
     match call {
-        NodeCall::DiskCreate { disk, size_mib, template } => {
-            let store = on.disks.for_template(*template).map_err(|error| error_chain(&error))?;
+        NodeCall::DiskCreate { disk, size_mib, pool } => {
+            let store = on.disks.of_pool(pool).map_err(|error| error_chain(&error))?;
             done(store.create(*disk, *size_mib))
         }
         NodeCall::DiskRemove { disk } => {
             mirroring(on)?.forget_copies_of(&[*disk]).map_err(|error| error_chain(&error))?;
             done(on.disks.remove(*disk))
         }
-        NodeCall::GuestStart { guest, force, paused } => start(on, guest, *force, *paused, cancel),
-        NodeCall::GuestResume { instance, .. } => {
-            // Copies that follow by now are not among these.
-            mark_copies_stale(on, *instance)?;
-            done(on.hypervisors.of_guest(*instance).resume(*instance, cancel))
+        NodeCall::DiskOpen { instance, disk, .. } => {
+            done(on.hypervisors.of_guest(*instance).open_disk(*instance, disk))
         }
+        NodeCall::DiskClose { instance, disk, .. } => {
+            done(on.hypervisors.of_guest(*instance).close_disk(*instance, *disk))
+        }
+        NodeCall::GuestStart { guest, force, paused } => start(on, guest, *force, *paused, cancel),
+        NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
         NodeCall::GuestStop { instance, timeout_ms, .. } => {
             let limit = Duration::from_millis(*timeout_ms);
-            done(on.hypervisors.of_guest(*instance).stop(*instance, limit, cancel))
+            let stopped = on.hypervisors.of_guest(*instance).stop(*instance, limit, cancel);
+            Ok(Output { warnings: stopped.map_err(|error| error_chain(&error))?, ..Output::default() })
         }
         NodeCall::GuestReboot { instance, timeout_ms, .. } => {
             let limit = Duration::from_millis(*timeout_ms);
@@ -205,30 +195,26 @@ fn migrate(
         MigrationCall::Machine { instance, .. } => {
             let (guests, _) = on.hypervisors.states();
             let found = guests.into_iter().find(|guest| guest.instance == *instance && guest.is_up());
-            let GuestReport { memory_mib, vcpus, accel, nic, .. } =
-                found.ok_or_else(|| error_chain(&HypervisorError::NotRunning(*instance)))?;
-            // Of one whose record was lost nobody knows: the configuration is all that there is.
-            if memory_mib == 0 {
-                return Ok(Output::default());
-            }
-            let machine = Machine { memory_mib, vcpus, accel, nic };
-            Ok(Output { machines: [(*instance, machine)].into(), ..Output::default() })
+            let found = found.ok_or_else(|| error_chain(&HypervisorError::NotRunning(*instance)))?;
+            // Without a specification the record was lost, and the master falls back to the configuration.
+            let running = found.spec.map(|spec| Box::new(GuestSpec::clone(&spec)));
+            Ok(Output { running, ..Output::default() })
         }
-        MigrationCall::Receive { guest, peer, listen } => {
-            // What it boots has run already: it comes with the guest's state.
+        MigrationCall::Receive { guest, ignore_cpu_mismatch, peer, listen } => {
+            // Its kernel has booted already, and arrives with the guest's memory.
             let boot = on.oses.boot(&guest.os, true).map_err(|error| error_chain(&error))?;
-            let spec = GuestSpec { guest: guest.clone(), boot, paused: true };
+            let request = StartRequest { guest: GuestSpec::clone(guest), boot, paused: true };
             let moves =
-                on.hypervisors.of_kind(guest.hypervisor.kind).moves().map_err(|error| error_chain(&error))?;
-            let port = moves.receive(&spec, peer.as_str(), *listen, cancel);
+                on.hypervisors.of_kind(guest.hypervisor).moves().map_err(|error| error_chain(&error))?;
+            let port = moves.receive(&request, peer.as_str(), *listen, *ignore_cpu_mismatch, cancel);
             let ports = [(guest.uuid, port.map_err(|error| error_chain(&error))?)].into();
             Ok(Output { ports, ..Output::default() })
         }
-        MigrationCall::Send { instance, peer, address, port, sees_disks, .. } => {
+        MigrationCall::Send { instance, peer, address, port, sees_disks, limits, .. } => {
             let port =
                 port.ok_or_else(|| format!("{peer} did not report the port for the incoming migration"))?;
             let to = Destination { peer: peer.to_string(), address: *address, port, sees_disks: *sees_disks };
-            done(moves(on, *instance)?.send(*instance, &to, tell, cancel))
+            done(moves(on, *instance)?.send(*instance, &to, *limits, tell, cancel))
         }
         // A guest that is not known any more, or never was sent, is fine.
         MigrationCall::Finish { instance, .. } => match moves(on, *instance) {
@@ -249,23 +235,40 @@ fn done(result: Result<(), impl Error>) -> Result<Output, String> {
 /// Starts a guest; what it boots is looked up here, in this node's own OS definitions.
 fn start(
     on: &Targets<'_>,
-    guest: &Guest,
+    guest: &GuestSpec,
     force: bool,
     paused: bool,
     cancel: &Cancel,
 ) -> Result<Output, String> {
-    let boot = match guest.hypervisor.kind.boots() {
+    let boot = match guest.hypervisor.boots() {
         true => on.oses.boot(&guest.os, force).map_err(|error| error_chain(&error))?,
         false => None,
     };
     // What were copies for another node's guest are this one's disks now.
-    let disks: Vec<Uuid> = guest.disks.iter().map(|(_, disk, _)| *disk).collect();
+    let disks: Vec<Uuid> = guest.disks.iter().map(|disk| disk.volume.name).collect();
     on.serving.hand_over(&disks).map_err(|error| error_chain(&error))?;
     if !paused {
         mark_copies_stale(on, guest.uuid)?;
     }
-    let spec = GuestSpec { guest: guest.clone(), boot, paused };
-    done(on.hypervisors.of_kind(guest.hypervisor.kind).start(&spec, cancel))
+    let request = StartRequest { guest: guest.clone(), boot, paused };
+    done(on.hypervisors.of_kind(guest.hypervisor).start(&request, cancel))
+}
+
+/// Resumes a guest, and routes its addresses to it if it has arrived by migration.
+fn resume(on: &Targets<'_>, instance: Uuid, cancel: &Cancel) -> Result<Output, String> {
+    // Replicas that are being mirrored by now stay in sync.
+    mark_copies_stale(on, instance)?;
+    let hypervisor = on.hypervisors.of_guest(instance);
+    hypervisor.resume(instance, cancel).map_err(|error| error_chain(&error))?;
+    let guests = match hypervisor.kind() {
+        HypervisorKind::Fake => Vec::new(),
+        HypervisorKind::Qemu => hypervisor.states().unwrap_or_default(),
+    };
+    let spec = guests.into_iter().find(|guest| guest.instance == instance).and_then(|guest| guest.spec);
+    // These are only warnings: the guest runs here now, and the migration cannot be undone.
+    let failures =
+        spec.map(|spec| Handle::current().block_on(add_deferred_routes(&spec))).unwrap_or_default();
+    Ok(Output { warnings: failures.iter().map(|error| error_chain(error)).collect(), ..Output::default() })
 }
 
 /// A guest's disks are about to be written to: they are not the same as their copies any more.
@@ -283,16 +286,9 @@ fn moves<'a>(on: &Targets<'a>, instance: Uuid) -> Result<&'a dyn LiveMigration, 
 }
 
 /// Whoever writes to a guest's disks beside it destroys them.
-fn is_down(on: &Targets<'_>, guest: &Guest) -> Result<(), String> {
+fn is_down(on: &Targets<'_>, guest: &GuestSpec) -> Result<(), String> {
     if on.hypervisors.is_up(guest.uuid) {
         return Err(OsError::Runs(guest.name.to_string()).to_string());
-    }
-    Ok(())
-}
-
-fn check_guest(guest: &Guest) -> Result<(), Status> {
-    if guest.memory_mib == 0 || guest.vcpus == 0 {
-        return Err(invalid("a guest must have memory and at least one vCPU"));
     }
     Ok(())
 }

@@ -3,10 +3,13 @@
 use std::{future::ready, sync::Arc};
 
 use futures::future::BoxFuture;
-use muster_core::disk_template::DiskTemplate;
+use muster_core::{devices::PoolName, disk_template::DiskTemplate};
 use muster_host::error_chain;
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
-use muster_proto::v1::{self, node_service_server::NodeServiceServer};
+use muster_proto::{
+    convert::encode_spec,
+    v1::{self, node_service_server::NodeServiceServer},
+};
 use tonic::service::Routes;
 use uuid::Uuid;
 
@@ -45,6 +48,7 @@ impl Node {
             memory_mib: guest.memory_mib,
             vcpus: guest.vcpus,
             generation: guest.generation,
+            spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
             mirrors: reports(guest.instance).into_iter().map(mirror_state).collect(),
         }));
         problems
@@ -99,8 +103,10 @@ fn mirror_state(mirror: MirrorReport) -> v1::MirrorState {
 
 impl NodePart for Node {
     fn report(&self, state: &mut v1::NodeState) {
-        let kept =
-            DiskTemplate::ALL.into_iter().filter(|template| self.disks.for_template(*template).is_ok());
+        let has_pool = |template: &DiskTemplate| {
+            *template != DiskTemplate::Diskless && self.disks.of_pool(&PoolName::of(*template)).is_ok()
+        };
+        let kept = DiskTemplate::ALL.into_iter().filter(has_pool);
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));

@@ -5,25 +5,29 @@
 //! `"shutdown_ms": 5000` one that takes that long to shut down.
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
-use muster_host::{FileError, JsonFormat};
+use muster_core::spec::{DiskSpec, GuestSpec};
+use muster_host::{FileError, JsonFormat, lock};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors,
-    RunState,
+    Consoles, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors, RunState,
+    StartRequest,
 };
 use crate::{
     cancel::Cancel,
     storage::{DiskStores, file_uuid, names, sync_dir},
 };
 
-const FORMAT: JsonFormat = JsonFormat { version: 1 };
+/// Version 2 adds `spec`.
+const FORMAT: JsonFormat = JsonFormat { version: 2 };
 
 /// The state file's content.
 #[derive(Serialize, Deserialize)]
@@ -32,12 +36,28 @@ struct GuestFile {
     name: String,
     memory_mib: u64,
     vcpus: u32,
+    /// The volumes for which the guest has a device.
     disks: Vec<Uuid>,
     ip: Option<String>,
     mac: String,
     os: String,
     generation: u64,
     shutdown_ms: u64,
+    /// Missing if a release before 0.2.0 started the guest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    spec: Option<GuestSpec>,
+}
+
+impl GuestFile {
+    fn into_report(self, instance: Uuid) -> GuestReport {
+        let state = match self.state {
+            FileState::Running => RunState::Running,
+            FileState::Paused => RunState::Paused,
+            FileState::Stopped => RunState::Stopped,
+        };
+        let GuestFile { memory_mib, vcpus, generation, spec, .. } = self;
+        GuestReport { instance, state, memory_mib, vcpus, generation, spec: spec.map(Arc::new) }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,12 +81,14 @@ impl FileState {
 pub(super) struct Fake {
     folder: PathBuf,
     disks: DiskStores,
+    /// The last content of each file with its report, so that a report parses only the files that have changed.
+    parsed: Mutex<BTreeMap<Uuid, (Vec<u8>, GuestReport)>>,
 }
 
 impl Fake {
     pub(super) fn open(folder: PathBuf, disks: DiskStores) -> Result<Self, HypervisorError> {
         fs::create_dir_all(&folder).map_err(|source| file_error("create", &folder, source))?;
-        Ok(Self { folder, disks })
+        Ok(Self { folder, disks, parsed: Mutex::default() })
     }
 
     fn path(&self, instance: Uuid) -> PathBuf {
@@ -75,6 +97,17 @@ impl Fake {
 
     fn read(&self, path: &Path) -> Result<Option<GuestFile>, HypervisorError> {
         Ok(FORMAT.read(path)?)
+    }
+
+    /// Reads the file of a guest, if it is up.
+    fn read_up(&self, instance: Uuid) -> Result<Option<GuestFile>, HypervisorError> {
+        Ok(self.read(&self.path(instance))?.filter(|kept| kept.state.is_up()))
+    }
+
+    /// Fails unless a real guest could open the disk.
+    fn check_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
+        let opened = self.disks.of_volume(&disk.volume).and_then(|store| store.open_write(disk.volume.name));
+        opened.map(drop).map_err(|source| HypervisorError::Disk { instance, source })
     }
 
     fn write(&self, instance: Uuid, kept: &GuestFile) -> Result<(), HypervisorError> {
@@ -109,42 +142,65 @@ impl Hypervisor for Fake {
         self.path(instance).exists()
     }
 
-    fn start(&self, spec: &GuestSpec, _cancel: &Cancel) -> Result<(), HypervisorError> {
-        let guest = &spec.guest;
-        let is_current = |kept: &GuestFile| kept.state.is_up() && kept.generation >= guest.generation;
-        if self.read(&self.path(guest.uuid))?.as_ref().is_some_and(is_current) {
+    fn start(&self, request: &StartRequest, _cancel: &Cancel) -> Result<(), HypervisorError> {
+        let guest = &request.guest;
+        if self.read_up(guest.uuid)?.is_some_and(|kept| kept.generation >= guest.generation) {
             return Ok(());
         }
-        for (_, disk, _) in &guest.disks {
-            let failed = |source| HypervisorError::Disk { instance: guest.uuid, source };
-            self.disks.of(*disk).open_write(*disk).map_err(failed)?;
-        }
+        guest.disks.iter().try_for_each(|disk| self.check_disk(guest.uuid, disk))?;
+        let nic = guest.nics.first();
         let kept = GuestFile {
-            state: if spec.paused { FileState::Paused } else { FileState::Running },
+            state: if request.paused { FileState::Paused } else { FileState::Running },
             name: guest.name.to_string(),
-            memory_mib: guest.memory_mib,
-            vcpus: guest.vcpus,
-            disks: guest.disks.iter().map(|(_, disk, _)| *disk).collect(),
-            ip: guest.ip.map(|ip| ip.to_string()),
-            mac: guest.mac.clone(),
+            memory_mib: guest.be.memory_mib(),
+            vcpus: guest.be.vcpus.0,
+            disks: guest
+                .disks
+                .iter()
+                .filter(|disk| disk.slot.is_some())
+                .map(|disk| disk.volume.name)
+                .collect(),
+            ip: nic.and_then(|nic| nic.ip).map(|ip| ip.to_string()),
+            mac: nic.map(|nic| nic.mac.to_string()).unwrap_or_default(),
             os: guest.os.to_string(),
             generation: guest.generation,
             shutdown_ms: 0,
+            spec: Some(guest.clone()),
         };
         self.write(guest.uuid, &kept)
     }
 
     fn resume(&self, instance: Uuid, _cancel: &Cancel) -> Result<(), HypervisorError> {
-        let kept = self.read(&self.path(instance))?.filter(|kept| kept.state.is_up());
-        let kept = kept.ok_or(HypervisorError::NotRunning(instance))?;
+        let kept = self.read_up(instance)?.ok_or(HypervisorError::NotRunning(instance))?;
         self.write(instance, &GuestFile { state: FileState::Running, ..kept })
+    }
+
+    fn open_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
+        let Some(mut kept) = self.read_up(instance)? else { return Ok(()) };
+        self.check_disk(instance, disk)?;
+        let Some(spec) = &mut kept.spec else { return Ok(()) };
+        if spec.disks.iter().any(|open| open.volume.name == disk.volume.name) {
+            return Ok(());
+        }
+        spec.disks.push(DiskSpec { slot: None, ..disk.clone() });
+        self.write(instance, &kept)
+    }
+
+    fn close_disk(&self, instance: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
+        let Some(mut kept) = self.read_up(instance)? else { return Ok(()) };
+        if kept.disks.contains(&volume) {
+            return Err(HypervisorError::DiskInUse { volume });
+        }
+        let Some(spec) = &mut kept.spec else { return Ok(()) };
+        spec.disks.retain(|open| open.volume.name != volume);
+        self.write(instance, &kept)
     }
 
     fn kill(&self, instance: Uuid) -> Result<(), HypervisorError> {
         self.forget(instance)
     }
 
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError> {
         // One whose file can't be read is stopped as well as one can.
         if let Ok(Some(GuestFile { state: FileState::Running, shutdown_ms, .. })) =
             self.read(&self.path(instance))
@@ -152,7 +208,7 @@ impl Hypervisor for Fake {
             let needed = Duration::from_millis(shutdown_ms).min(limit);
             cancel.wait(needed).map_err(|_| HypervisorError::Cancelled(instance))?;
         }
-        self.forget(instance)
+        self.forget(instance).map(|()| Vec::new())
     }
 
     fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
@@ -168,22 +224,23 @@ impl Hypervisor for Fake {
     }
 
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError> {
-        let mut guests = Vec::new();
+        let mut parsed = lock(&self.parsed);
+        let mut before = std::mem::take(&mut *parsed);
         for name in names(&self.folder).map_err(|source| file_error("list", &self.folder, source))? {
             let Some(instance) = name.strip_suffix(".json").and_then(file_uuid) else { continue };
-            // One that was stopped since the listing is gone.
-            let Some(kept) = self.read(&self.path(instance))? else { continue };
-            let state = match kept.state {
-                FileState::Running => RunState::Running,
-                FileState::Paused => RunState::Paused,
-                FileState::Stopped => RunState::Stopped,
+            let path = self.path(instance);
+            let content = match fs::read(&path) {
+                // The guest was stopped since the listing.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                content => content.map_err(|source| file_error("read", &path, source))?,
             };
-            let GuestFile { memory_mib, vcpus, generation, .. } = kept;
-            let (accel, nic) = (None, None);
-            guests.push(GuestReport { instance, state, memory_mib, vcpus, generation, accel, nic });
+            let report = match before.remove(&instance).filter(|(known, _)| *known == content) {
+                Some((_, report)) => report,
+                None => FORMAT.decode::<GuestFile>(path.display(), &content)?.into_report(instance),
+            };
+            parsed.insert(instance, (content, report));
         }
-        guests.sort_by_key(|guest| guest.instance);
-        Ok(guests)
+        Ok(parsed.values().map(|(_, report)| report.clone()).collect())
     }
 
     fn consoles(&self) -> Option<&dyn Consoles> {
@@ -201,45 +258,22 @@ impl Hypervisor for Fake {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use muster_core::{
-        calls::Guest,
-        hypervisor::HypervisorParams,
-        names::{DiskName, InstanceName, OsName},
-    };
-
     use super::*;
-    use crate::storage::file_disks;
+    use crate::{samples, storage::file_disks};
 
     const DISK: Uuid = Uuid::from_u128(2);
 
     struct Bench {
         folder: tempfile::TempDir,
         disks: DiskStores,
-        guest: GuestSpec,
+        guest: StartRequest,
     }
 
     impl Bench {
         fn new() -> Self {
             let folder = tempfile::tempdir().unwrap();
             let disks = DiskStores::new(file_disks(&folder.path().join("storage")).unwrap());
-            let guest = GuestSpec {
-                guest: Guest {
-                    uuid: Uuid::from_u128(1),
-                    name: InstanceName::parse("web1").unwrap(),
-                    memory_mib: 512,
-                    vcpus: 2,
-                    disks: vec![(DiskName::Sda, DISK, 1)],
-                    ip: None,
-                    mac: "aa:00:00:00:00:01".to_owned(),
-                    os: OsName::parse("none").unwrap(),
-                    hypervisor: HypervisorParams::default(),
-                    generation: 3,
-                },
-                boot: None,
-                paused: false,
-            };
+            let guest = StartRequest { guest: samples::guest("none"), boot: None, paused: false };
             disks.own().create(DISK, 1).unwrap();
             Self { folder, disks, guest }
         }
@@ -255,8 +289,8 @@ mod tests {
         let bench = Bench::new();
         let fake = bench.hypervisor();
         let (instance, state) = (bench.guest.guest.uuid, RunState::Running);
-        let (memory_mib, vcpus, generation, accel, nic) = (512, 2, 3, None, None);
-        let running = GuestReport { instance, state, memory_mib, vcpus, generation, accel, nic };
+        let (memory_mib, vcpus, generation, spec) = (512, 2, 3, Some(Arc::new(bench.guest.guest.clone())));
+        let running = GuestReport { instance, state, memory_mib, vcpus, generation, spec };
         for _ in 0..2 {
             fake.start(&bench.guest, &Cancel::default()).unwrap();
             assert_eq!(fake.states().unwrap(), vec![running.clone()]);
@@ -275,7 +309,7 @@ mod tests {
         let bench = Bench::new();
         let (fake, cancel) = (bench.hypervisor(), Cancel::default());
         let instance = bench.guest.guest.uuid;
-        let paused = GuestSpec { paused: true, ..bench.guest.clone() };
+        let paused = StartRequest { paused: true, ..bench.guest.clone() };
         fake.start(&paused, &cancel).unwrap();
         assert_eq!(fake.states().unwrap()[0].state, RunState::Paused);
         for _ in 0..2 {
@@ -284,8 +318,8 @@ mod tests {
         }
         fake.start(&paused, &cancel).unwrap();
         assert_eq!(fake.states().unwrap()[0].state, RunState::Running, "it is there already");
-        let later = Guest { generation: 4, ..paused.guest.clone() };
-        fake.start(&GuestSpec { guest: later, ..paused }, &cancel).unwrap();
+        let later = GuestSpec { generation: 4, ..paused.guest.clone() };
+        fake.start(&StartRequest { guest: later, ..paused }, &cancel).unwrap();
         let report = fake.states().unwrap().remove(0);
         assert_eq!((report.state, report.generation), (RunState::Paused, 4), "that was another one");
         for _ in 0..2 {
@@ -293,6 +327,62 @@ mod tests {
             assert_eq!(fake.states().unwrap(), vec![]);
         }
         assert!(matches!(fake.resume(instance, &cancel), Err(HypervisorError::NotRunning(_))));
+    }
+
+    #[test]
+    fn a_running_guest_keeps_its_specification() {
+        let bench = Bench::new();
+        let (fake, cancel, guest) = (bench.hypervisor(), Cancel::default(), &bench.guest.guest);
+        fake.start(&bench.guest, &cancel).unwrap();
+        let mut changed = bench.guest.clone();
+        changed.guest.nics.push(samples::nic(4, &[("mode", "bridged"), ("link", "absent0")]));
+        fake.start(&changed, &cancel).unwrap();
+        fake.reboot(guest.uuid, Duration::ZERO, &cancel).unwrap();
+        assert_eq!(bench.hypervisor().states().unwrap()[0].spec.as_deref(), Some(guest));
+        fake.stop(guest.uuid, Duration::ZERO, &cancel).unwrap();
+        fake.start(&changed, &cancel).unwrap();
+        assert_eq!(fake.states().unwrap()[0].spec.as_deref(), Some(&changed.guest));
+    }
+
+    #[test]
+    fn only_a_disk_without_a_device_can_be_closed() {
+        let bench = Bench::new();
+        let (fake, guest, added) = (bench.hypervisor(), &bench.guest.guest, samples::disk(3, None));
+        let disks = || fake.states().unwrap()[0].spec.as_ref().unwrap().disks.clone();
+        fake.open_disk(guest.uuid, &added).unwrap();
+        fake.close_disk(guest.uuid, DISK).unwrap();
+        assert_eq!(fake.states().unwrap(), vec![], "a guest that is down stays down");
+        fake.start(&bench.guest, &Cancel::default()).unwrap();
+        assert!(matches!(fake.open_disk(guest.uuid, &added), Err(HypervisorError::Disk { .. })));
+        bench.disks.own().create(added.volume.name, 2).unwrap();
+        for disk in [&added, &added, &guest.disks[0]] {
+            fake.open_disk(guest.uuid, disk).unwrap();
+            assert_eq!(disks(), [guest.disks[0].clone(), DiskSpec { slot: None, ..added.clone() }]);
+        }
+        assert!(matches!(
+            fake.close_disk(guest.uuid, DISK),
+            Err(HypervisorError::DiskInUse { volume: DISK })
+        ));
+        for _ in 0..2 {
+            fake.close_disk(guest.uuid, added.volume.name).unwrap();
+            assert_eq!(disks(), guest.disks);
+        }
+    }
+
+    #[test]
+    fn a_guest_of_an_older_release_has_no_specification() {
+        let bench = Bench::new();
+        let (fake, instance) = (bench.hypervisor(), bench.guest.guest.uuid);
+        let record = serde_json::json!({
+            "version": 1, "state": "running", "name": "web1", "memory_mib": 256, "vcpus": 4, "disks": [DISK],
+            "ip": null, "mac": "aa:00:00:00:00:01", "os": "none", "generation": 3, "shutdown_ms": 0,
+        });
+        fs::write(bench.folder.path().join(format!("guests/{instance}.json")), record.to_string()).unwrap();
+        fake.start(&bench.guest, &Cancel::default()).unwrap();
+        let state = RunState::Running;
+        let report = GuestReport { instance, state, memory_mib: 256, vcpus: 4, generation: 3, spec: None };
+        assert_eq!(fake.states().unwrap(), [report]);
+        assert!(matches!(fake.close_disk(instance, DISK), Err(HypervisorError::DiskInUse { .. })));
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! The traits that every storage backend implements for disks and exports, and [`DiskStores`], which dispatches to the
 //! disk stores.
 //!
-//! To add a disk store, add a directory here that implements [`DiskStore`], a field of [`DiskStores`], and a variant of
-//! [`DiskTemplate`] by which operators select it. The compiler then points to the matches to extend: here, and in
-//! `core` for its instances' capabilities. A store whose disks are not files also adds a variant of [`DiskAddress`],
+//! To add a disk store, add a directory here that implements [`DiskStore`], a field of [`DiskStores`], and a [`PoolName`]
+//! that [`DiskStores::of_pool`] maps to it. A store whose disks are not files also adds a variant of [`DiskAddress`],
 //! and the compiler points to the code that converts it to a QEMU disk and passes it to OS definitions. Copying whole
 //! images (`crate::image`) still requires a file that can be sparse.
 
@@ -17,7 +16,7 @@ use std::{
     sync::Arc,
 };
 
-use muster_core::disk_template::DiskTemplate;
+use muster_core::devices::PoolName;
 use uuid::Uuid;
 
 pub use self::stores::DiskStores;
@@ -55,9 +54,9 @@ pub enum StorageError {
     /// The part of a disk that would be cut off is not empty.
     #[error("disk {disk} contains data beyond {size_mib} MiB")]
     HoldsData { disk: Uuid, size_mib: u64 },
-    /// This node keeps no disks of this template.
-    #[error("this node cannot store disks of the template {}", .0.as_str())]
-    NoStore(DiskTemplate),
+    /// This node does not have the pool.
+    #[error("this node has no storage pool {0}: set shared_storage_dir in its configuration file")]
+    NoStore(PoolName),
     /// No disk of this uuid is here.
     #[error("disk {0} is not on this node")]
     NoDisk(Uuid),

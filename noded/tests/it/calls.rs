@@ -1,9 +1,10 @@
 //! Calls of the backends: answers, repeats, faults, and what a crash leaves.
 
 use muster_proto::v1::{
-    DiskCreate, DiskRemove, EndJobRequest, ExportPublish, ExportRemove, ExportStage, Guest, GuestDisk,
-    GuestStart, GuestStop, HelloRequest, RunState, execute_event::Event, node_call::Call,
+    DiskClose, DiskCreate, DiskOpen, DiskRemove, EndJobRequest, ExportPublish, ExportRemove, ExportStage,
+    Guest, GuestDisk, GuestStart, GuestStop, HelloRequest, RunState, execute_event::Event, node_call::Call,
 };
+use prost::Message;
 
 use crate::program::{Program, answer, names, uuid, wait_for};
 
@@ -17,14 +18,19 @@ fn guest_start() -> Call {
         name: "web1".to_owned(),
         memory_mib: 512,
         vcpus: 2,
-        disks: vec![GuestDisk { name: "sda".to_owned(), disk_uuid: uuid(2), size_mib: 64 }],
+        disks: vec![GuestDisk {
+            name: "sda".to_owned(),
+            disk_uuid: uuid(2),
+            size_mib: 64,
+            ..GuestDisk::default()
+        }],
         ip: None,
         mac: "aa:00:00:00:00:01".to_owned(),
         os: "none".to_owned(),
         hypervisor: "fake".to_owned(),
         accel: "auto".to_owned(),
         nic: "user".to_owned(),
-        generation: 0,
+        ..Guest::default()
     };
     Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false })
 }
@@ -66,6 +72,37 @@ async fn an_instances_life() {
     assert_eq!(path, program.path("export_dir").join(export()).display().to_string());
     program.call("4/clean-0/1", Call::ExportRemove(ExportRemove { export_uuid: export() })).await.unwrap();
     assert_eq!(names(&program.path("export_dir")), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_disk_opened_in_a_running_guest_is_reported_without_a_device() {
+    let program = Program::start().await;
+    program.call("1/1/1", disk_create(64)).await.unwrap();
+    program.call("1/2/1", guest_start()).await.unwrap();
+    let create = DiskCreate { disk_uuid: uuid(3), size_mib: 1, disk_template: "file".to_owned() };
+    program.call("2/1/1", Call::DiskCreate(create)).await.unwrap();
+    let (instance_uuid, name) = (uuid(1), "web1".to_owned());
+    let disk = GuestDisk {
+        id: uuid(13),
+        disk_uuid: uuid(3),
+        pool: "file".to_owned(),
+        size_mib: 1,
+        ..GuestDisk::default()
+    };
+    let open = DiskOpen { instance_uuid: instance_uuid.clone(), name: name.clone(), disk: Some(disk) };
+    program.call("2/2/1", Call::DiskOpen(open)).await.unwrap();
+    let disks = async || {
+        let spec = Guest::decode(&*program.state().await.guests[0].spec).unwrap();
+        spec.disks.into_iter().map(|disk| (disk.disk_uuid, disk.slot.is_some())).collect::<Vec<_>>()
+    };
+    assert_eq!(disks().await, [(uuid(2), true), (uuid(3), false)]);
+    let close = |disk_uuid| {
+        Call::DiskClose(DiskClose { instance_uuid: instance_uuid.clone(), name: name.clone(), disk_uuid })
+    };
+    let refused = program.call("3/1/1", close(uuid(2))).await.unwrap_err();
+    assert!(refused.contains("the guest uses it"), "{refused}");
+    program.call("4/1/1", close(uuid(3))).await.unwrap();
+    assert_eq!(disks().await, [(uuid(2), true)]);
 }
 
 #[tokio::test]
