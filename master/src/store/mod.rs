@@ -36,6 +36,8 @@ mod archive_tests;
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]
+mod first_raft_tests;
+#[cfg(test)]
 mod restore_tests;
 #[cfg(test)]
 mod tests;

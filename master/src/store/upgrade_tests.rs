@@ -99,9 +99,9 @@ fn an_entry_of_a_newer_format_or_with_more_fields_is_refused() {
 }
 
 #[test]
-fn jobs_of_5759b74_are_converted_whatever_their_operation_and_phase() {
+fn records_of_5759b74_are_converted_whatever_their_operation_and_phase() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/releases/5759b74/records.txt");
-    let mut operations = std::collections::BTreeSet::new();
+    let (mut operations, mut records) = (std::collections::BTreeSet::new(), Records::new());
     for line in std::fs::read_to_string(path).unwrap().lines() {
         let (key, old) = line.split_once(' ').unwrap();
         let converted = upgrade_before_raft(key, old);
@@ -111,7 +111,12 @@ fn jobs_of_5759b74_are_converted_whatever_their_operation_and_phase() {
             let old: serde_json::Value = serde_json::from_str(old).unwrap();
             assert_eq!(job.log.len(), old["data"]["log"].as_array().unwrap().len());
             operations.insert(job.submission.op.row().op_id);
+        } else {
+            records.insert(key.to_owned(), new);
         }
     }
     assert!(operations.len() > 40, "{operations:?}");
+    let cluster = cluster_from(&records).unwrap().unwrap();
+    assert_eq!((cluster.instances.len(), cluster.exports.len()), (3, 1));
+    assert!(!cluster.cleanups.is_empty());
 }

@@ -5,54 +5,25 @@
 
 use serde_json::{Map, Value, json};
 
-use super::super::{keys, value::ValueError};
+use super::{
+    super::{keys, value::ValueError},
+    json::{add, convert_data, each, rename, take, within},
+};
 
 /// The default of release 8560023. Release 5759b74 had no such limit.
 const RESUME_LIMIT_MS: u64 = 3_600_000;
 
 pub(super) fn convert(key: &str, text: &str) -> Result<String, ValueError> {
-    let damaged = |source| ValueError::Damaged { what: format!("record {key}"), source };
-    let mut record: Value = serde_json::from_str(text).map_err(damaged)?;
-    let Some(data) = record.get_mut("data") else { return Ok(text.to_owned()) };
-    match key {
-        keys::CLUSTER => globals(data),
-        _ if key.starts_with(keys::CLIENT) => client(data),
-        _ if key.starts_with(keys::CLEANUP) => call_record(data),
-        _ if key.starts_with(keys::HOST_FACTS) => within(data, "/facts", facts),
-        _ if key.starts_with(keys::PENDING) => within(data, "/host", facts),
-        _ if key.starts_with(keys::JOB) => job(data),
+    let convert: fn(&mut Value) = match key {
+        keys::CLUSTER => globals,
+        _ if key.starts_with(keys::CLIENT) => client,
+        _ if key.starts_with(keys::CLEANUP) => call_record,
+        _ if key.starts_with(keys::HOST_FACTS) => |data| within(data, "/facts", facts),
+        _ if key.starts_with(keys::PENDING) => |data| within(data, "/host", facts),
+        _ if key.starts_with(keys::JOB) => job,
         _ => return Ok(text.to_owned()),
-    }
-    Ok(record.to_string())
-}
-
-/// Adds a field to an object that lacks it.
-fn add(object: &mut Value, name: &str, value: impl Into<Value>) {
-    if let Some(fields) = object.as_object_mut() {
-        fields.entry(name).or_insert(value.into());
-    }
-}
-
-fn take(object: &mut Value, name: &str) -> Option<Value> {
-    object.as_object_mut()?.remove(name)
-}
-
-fn rename(object: &mut Value, from: &str, to: &str) {
-    if let Some(value) = take(object, from) {
-        add(object, to, value);
-    }
-}
-
-/// Converts the value at a JSON pointer, if there is one.
-fn within(value: &mut Value, pointer: &str, convert: impl FnOnce(&mut Value)) {
-    if let Some(part) = value.pointer_mut(pointer) {
-        convert(part);
-    }
-}
-
-/// Converts each item of the array at a JSON pointer.
-fn each(value: &mut Value, pointer: &str, convert: impl FnMut(&mut Value)) {
-    value.pointer_mut(pointer).and_then(Value::as_array_mut).into_iter().flatten().for_each(convert);
+    };
+    convert_data(key, text, convert)
 }
 
 fn globals(cluster: &mut Value) {

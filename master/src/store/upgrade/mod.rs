@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | 2 | 5759b74 | one master, no Raft log; the CA in files beside the store |
 //! | 1 | 8560023 | Raft; the number was reset |
-//! | 3 | 0.2.0 | the records of format 1; log entries and messages carry the format |
+//! | 3 | 0.2.0 | instances have lists of disks and NICs, and parameters; log entries and messages carry the format |
 //!
 //! To change what is stored, raise [`FORMAT_VERSION`] and append a [`Step`] for the format before. The same steps convert live and
 //! archived records, backups, and the log entries and snapshots of an older leader. A step therefore sees one record at a time, and
@@ -12,9 +12,21 @@
 
 mod before_raft;
 mod file;
+mod first_raft;
+mod json;
+
+use muster_core::{
+    engine::Job,
+    model::{Export, Instance},
+};
+use serde::{Serialize, de::DeserializeOwned};
 
 pub(super) use self::file::upgrade_file;
-use super::{batch::Batch, value::ValueError};
+use super::{
+    batch::Batch,
+    keys,
+    value::{ValueError, decode, encode},
+};
 
 /// The format that is written.
 pub const FORMAT_VERSION: u32 = 3;
@@ -47,7 +59,7 @@ pub(super) const FORMAT: Format = Format {
     version: FORMAT_VERSION,
     steps: &[
         Step { from: FORMAT_BEFORE_RAFT, convert: Some(before_raft::convert) },
-        Step { from: FORMAT_FIRST_RAFT, convert: None },
+        Step { from: FORMAT_FIRST_RAFT, convert: Some(first_raft::convert) },
     ],
 };
 
@@ -57,8 +69,12 @@ impl Format {
     }
 
     /// Converts a value of format `from` to this format.
-    fn upgrade_value(&self, from: u32, key: &str, value: String) -> Result<String, ValueError> {
-        self.conversions(from).try_fold(value, |value, convert| convert(key, &value))
+    pub(super) fn upgrade_value(&self, from: u32, key: &str, value: String) -> Result<String, ValueError> {
+        if self.conversions(from).next().is_none() {
+            return Ok(value);
+        }
+        let value = self.conversions(from).try_fold(value, |value, convert| convert(key, &value))?;
+        Ok(reencode(key, &value).unwrap_or(value))
     }
 
     /// Converts a batch of format `from` to this format.
@@ -67,6 +83,20 @@ impl Format {
             *value = self.upgrade_value(from, key, std::mem::take(value))?;
         }
         Ok(batch)
+    }
+}
+
+/// Brings a record of a numerous kind into the exact form of [`encode`], which is the fastest to decode. Returns `None` for other
+/// kinds, and for a record that can't be decoded: its reader reports that.
+fn reencode(key: &str, value: &str) -> Option<String> {
+    fn as_type<T: Serialize + DeserializeOwned>(key: &str, value: &str) -> Option<String> {
+        decode::<T>(key, value).ok().map(|data| encode(&data))
+    }
+    match key {
+        _ if key.starts_with(keys::INSTANCE) => as_type::<Instance>(key, value),
+        _ if key.starts_with(keys::EXPORT) => as_type::<Export>(key, value),
+        _ if key.starts_with(keys::JOB) => as_type::<Job>(key, value),
+        _ => None,
     }
 }
 
