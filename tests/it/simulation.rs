@@ -207,6 +207,11 @@ fn leftovers_on_nodes_are_seen() {
 }
 
 #[test]
+fn a_guest_without_its_new_disk_is_seen() {
+    seen(Checker::GuestsHaveTheirDisksOpen);
+}
+
+#[test]
 fn a_killed_job_that_does_not_stop_is_seen() {
     seen_from(52, Checker::KilledJobStops);
 }

@@ -67,6 +67,8 @@ pub enum Checker {
     RepairLeavesNothing,
     /// In the end nodes hold what the configuration says, but for what failed undos and cleanups name.
     NodesHoldWhatIsConfigured,
+    /// In the end a running guest has exactly its configured disks open, with the same exceptions.
+    GuestsHaveTheirDisksOpen,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

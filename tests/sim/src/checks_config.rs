@@ -4,13 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     calls::{Call, NodeCall},
-    model::{Cluster, Node},
+    model::{Cluster, Instance, Node},
     names::NodeName,
 };
 use muster_master::store::cluster_from;
 use uuid::Uuid;
 
-use super::{check::Checker, holdings::Holdings, process::node_id, world::Simulation};
+use super::{
+    check::Checker,
+    holdings::{Guest, Holdings},
+    process::node_id,
+    world::Simulation,
+};
 
 impl Simulation {
     /// A commit is published: it is what is stored and what the engine has, and it keeps the rules.
@@ -67,7 +72,8 @@ impl Simulation {
         let honest: Vec<_> = self.nodes.iter().filter(|node| !node.lies).collect();
         for (index, node) in honest.iter().enumerate() {
             for other in &honest[index + 1..] {
-                let both = node.holdings.guests.intersection(&other.holdings.guests);
+                let both =
+                    node.holdings.guests.keys().filter(|guest| other.holdings.guests.contains_key(guest));
                 twice.extend(both.map(|guest| (*guest, node.name.clone(), other.name.clone())));
             }
         }
@@ -93,19 +99,33 @@ impl Simulation {
             if let Err(what) = self.check_node(&cluster, &member.name, &undone) {
                 self.context.violate(Checker::NodesHoldWhatIsConfigured, what);
             }
+            if let Err(what) = self.check_open_disks(&cluster, &member.name, &undone) {
+                self.context.violate(Checker::GuestsHaveTheirDisksOpen, what);
+            }
         }
+    }
+
+    fn check_open_disks(&self, cluster: &Cluster, name: &NodeName, undone: &[Call]) -> Result<(), String> {
+        let (known, found) = (Holdings::of(cluster, name), &self.nodes[node_id(name)].holdings);
+        let named = subjects(undone, name);
+        let volumes = |guest: &Guest| -> Vec<Uuid> {
+            guest.volumes.keys().filter(|volume| !named.contains(volume)).copied().collect()
+        };
+        for (uuid, guest) in found.guests.iter().filter(|(uuid, _)| !named.contains(uuid)) {
+            let Some(configured) = known.guests.get(uuid).map(volumes) else { continue };
+            if volumes(guest) != configured {
+                return Err(format!(
+                    "{name}: guest {uuid} has {:?} open instead of {configured:?}",
+                    volumes(guest)
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn check_node(&self, cluster: &Cluster, name: &NodeName, undone: &[Call]) -> Result<(), String> {
         let (known, found) = (Holdings::of(cluster, name), &self.nodes[node_id(name)].holdings);
-        let mut named = BTreeSet::new();
-        for call in undone {
-            if let Call::Node(node, call) = call
-                && node == name
-            {
-                named.insert(subject(call));
-            }
-        }
+        let mut named = subjects(undone, name);
         let differ = |what: &str, known: BTreeSet<Uuid>, found: BTreeSet<Uuid>, excused: &BTreeSet<Uuid>| {
             let odd: Vec<&Uuid> =
                 known.symmetric_difference(&found).filter(|uuid| !excused.contains(uuid)).collect();
@@ -131,13 +151,27 @@ impl Simulation {
             }
         }
         named.extend(&self.guests_lost);
-        differ("guest", known.guests, found.guests.clone(), &named)?;
+        differ(
+            "guest",
+            known.guests.keys().copied().collect(),
+            found.guests.keys().copied().collect(),
+            &named,
+        )?;
         let is_published = |uuid: &Uuid| found.exports.get(uuid).is_none_or(|directory| directory.published);
         match known.exports.keys().find(|uuid| !is_published(uuid)) {
             Some(uuid) => Err(format!("{name}: export {uuid} is not published")),
             None => Ok(()),
         }
     }
+}
+
+/// Returns what the calls to one node are about.
+fn subjects(calls: &[Call], name: &NodeName) -> BTreeSet<Uuid> {
+    let on_node = |call: &Call| match call {
+        Call::Node(node, call) => (node == name).then(|| subject(call)),
+        Call::Master(_) => None,
+    };
+    calls.iter().filter_map(on_node).collect()
 }
 
 /// What a call is about.
@@ -147,7 +181,9 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::DiskRemove { disk }
         | NodeCall::DiskAbsent { disk }
         | NodeCall::DiskPresent { disk }
+        | NodeCall::DiskClose { disk, .. }
         | NodeCall::DiskResize { disk, .. } => *disk,
+        NodeCall::DiskOpen { disk, .. } => disk.volume.name,
         NodeCall::GuestStart { guest, .. }
         | NodeCall::OsCreate { guest, .. }
         | NodeCall::OsRename { guest, .. } => guest.uuid,
@@ -163,6 +199,27 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::ExportRemove { export }
         | NodeCall::ExportCheck { export } => *export,
     }
+}
+
+/// Checks that no two devices of an instance share a slot, and no two replicas an ID.
+fn check_devices(instance: &Instance) -> Result<(), String> {
+    let name = &instance.name;
+    let mut slots = BTreeSet::new();
+    for slot in instance.disks.iter().map(|disk| disk.slot).chain(instance.nics.iter().map(|nic| nic.slot)) {
+        if !slots.insert(slot) {
+            return Err(format!("instance {name} has two devices in the slot {slot}"));
+        }
+    }
+    let mut copies = BTreeSet::new();
+    for copy in instance.disks.iter().flat_map(|disk| &disk.mirrors) {
+        if !copies.insert(copy.id) || copy.id >= instance.next_mirror_id {
+            return Err(format!("instance {name} has the copy {} twice, or out of turn", copy.id));
+        }
+    }
+    if instance.template.has_disks() == instance.disks.is_empty() {
+        return Err(format!("instance {name} has disks that do not match its template: {instance:?}"));
+    }
+    Ok(())
 }
 
 /// The rules of a configuration.
@@ -195,11 +252,16 @@ fn check(cluster: &Cluster) -> Result<(), String> {
     let mut macs = BTreeSet::new();
     for (name, instance) in &cluster.instances {
         once("instance", instance.uuid)?;
-        if *name != instance.name || !macs.insert(&instance.mac) {
+        if *name != instance.name || (instance.up && instance.offline) {
             return Err(format!("instance {name} is odd: {instance:?}"));
         }
-        if let Some(ip) = instance.ip {
-            take(ip, format!("instance {name}"))?;
+        check_devices(instance)?;
+        for nic in &instance.nics {
+            once("NIC", nic.id)?;
+            if !macs.insert(nic.mac) {
+                return Err(format!("instance {name} has the MAC address {} of another NIC", nic.mac));
+            }
+            nic.ip.map_or(Ok(()), |ip| take(ip, format!("NIC {} of instance {name}", nic.id)))?;
         }
         let secondaries = instance.secondaries();
         let mut nodes = secondaries.iter().chain([&instance.primary]);
@@ -209,15 +271,10 @@ fn check(cluster: &Cluster) -> Result<(), String> {
         if let Some(gone) = nodes.find(|node| !cluster.nodes.contains_key(*node)) {
             return Err(format!("instance {name} is on {gone}, which is no node"));
         }
-        let mut copies = BTreeSet::new();
         for disk in &instance.disks {
-            once("disk", disk.uuid)?;
-            for copy in &disk.mirrors {
-                once("copy", copy.uuid)?;
-                if !copies.insert(copy.id) || copy.id >= instance.next_mirror_id {
-                    return Err(format!("instance {name} has the copy {} twice, or out of turn", copy.id));
-                }
-            }
+            once("disk", disk.id)?;
+            once("volume", disk.volume.name)?;
+            disk.mirrors.iter().try_for_each(|copy| once("copy", copy.volume.name))?;
         }
     }
     let mut exported = BTreeSet::new();

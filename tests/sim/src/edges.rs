@@ -49,10 +49,4 @@ impl Ids for SimIds {
     fn uuid(&mut self) -> Uuid {
         Uuid::from_u128((0xa5 << 120) | (u128::from(self.number()) << 16))
     }
-
-    fn mac(&mut self) -> String {
-        // Of the whole range: a drawn address that is taken is refused.
-        let number = self.random.borrow_mut().number();
-        format!("aa:00:00:{:02x}:{:02x}:{:02x}", number & 0xff, (number >> 8) & 0xff, (number >> 16) & 0xff)
-    }
 }

@@ -1,11 +1,12 @@
 //! What a node holds: disk files, guests, exports, and what calls make of them. Every call may come twice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use muster_core::{
     calls::{CallAnswer, Image, NodeCall, Output},
-    model::Cluster,
-    names::{DiskName, NodeName},
+    model::{Cluster, Export},
+    names::NodeName,
+    spec::{DiskSpec, GuestSpec},
 };
 use uuid::Uuid;
 
@@ -21,11 +22,24 @@ pub(crate) struct Directory {
     images: BTreeMap<String, String>,
 }
 
+/// A running guest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Guest {
+    /// Its open volumes, each with whether it has a device for it.
+    pub(crate) volumes: BTreeMap<Uuid, bool>,
+}
+
+impl Guest {
+    fn of(spec: &GuestSpec) -> Self {
+        Guest { volumes: spec.disks.iter().map(|disk| (disk.volume.name, disk.slot.is_some())).collect() }
+    }
+}
+
 /// All that a node's backends hold; a daemon's crash takes nothing of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Holdings {
     pub(crate) disks: BTreeMap<Uuid, File>,
-    pub(crate) guests: BTreeSet<Uuid>,
+    pub(crate) guests: BTreeMap<Uuid, Guest>,
     pub(crate) exports: BTreeMap<Uuid, Directory>,
 }
 
@@ -35,21 +49,21 @@ impl Holdings {
         let mut holdings = Holdings::default();
         for instance in cluster.instances.values() {
             for disk in &instance.disks {
-                let file = File { size_mib: disk.size_mib, content: format!("{}", disk.uuid) };
+                let file = File { size_mib: disk.size_mib, content: disk.id.to_string() };
                 if instance.primary == *node {
-                    holdings.disks.insert(disk.uuid, file.clone());
+                    holdings.disks.insert(disk.volume.name, file.clone());
                 }
                 for copy in disk.mirrors.iter().filter(|copy| copy.node == *node) {
-                    holdings.disks.insert(copy.uuid, file.clone());
+                    holdings.disks.insert(copy.volume.name, file.clone());
                 }
             }
             if instance.up && instance.primary == *node {
-                holdings.guests.insert(instance.uuid);
+                holdings.guests.insert(instance.uuid, Guest::of(&GuestSpec::of(cluster, instance)));
             }
         }
         for export in cluster.exports.values().filter(|export| export.node == *node) {
-            let image = |(disk, _): &(DiskName, u64)| (disk.image(), "saved".to_owned());
-            let images = export.disks.iter().map(image).collect();
+            let image = |index| (Export::image(index), "saved".to_owned());
+            let images = (0..export.disks.len()).map(image).collect();
             holdings.exports.insert(export.uuid, Directory { published: true, images });
         }
         holdings
@@ -72,29 +86,23 @@ impl Holdings {
                 }
             }
             NodeCall::DiskRemove { disk } => drop(self.disks.remove(disk)),
+            NodeCall::DiskOpen { instance, disk, .. } => self.open(*instance, disk)?,
+            NodeCall::DiskClose { instance, disk, .. } => self.close(*instance, *disk)?,
             NodeCall::GuestStart { guest, .. } => {
-                if let Some((name, ..)) =
-                    guest.disks.iter().find(|(_, disk, _)| !self.disks.contains_key(disk))
-                {
-                    return Err(format!("{} has no file for {}", guest.name, name.as_str()));
-                }
-                self.guests.insert(guest.uuid);
+                self.check_files(guest)?;
+                self.guests.entry(guest.uuid).or_insert_with(|| Guest::of(guest));
             }
             NodeCall::GuestStop { instance, .. } => drop(self.guests.remove(instance)),
             NodeCall::GuestReboot { instance, name, .. } => {
-                if !self.guests.contains(instance) {
+                if !self.guests.contains_key(instance) {
                     return Err(format!("{name} does not run"));
                 }
             }
             NodeCall::OsCreate { guest, .. } | NodeCall::OsRename { guest, .. } => {
-                if self.guests.contains(&guest.uuid) {
+                if self.guests.contains_key(&guest.uuid) {
                     return Err(format!("{} runs", guest.name));
                 }
-                if let Some((name, ..)) =
-                    guest.disks.iter().find(|(_, disk, _)| !self.disks.contains_key(disk))
-                {
-                    return Err(format!("{} has no file for {}", guest.name, name.as_str()));
-                }
+                self.check_files(guest)?;
             }
             NodeCall::DiskAbsent { disk } => {
                 if self.disks.contains_key(disk) {
@@ -118,7 +126,7 @@ impl Holdings {
                 self.exports.get(export).filter(|directory| directory.published).ok_or("no such export")?;
             }
             NodeCall::GuestResume { instance, name } => {
-                if !self.guests.contains(instance) {
+                if !self.guests.contains_key(instance) {
                     return Err(format!("{name} does not run"));
                 }
             }
@@ -133,6 +141,30 @@ impl Holdings {
             NodeCall::Migration(call) => return Err(format!("unexpected: {call:?}")),
         }
         Ok(Output::default())
+    }
+
+    fn check_files(&self, guest: &GuestSpec) -> Result<(), String> {
+        match guest.disks.iter().position(|disk| !self.disks.contains_key(&disk.volume.name)) {
+            Some(index) => Err(format!("{} has no file for disk {index}", guest.name)),
+            None => Ok(()),
+        }
+    }
+
+    fn open(&mut self, instance: Uuid, disk: &DiskSpec) -> Result<(), String> {
+        let Some(guest) = self.guests.get_mut(&instance) else { return Ok(()) };
+        let volume = disk.volume.name;
+        self.disks.get(&volume).ok_or_else(|| format!("there is no disk {volume}"))?;
+        guest.volumes.entry(volume).or_insert(false);
+        Ok(())
+    }
+
+    fn close(&mut self, instance: Uuid, volume: Uuid) -> Result<(), String> {
+        let Some(guest) = self.guests.get_mut(&instance) else { return Ok(()) };
+        if guest.volumes.get(&volume) == Some(&true) {
+            return Err(format!("the guest has a device for disk {volume}"));
+        }
+        guest.volumes.remove(&volume);
+        Ok(())
     }
 
     pub(crate) fn read(&self, image: &Image) -> Result<String, String> {

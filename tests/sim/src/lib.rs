@@ -23,6 +23,7 @@ mod edges;
 mod event;
 mod faults;
 mod holdings;
+mod modifications;
 mod mutation;
 mod node;
 mod office;

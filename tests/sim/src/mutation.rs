@@ -45,6 +45,8 @@ pub enum Mutation {
     StopsNoGuest,
     /// A node says that it removed a file and did not.
     RemovesNoFile,
+    /// A node says that it opened a new disk in a running guest and did not.
+    OpensNoDisk,
     /// The master asks nobody to end a killed job's call.
     StopsNothing,
     /// The master never learns that a blocked job's call has ended.
@@ -70,7 +72,7 @@ pub enum Mutation {
 }
 
 /// Every mutation, with the checker that must see it.
-pub const MUTATIONS: [(Mutation, Checker); 32] = [
+pub const MUTATIONS: [(Mutation, Checker); 33] = [
     (Mutation::AnswersForNodes, Checker::CommitFollowsVerdict),
     (Mutation::SkipsSteps, Checker::CommitFollowsSteps),
     (Mutation::ChangesEnvironment, Checker::RepeatHasSameEnvironment),
@@ -90,6 +92,7 @@ pub const MUTATIONS: [(Mutation, Checker); 32] = [
     (Mutation::EndsNothing, Checker::NoScriptUnderFinishedJob),
     (Mutation::StopsNoGuest, Checker::GuestRunsOnce),
     (Mutation::RemovesNoFile, Checker::NodesHoldWhatIsConfigured),
+    (Mutation::OpensNoDisk, Checker::GuestsHaveTheirDisksOpen),
     (Mutation::StopsNothing, Checker::KilledJobStops),
     (Mutation::NeverConfirms, Checker::BlockedJobEnds),
     (Mutation::WithdrawsNothing, Checker::NoScriptBeginsAfterEnd),

@@ -210,7 +210,7 @@ impl SimNode {
         for orphan in std::mem::take(&mut self.orphans) {
             self.script_ended(&orphan.run, context);
         }
-        std::mem::take(&mut self.holdings.guests).into_iter().collect()
+        std::mem::take(&mut self.holdings.guests).into_keys().collect()
     }
 
     /// The daemon dies; its scripts go on.

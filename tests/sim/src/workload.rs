@@ -3,27 +3,35 @@
 use std::net::IpAddr;
 
 use muster_core::{
+    devices::{DeviceRef, DiskSettings, NicSettings},
     disk_template::DiskTemplate,
     hooks::{ExitCodes, OnTimeout, OnUnreachable},
-    hypervisor::Accel,
     model::{Cluster, Instance, Node},
-    names::{DiskName, InstanceName, NodeName, OsName},
+    names::{InstanceName, NodeName, OsName},
     ops::{
-        BackupExport, BackupRemove, ClusterModify, DiskGrow, DisksReplace, EvacuationScope, ImportSource,
-        InstanceAdd, InstanceFailover, InstanceModify, InstanceMove, InstanceReboot, InstanceReinstall,
+        BackupExport, BackupRemove, ClusterModify, DefaultsChange, DiskGrow, DisksReplace, EvacuationScope,
+        ImportSource, InstanceAdd, InstanceFailover, InstanceMove, InstanceReboot, InstanceReinstall,
         InstanceRemove, InstanceRename, InstanceShutdown, InstanceStart, IpChange, MirrorAdd, MirrorRemove,
         NodeAdd, NodeEvacuate, NodeModify, NodeRemove, Op, PendingNode, RebootKind,
     },
+    params::ParamChange,
     tags::Tags,
 };
 
-use super::{process::node_id, world::Simulation};
+use super::{modifications::change, process::node_id, random::Random, world::Simulation};
 
 /// Names that new instances have.
 const NAMES: [&str; 5] = ["a1", "a2", "a3", "a4", "a5"];
 
-fn address(last: u64) -> IpAddr {
+pub(crate) fn address(last: u64) -> IpAddr {
     IpAddr::from([198, 51, 100, u8::try_from(last).expect("below 256")])
+}
+
+/// Returns a reference to one of an instance's disks, or now and then to one that it does not have.
+fn any_disk(random: &mut Random, instance: &Instance) -> DeviceRef {
+    let mut disks: Vec<DeviceRef> = instance.disks.iter().map(|disk| DeviceRef::Id(disk.id)).collect();
+    disks.extend([DeviceRef::Index(0), DeviceRef::Index(1)]);
+    random.pick(&disks).clone()
 }
 
 fn os(name: &str) -> OsName {
@@ -34,7 +42,7 @@ impl Simulation {
     /// An operation, with the pending host that it names.
     pub(crate) fn any_operation(&mut self) -> (Op, Option<PendingNode>) {
         let cluster = self.seen.clone();
-        let draw = self.context.random.below(100);
+        let draw = self.context.random.below(115);
         match draw {
             0..20 => (Op::InstanceAdd(self.instance_add(&cluster)), None),
             20..30 => (Op::NodeModify(self.node_modify(&cluster)), None),
@@ -58,8 +66,21 @@ impl Simulation {
         let instance = found.name.clone();
         let random = &mut self.context.random;
         match draw {
-            41..48 => Op::InstanceStart(InstanceStart { instance, force: random.permille(100) }),
-            48..54 => Op::InstanceShutdown(InstanceShutdown { instance, timeout_s: None, fenced: false }),
+            41..48 => {
+                let be = change(random.pick::<&str>(&["", "", "", "memory=64"]));
+                Op::InstanceStart(InstanceStart {
+                    instance,
+                    force: random.permille(100),
+                    hv: ParamChange::default(),
+                    be,
+                })
+            }
+            48..54 => Op::InstanceShutdown(InstanceShutdown {
+                instance,
+                timeout_s: None,
+                fenced: false,
+                force: false,
+            }),
             54..57 => {
                 let kind = *random.pick(&[RebootKind::Soft, RebootKind::Hard, RebootKind::Full]);
                 Op::InstanceReboot(InstanceReboot { instance, kind, shutdown_timeout_s: None })
@@ -70,23 +91,17 @@ impl Simulation {
                 Op::InstanceRename(InstanceRename { instance, new_name })
             }
             60..63 => {
-                let disk = *random.pick(&[DiskName::Sda, DiskName::Sdb]);
-                Op::DiskGrow(DiskGrow { instance, disk, by_mib: 64 })
+                let disk = any_disk(random, &found);
+                Op::DiskGrow(DiskGrow { instance, disk, by_mib: 64, absolute: false, ignore_ipolicy: false })
             }
             63..65 => Op::InstanceReinstall(InstanceReinstall {
                 instance,
                 os: Some(os("debian")),
                 after_shutdown: false,
+                os_params: ParamChange::default(),
+                force_variant: false,
             }),
-            65..72 => {
-                let ip = match random.below(4) {
-                    0 => Some(IpChange::Clear),
-                    1 => Some(IpChange::Set(address(random.range(1, 6)))),
-                    _ => None,
-                };
-                let memory_mib = random.permille(700).then(|| random.range(64, 1024));
-                Op::InstanceModify(InstanceModify { instance, memory_mib, vcpus: None, ip, network: None })
-            }
+            65..72 | 100.. => Op::InstanceModify(self.instance_modify(cluster, &found)),
             72..78 => Op::InstanceFailover(InstanceFailover {
                 instance,
                 node: None,
@@ -95,22 +110,33 @@ impl Simulation {
                 shutdown_timeout_s: None,
             }),
             78..83 => Op::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }),
-            83..88 => {
-                let disk = *random.pick(&[DiskName::Sda, DiskName::Sdb]);
+            83..95 => self.on_mirrors(cluster, &found, draw),
+            95..97 => Op::InstanceMove(InstanceMove {
+                instance,
+                node: self.any_node(cluster),
+                shutdown_timeout_s: None,
+            }),
+            _ => self.on_export(cluster, instance, draw),
+        }
+    }
+
+    fn on_mirrors(&mut self, cluster: &Cluster, found: &Instance, draw: u64) -> Op {
+        let (instance, random) = (found.name.clone(), &mut self.context.random);
+        match draw {
+            ..88 => {
+                let disk = any_disk(random, found);
                 let node = self.any_node(cluster);
                 Op::MirrorAdd(MirrorAdd { instance, disk, node })
             }
             88..91 => {
-                let disk = *random.pick(&[DiskName::Sda, DiskName::Sdb]);
-                let ids: Vec<u32> = found
-                    .disk(disk)
-                    .iter()
-                    .flat_map(|disk| disk.mirrors.iter().map(|copy| copy.id))
-                    .collect();
+                let disk = any_disk(random, found);
+                let mirrors =
+                    disk.find(&found.disks).into_iter().flat_map(|index| &found.disks[index].mirrors);
+                let ids: Vec<u32> = mirrors.map(|copy| copy.id).collect();
                 let disk_id = if ids.is_empty() { 1 } else { *random.pick(&ids) };
                 Op::MirrorRemove(MirrorRemove { instance, disk, disk_id })
             }
-            91..95 => {
+            91.. => {
                 let change = random.permille(500);
                 let node = self.any_node(cluster);
                 Op::DisksReplace(DisksReplace {
@@ -119,8 +145,6 @@ impl Simulation {
                     on_primary: false,
                 })
             }
-            95..97 => Op::InstanceMove(InstanceMove { instance, node: self.any_node(cluster) }),
-            _ => self.on_export(cluster, instance, draw),
         }
     }
 
@@ -143,7 +167,7 @@ impl Simulation {
         if known.is_empty() { None } else { Some((*self.context.random.pick(&known)).clone()) }
     }
 
-    fn any_node(&mut self, cluster: &Cluster) -> NodeName {
+    pub(crate) fn any_node(&mut self, cluster: &Cluster) -> NodeName {
         let known: Vec<&NodeName> = cluster.nodes.keys().collect();
         (*self.context.random.pick(&known)).clone()
     }
@@ -163,18 +187,24 @@ impl Simulation {
         let source = (!exports.is_empty() && random.permille(250)).then(|| random.pick(&exports).clone());
         let template = *random.pick(&[DiskTemplate::Diskless, DiskTemplate::File, DiskTemplate::Mirror]);
         let has_disks = template != DiskTemplate::Diskless;
+        let ip = random.permille(400).then(|| IpChange::Set(address(random.range(1, 6))));
+        let mut nics = vec![NicSettings { ip, ..NicSettings::default() }];
+        nics.extend(random.permille(200).then(NicSettings::default));
+        let sdb_mib = (has_disks && random.permille(300)).then_some(64);
         InstanceAdd {
             name: InstanceName::parse(random.pick::<&str>(&NAMES)).expect("these names are good"),
             primary,
             secondary: (template == DiskTemplate::Mirror).then_some(secondary),
             template,
-            disk_size_mib: if has_disks { 256 } else { 0 },
-            swap_size_mib: if has_disks && random.permille(300) { 64 } else { 0 },
-            memory_mib: 128,
-            vcpus: 1,
-            ip: random.permille(400).then(|| address(random.range(1, 6))),
-            network: None,
-            ip_pool: false,
+            disks: DiskSettings::from_short_form(has_disks.then_some(256), sdb_mib),
+            nics,
+            no_nics: false,
+            hv: ParamChange::default(),
+            be: change(random.pick::<&str>(&["", "memory=256,vcpus=2"])),
+            os_params: ParamChange::default(),
+            force_variant: false,
+            ignore_ipolicy: false,
+            no_install: false,
             os: Some(os(random.pick::<&str>(&["none", "debian"]))),
             no_start: random.permille(300),
             no_wait_for_sync: false,
@@ -199,7 +229,11 @@ impl Simulation {
                 ..ClusterModify::default()
             },
             3 => ClusterModify {
-                accel: Some(*random.pick(&[Accel::Auto, Accel::Tcg])),
+                defaults: DefaultsChange {
+                    hv: change(random.pick::<&str>(&["accel=auto", "accel=tcg", "-accel"])),
+                    be: change(random.pick::<&str>(&["", "vcpus=2", "-vcpus"])),
+                    ..DefaultsChange::default()
+                },
                 ..ClusterModify::default()
             },
             _ => ClusterModify { master_required: Some(random.permille(500)), ..ClusterModify::default() },

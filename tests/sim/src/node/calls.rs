@@ -286,7 +286,9 @@ impl SimNode {
         let is_left_out = match call {
             NodeCall::GuestStop { .. } => context.mutated(Mutation::StopsNoGuest),
             NodeCall::DiskRemove { .. } => context.mutated(Mutation::RemovesNoFile),
+            NodeCall::DiskOpen { .. } => context.mutated(Mutation::OpensNoDisk),
             NodeCall::DiskCreate { .. }
+            | NodeCall::DiskClose { .. }
             | NodeCall::DiskAbsent { .. }
             | NodeCall::DiskPresent { .. }
             | NodeCall::DiskResize { .. }

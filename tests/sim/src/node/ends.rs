@@ -102,6 +102,8 @@ impl SimNode {
                 | NodeCall::DiskRemove { .. }
                 | NodeCall::DiskAbsent { .. }
                 | NodeCall::DiskPresent { .. }
+                | NodeCall::DiskOpen { .. }
+                | NodeCall::DiskClose { .. }
                 | NodeCall::DiskResize { .. }
                 | NodeCall::ExportStage { .. }
                 | NodeCall::ExportPublish { .. }
