@@ -41,8 +41,8 @@ pub(crate) fn drive(cluster: &Cluster, submission: Submission, nodes: &mut impl 
             let (id, parent) = (asked.job, engine.job(asked.job).expect("it asks").submission.clone());
             let draw = || {
                 next_job += 1;
-                let uuids = (0..6).map(|index| Uuid::from_u128(u128::from(next_job) << 64 | index)).collect();
-                let context = SubmitContext { uuids, new_cluster: None, ..parent.context.clone() };
+                let seed = Uuid::from_u128(u128::from(next_job) << 64);
+                let context = SubmitContext { seed, new_cluster: None, ..parent.context.clone() };
                 (next_job, Uuid::from_u128(next_job.into()), context)
             };
             // Their commit is one with the job's.

@@ -13,6 +13,7 @@ mod group;
 mod journal;
 mod master;
 mod node_requests;
+mod parameters;
 mod qmp;
 mod records;
 #[cfg(test)]
@@ -44,7 +45,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -52,6 +53,7 @@ pub const TARGETS: [Target; 14] = [
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
+    Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
     Target { name: "qmp", read: qmp::read, seeds: qmp::seeds },
     Target { name: "records", read: records::read, seeds: records::seeds },
     Target { name: "requests", read: requests::read, seeds: requests::seeds },
