@@ -74,7 +74,7 @@ const BAD_WORDS: &[(&str, &str)] = &[
     ("instance add -t file -n node2 -o none web2", "-s"),
     ("instance add -t tape -n node2 -s 16M -o none web2", "tape"),
     ("instance modify -p 4294967296 web1", "4294967296"),
-    ("instance modify web1", "--memory"),
+    ("instance modify web1", "at least one of"),
     ("instance add-mirror -b sdc -n node1 web1", "sdc"),
     ("instance remove-mirror -b sda -p x web1", "x"),
     ("instance remove-mirror -b sda -p 77 web1", "web1"),
@@ -109,7 +109,7 @@ const BAD_WORDS: &[(&str, &str)] = &[
     ("instance start web1 --priority 20", "-20 (first) to 19 (last)"),
     ("instance start web1 --priority -21 --submit", "-21"),
     ("instance start web1 --priority 1.5", "1.5"),
-    ("job cancel --kil 1", "--kill"),
+    ("job cancel --kilk 1", "--kill"),
     ("job cancel --kill 999999", "999999"),
     ("job cancel --kill 1", "job 1 has already finished"),
     ("job repair x", "x"),
@@ -314,7 +314,7 @@ fn bad_messages_on_the_queue_from_other_clients() {
         operation: Some(v1::Operation {
             operation: Some(Operation::InstanceStart(v1::InstanceStart {
                 instance: "web1".to_owned(),
-                force: false,
+                ..Default::default()
             })),
         }),
         ..v1::SubmitRequest::default()

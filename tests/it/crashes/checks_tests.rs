@@ -23,7 +23,7 @@ fn run(job: u64, script: &str, begin_us: u64) -> Run {
 }
 
 fn job(id: u64, reason: &str, ended_ms: u64) -> v1::Job {
-    let start = v1::InstanceStart { instance: INSTANCE.to_owned(), force: false };
+    let start = v1::InstanceStart { instance: INSTANCE.to_owned(), ..Default::default() };
     let operation = v1::operation::Operation::InstanceStart(start);
     let report = v1::NodeReport { node: "node1".to_owned(), ..Default::default() };
     v1::Job {
