@@ -182,7 +182,11 @@ impl DeviceSettings for NicSettings {
 
     fn from_pairs(mut pairs: Pairs) -> Result<Self, ParamError> {
         let macs = "a unicast MAC address such as aa:00:00:12:34:56, auto or generate";
-        let network = |text: &str| change(text, |text| NetworkName::parse(text).ok());
+        // A network may be called `default`.
+        let network = |text: &str| match text {
+            RESET => NetworkName::parse(text).ok().map(Change::Set),
+            _ => change(text, |text| NetworkName::parse(text).ok()),
+        };
         Ok(NicSettings {
             mac: take::<Self, _>(&mut pairs, "mac", macs, parse_mac)?,
             ip: take::<Self, _>(&mut pairs, "ip", "an IP address, none or pool", parse_ip)?,
