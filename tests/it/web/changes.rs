@@ -132,3 +132,26 @@ fn queued_requests_keep_their_meaning() {
     assert_eq!(job_of(&cluster, &undrain).status(), JobStatus::Success);
     assert!(cluster.nodes().iter().all(|node| !node.drained));
 }
+
+#[test]
+fn cluster_defaults_are_changed_and_can_be_sent_back_as_they_were_read() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t diskless -n node1 -o none web1");
+    let web = serve(&cluster, "");
+    std::fs::write(cluster.dir().join("web/users"), "writer writer admin\n").unwrap();
+    let change = json!({
+        "hvparams": { "kvm": { "disk_cache": "none" } }, "beparams": { "vcpus": 2 }, "nicparams": { "link": "br7" },
+        "os_hvp": { "none": { "kvm": { "serial_console": false } } }, "ipolicy": { "vcpu-ratio": 8 },
+    });
+    assert_eq!(job_of(&cluster, &send(&web, "PUT", "/2/modify", &change)).status(), JobStatus::Success);
+    let instance = get(&web, "/2/instances/web1", &Value::Null);
+    let inherited = ["/hvparams/disk_cache", "/hvparams/serial_console", "/beparams/vcpus", "/nic.links/0"];
+    assert_eq!(json!(inherited.map(|pointer| instance.pointer(pointer))), json!(["none", false, 2, "br7"]));
+    assert_eq!(instance["custom_hvparams"], json!({}));
+
+    let info = get(&web, "/2/info", &Value::Null);
+    assert_eq!(info["ipolicy"]["vcpu-ratio"], 8.0);
+    let keys = ["hvparams", "beparams", "nicparams", "diskparams", "os_hvp", "osparams", "ipolicy"];
+    let read: Value = keys.iter().map(|key| (*key, info[key].clone())).collect();
+    assert_eq!(send(&web, "PUT", "/2/modify", &read), (200, "null".to_owned()));
+}

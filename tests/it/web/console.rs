@@ -76,6 +76,23 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.enter("line", "record write 3; record count\n");
     browser.see(&["RECORDS 3"]);
     assert_eq!(cluster.instance("web1").memory_mib, 96);
+
+    cluster.unscript(1, "instance-modify-pre.d", "20-window");
+    browser.go(&format!("https://{}/console/instances/web1/modify", web.address));
+    browser.run("document.querySelector('details').open = true");
+    browser.enter("hv.cpu_cores", "many");
+    browser.see(&["cpu_cores=many: expected a whole number"]);
+    browser.enter("hv.cpu_cores", "1");
+    browser.enter("hv.disk_cache", "writethrough");
+    browser.see(&["1 script will run"]);
+    browser.press("Modify");
+    browser.see(&["success"]);
+    browser.go(&format!("https://{}/console/instances/web1", web.address));
+    browser.see(&[
+        "Pending until the next start",
+        "hv/disk_cache\twriteback\twritethrough",
+        &cluster.instance("web1").mac,
+    ]);
 }
 
 /// All pages that links lead to, each with what a person could press there.

@@ -93,13 +93,11 @@ fn job_of(cluster: &Cluster, (status, text): &(u16, String)) -> v1::Job {
     cluster.job_end(text.parse().unwrap())
 }
 
-fn ganeti() -> Option<PathBuf> {
+pub(crate) fn ganeti() -> Option<PathBuf> {
     let directory = tests_dir().join(".cache/ganeti");
     let is_there = directory.join("usr/share/ganeti/testsuite").exists();
     if !is_there {
-        not_run(
-            "Ganeti's own tests of the remote API, and its tools: its packages are not there (deploy/prepare.sh tests)",
-        );
+        not_run("Ganeti's own tests and tools: its packages are not there (deploy/prepare.sh tests)");
     }
     is_there.then_some(directory)
 }

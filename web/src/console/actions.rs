@@ -3,17 +3,18 @@
 
 use http::{Response, StatusCode};
 use maud::{Markup, html};
+use muster_core::params::{BeParams, HvParams};
 use muster_host::hex_of;
 use muster_proto::v1::{
-    CancelJobRequest, InstanceAdd, InstanceFailover, InstanceMigrate, InstanceModify, InstanceReboot,
-    InstanceRemove, InstanceShutdown, InstanceStart, NodeAdd, NodeEvacuate, NodeModify, SubmitRequest,
-    operation::Operation,
+    CancelJobRequest, InstanceFailover, InstanceMigrate, InstanceReboot, InstanceRemove, InstanceShutdown,
+    InstanceStart, NodeAdd, NodeEvacuate, NodeModify, SubmitRequest, operation::Operation,
 };
 use sha2::{Digest, Sha256};
 
 use super::{
     explain,
     forms::{Field, Kind, Suggest},
+    instance_forms::{self, BACKEND, HYPERVISOR, NIC},
     instances, job, nodes,
     page::{Page, Tab, document, redirect},
     request::{PageRequest, encoded},
@@ -71,8 +72,15 @@ const OF_INSTANCES: &[Action] = &[
         title: "Start",
         about: "Starts the instance on its primary node.",
         is_harsh: false,
-        fields: &[],
-        operation: |instance, _| Ok(Operation::InstanceStart(InstanceStart { instance, force: false })),
+        fields: &[
+            Field { hint: "For this start only.", ..HYPERVISOR },
+            Field { hint: "For this start only.", ..BACKEND },
+        ],
+        operation: |instance, form| {
+            let (hv_params, be_params) =
+                (form.parameters::<HvParams>(&HYPERVISOR)?, form.parameters::<BeParams>(&BACKEND)?);
+            Ok(Operation::InstanceStart(InstanceStart { instance, force: false, hv_params, be_params }))
+        },
     },
     Action {
         name: "shutdown",
@@ -92,7 +100,11 @@ const OF_INSTANCES: &[Action] = &[
         }],
         operation: |instance, form| {
             let timeout_s = form.number("timeout")?;
-            Ok(Operation::InstanceShutdown(InstanceShutdown { instance, timeout_s, fenced: false }))
+            Ok(Operation::InstanceShutdown(InstanceShutdown {
+                instance,
+                timeout_s,
+                ..InstanceShutdown::default()
+            }))
         },
     },
     Action {
@@ -122,7 +134,11 @@ const OF_INSTANCES: &[Action] = &[
         is_harsh: false,
         fields: &[TARGET],
         operation: |instance, form| {
-            Ok(Operation::InstanceMigrate(InstanceMigrate { instance, node: form.text("node") }))
+            Ok(Operation::InstanceMigrate(InstanceMigrate {
+                instance,
+                node: form.text("node"),
+                ..InstanceMigrate::default()
+            }))
         },
     },
     Action {
@@ -157,14 +173,11 @@ const OF_INSTANCES: &[Action] = &[
         fields: &[
             text("memory", "Memory in MiB", "Leave empty to keep the current value", Suggest::Nothing),
             text("vcpus", "vCPUs", "Leave empty to keep the current value", Suggest::Nothing),
+            HYPERVISOR,
+            BACKEND,
         ],
         operation: |instance, form| {
-            let (memory_mib, vcpus) = (form.number("memory")?, form.number("vcpus")?);
-            if memory_mib.is_none() && vcpus.is_none() {
-                return Err(Refusal::bad("nothing to change: enter a memory size or a number of vCPUs"));
-            }
-            let change = InstanceModify { instance, memory_mib, vcpus, ..InstanceModify::default() };
-            Ok(Operation::InstanceModify(change))
+            instance_forms::modification(instance, form).map(Operation::InstanceModify)
         },
     },
     Action {
@@ -293,9 +306,12 @@ const NEW: &[Action] = &[
                 "Optional; type \"pool\" for the network's first free address",
                 Suggest::Nothing,
             ),
+            NIC,
+            HYPERVISOR,
+            BACKEND,
             switch("no_start", "Do not start the instance", ""),
         ],
-        operation: |_, form| Ok(Operation::InstanceAdd(new_instance(form)?)),
+        operation: |_, form| Ok(Operation::InstanceAdd(instance_forms::creation(form)?)),
     },
     Action {
         name: "new-node",
@@ -309,24 +325,6 @@ const NEW: &[Action] = &[
         },
     },
 ];
-
-fn new_instance(form: &PageRequest) -> Result<InstanceAdd, Refusal> {
-    let template = form.value("template");
-    Ok(InstanceAdd {
-        name: form.value("name").to_owned(),
-        primary: form.value("primary").to_owned(),
-        secondary: form.text("secondary"),
-        disk_template: if template.is_empty() { "mirror" } else { template }.to_owned(),
-        disk_size_mib: form.number("disk")?.unwrap_or_default(),
-        memory_mib: form.number("memory")?.unwrap_or_default(),
-        vcpus: form.number("vcpus")?.unwrap_or_default(),
-        ip: form.text("ip"),
-        os: form.value("os").to_owned(),
-        no_start: form.switch("no_start"),
-        network: form.text("network"),
-        ..InstanceAdd::default()
-    })
-}
 
 /// All that have scripts of their own to be asked: for the form that shows them.
 pub(crate) const KINDS: [(&str, &[Action]); 3] =

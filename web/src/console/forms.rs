@@ -1,9 +1,10 @@
 //! Form fields: rendering them, and parsing the submitted values.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use maud::{Markup, html};
 use muster_client::{Master, ask, words::text::size};
+use muster_core::params::{ParamChange, ParamDef, Params, RESET, ValueKind};
 use muster_proto::v1::{ListNetworksRequest, ListNodeOsesRequest};
 use tokio::time::timeout;
 
@@ -23,7 +24,7 @@ pub(crate) struct Field {
 }
 
 /// The input type of a form field.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
     /// A text that must be there.
     Needed(Suggest),
@@ -33,6 +34,8 @@ pub(crate) enum Kind {
     /// Values and what they are called; the first one holds where nothing is chosen.
     Choice(&'static [(&'static str, &'static str)]),
     Switch,
+    /// A collapsed section with an input `NAME.PARAMETER` for each row of a parameter table.
+    Parameters(&'static [ParamDef]),
 }
 
 /// The kind of object that a text field names; the browser suggests the existing ones.
@@ -87,6 +90,7 @@ impl Field {
     pub(crate) async fn render(&self, visit: &PageRequest) -> Result<Markup, Refusal> {
         let (name, value) = (self.name, visit.value(self.name));
         let input = match self.kind {
+            Kind::Parameters(rows) => return Ok(self.render_parameters(rows, visit)),
             Kind::Switch => {
                 return Ok(html! {
                     label .switch { input type="checkbox" name=(name) value="yes" checked[!value.is_empty()]; (self.label) }
@@ -118,17 +122,58 @@ impl Field {
         })
     }
 
+    fn render_parameters(&self, rows: &[ParamDef], visit: &PageRequest) -> Markup {
+        let inputs = rows
+            .iter()
+            .filter(|def| !def.is_cluster_only)
+            .map(|def| (def, format!("{}.{}", self.name, def.name)));
+        let inputs: Vec<_> = inputs.collect();
+        html! {
+            details open[inputs.iter().any(|(_, name)| !visit.value(name).is_empty())] {
+                summary { (self.label) }
+                small { (self.hint) }
+                @for (def, name) in &inputs {
+                    label { (def.name) (parameter_input(def, name, visit.value(name))) small { (def.doc.replace('`', "")) } }
+                }
+            }
+        }
+    }
+
     /// Whether the form says nothing without it.
     pub(crate) fn is_needed(&self) -> bool {
         match self.kind {
             Kind::Needed(_) | Kind::Number => true,
-            Kind::Text(_) | Kind::Choice(_) | Kind::Switch => false,
+            Kind::Text(_) | Kind::Choice(_) | Kind::Switch | Kind::Parameters(_) => false,
         }
     }
 }
 
-/// What was entered.
+fn parameter_input(def: &ParamDef, name: &str, value: &str) -> Markup {
+    let words = match def.kind {
+        ValueKind::Bool => &["True", "False"],
+        ValueKind::Choice(words) => words,
+        ValueKind::Number | ValueKind::Size | ValueKind::Path | ValueKind::Text => {
+            return html! { input name=(name) value=(value) autocomplete="off" autocapitalize="off" spellcheck="false"; };
+        }
+    };
+    html! {
+        select name=(name) {
+            @for word in ["", RESET].iter().chain(words) { option value=(word) selected[*word == value] { (word) } }
+        }
+    }
+}
+
+/// Accessors of the submitted values.
 impl PageRequest {
+    /// Validates the parameters that were entered in a section.
+    pub(crate) fn parameters<T: Params>(&self, section: &Field) -> Result<HashMap<String, String>, Refusal> {
+        let entered = T::TABLE
+            .iter()
+            .filter_map(|def| Some((def.name, self.text(&format!("{}.{}", section.name, def.name))?)));
+        let change = ParamChange::<T>::from_pairs(entered).map_err(|why| Refusal::bad(why.to_string()))?;
+        Ok(change.to_map().into_iter().collect())
+    }
+
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         Some(self.value(name).to_owned()).filter(|value| !value.is_empty())
     }

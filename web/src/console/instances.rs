@@ -2,7 +2,11 @@
 
 use maud::{Markup, html};
 use muster_client::words::text::{size, visible_line};
-use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus};
+use muster_core::params::{NicParams, Params};
+use muster_proto::{
+    convert::params::resolved,
+    v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo},
+};
 
 use super::{
     actions, jobs,
@@ -54,8 +58,8 @@ const LIST: List<'static, InstanceInfo> = List {
     what: "instances",
     columns: COLUMNS,
     found_by: |instance| {
-        let InstanceInfo { name, status, primary, secondaries, os, ip, tags, .. } = instance;
-        let ip = ip.as_deref().unwrap_or_default();
+        let InstanceInfo { name, status, primary, secondaries, os, nics, tags, .. } = instance;
+        let ip = nics.iter().filter_map(|nic| nic.ip.as_deref()).collect::<Vec<_>>().join(" ");
         format!(
             "{name} {} {status} {primary} {} {os} {ip} {}",
             words(instance).1,
@@ -75,6 +79,7 @@ pub(crate) fn words(instance: &InstanceInfo) -> (Severity, &'static str) {
         "running" if instance.degraded => (Severity::Warning, "running, replica out of sync"),
         "running" => (Severity::Good, "running"),
         "ADMIN_down" => (Severity::Off, "shut down"),
+        "ADMIN_offline" => (Severity::Off, "marked offline"),
         "USER_down" => (Severity::Warning, "shut down by the guest"),
         "paused" => (Severity::Warning, "paused"),
         "ERROR_crashed" => (Severity::Bad, "crashed"),
@@ -115,7 +120,10 @@ pub(crate) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
     let parts = vec![
         ("state", head(visit, &instance, has_terminal)),
         ("facts", about(&instance)),
+        ("pending", pending(&instance)),
         ("disks", disks(&instance)),
+        ("nics", nics(&instance)),
+        ("parameters", parameters(&instance)),
         ("jobs", html! { @if !own.is_empty() { h2 { "Jobs" } (jobs::rows(&own)) } }),
     ];
     Ok(Page::live(name.clone(), Tab::Instances, parts))
@@ -133,6 +141,7 @@ fn head(visit: &PageRequest, instance: &InstanceInfo, has_terminal: bool) -> Mar
     let offered: &[&str] = match instance.status.as_str() {
         "running" | "paused" | "ERROR_up" => &["shutdown", "reboot", "migrate", "failover", "modify"],
         "ADMIN_down" => &["start", "failover", "modify", "remove"],
+        "ADMIN_offline" => &["failover", "modify", "remove"],
         "ERROR_down" | "USER_down" | "ERROR_crashed" => &["start", "shutdown", "failover", "modify"],
         _ => &["failover", "shutdown"],
     };
@@ -164,10 +173,49 @@ fn about(instance: &InstanceInfo) -> Markup {
         ("OS", text(&instance.os)),
         ("IP address", text(instance.ip.as_deref().unwrap_or_default())),
         ("Network", text(instance.network.as_deref().unwrap_or_default())),
-        ("MAC address", text(&instance.mac)),
         ("Tags", text(instance.tags.join(", "))),
         ("Created (UTC)", Some(moment(instance.created_ms))),
     ])
+}
+
+/// Renders a titled table, unless it has no rows.
+fn table<const N: usize>(title: &str, columns: [&str; N], rows: Vec<[String; N]>) -> Markup {
+    html! {
+        @if !rows.is_empty() {
+            h2 { (title) }
+            table .list {
+                thead { tr { @for column in columns { th scope="col" { (column) } } } }
+                tbody { @for row in rows { tr { @for (column, cell) in columns.iter().zip(row) { td data-title=(column) { (cell) } } } } }
+            }
+        }
+    }
+}
+
+fn pending(instance: &InstanceInfo) -> Markup {
+    let changes = instance.running.iter().flat_map(|running| &running.pending);
+    let rows = changes.map(|change| [&change.field, &change.running, &change.configured].map(Clone::clone));
+    table("Pending until the next start", ["Setting", "Running", "Configured"], rows.collect())
+}
+
+fn nics(instance: &InstanceInfo) -> Markup {
+    let row = |(index, nic): (usize, &NicInfo)| {
+        let params = resolved::<NicParams>(&nic.params).to_map();
+        let params: Vec<String> = params.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let [ip, network] = [&nic.ip, &nic.network].map(|text| text.clone().unwrap_or_default());
+        let connection = if params.is_empty() { "mode=user".to_owned() } else { params.join(", ") };
+        [nic.name.clone().unwrap_or_else(|| index.to_string()), nic.mac.clone(), ip, network, connection]
+    };
+    let columns = ["NIC", "MAC address", "IP address", "Network", "Connection"];
+    table("NICs", columns, instance.nics.iter().enumerate().map(row).collect())
+}
+
+/// Lists the parameters that do not have their built-in value.
+fn parameters(instance: &InstanceInfo) -> Markup {
+    let families = [("hv", &instance.hv_params), ("be", &instance.be_params), ("os", &instance.os_params)];
+    let rows = families.into_iter().flat_map(|(family, set)| {
+        set.iter().map(move |it| [format!("{family}/{}", it.name), it.value.clone(), it.source.clone()])
+    });
+    table("Parameters", ["Parameter", "Value", "Set by"], rows.collect())
 }
 
 fn disks(instance: &InstanceInfo) -> Markup {

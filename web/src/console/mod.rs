@@ -6,6 +6,7 @@ mod assets;
 mod explain;
 mod forms;
 mod hooks;
+mod instance_forms;
 mod instances;
 mod job;
 mod jobs;

@@ -1,32 +1,16 @@
 //! The remote API's cluster resource, including the Ganeti parameters that Muster lacks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use muster_client::ask as ask_master;
-use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, ListNodeOsesRequest};
-use serde_json::{Value, json};
+use muster_client::{ask as ask_master, fields};
+use muster_core::params::{BeParams, HvParams, Layer, NicParams, Params, Setting};
+use muster_proto::v1::{
+    ClusterInfo, GetClusterRequest, GetQueueRequest, ListNodeOsesRequest, OsDefaults, OsInfo, Parameter,
+};
+use serde_json::{Map, Value, json};
 
-use super::ApiRequest;
+use super::{ApiRequest, policy};
 use crate::answer::{Answer, Refusal};
-
-/// Limits for instances, by which tools decide where one may go. Muster has none: the largest are more than hosts have, and the
-/// smallest those of Ganeti, since tools count how often one fits.
-pub(super) fn policy() -> Value {
-    json!({
-        "minmax": [{
-            "min": { "memory-size": 4, "disk-size": 0, "disk-count": 0, "cpu-count": 1, "nic-count": 0, "spindle-use": 0 },
-            "max": { "memory-size": 1 << 24, "disk-size": 1 << 30, "disk-count": 2, "cpu-count": 1 << 10, "nic-count": 1, "spindle-use": 12 },
-        }],
-        "std": { "memory-size": 128, "disk-size": 1024, "disk-count": 1, "cpu-count": 1, "nic-count": 1, "spindle-use": 1 },
-        "vcpu-ratio": 64,
-        "spindle-ratio": 1 << 10,
-        "disk-templates": templates(),
-    })
-}
-
-fn templates() -> Value {
-    json!(["diskless", "drbd", "file", "sharedfile"])
-}
 
 pub(super) fn node_parameters() -> Value {
     json!({ "exclusive_storage": false, "spindle_count": 1, "oob_program": "", "ovs": false, "ovs_name": "", "ovs_link": "", "ssh_port": 22, "cpu_speed": 1 })
@@ -41,7 +25,31 @@ pub(super) async fn get(ask: &ApiRequest) -> Result<ClusterInfo, Refusal> {
 
 /// Returns Ganeti's name for the cluster's hypervisor.
 pub(super) fn hypervisor(cluster: &ClusterInfo) -> &str {
-    if cluster.hypervisor == "qemu" { "kvm" } else { &cluster.hypervisor }
+    fields::hypervisor(&cluster.hypervisor)
+}
+
+/// Returns parameters as an object, with their JSON types.
+fn typed<T: Params>(wire: &[Parameter]) -> Value {
+    let member = |setting: Setting| (setting.def.name, fields::param_json(setting.def, &setting.value));
+    fields::all_settings::<T>(wire).into_iter().map(member).collect()
+}
+
+/// Returns the disk parameters that were set. Ganeti has them by template, and they were meant for DRBD.
+fn disk_parameters(cluster: &ClusterInfo) -> Value {
+    let set = cluster.disk_params.iter().filter(|parameter| parameter.source != Layer::BuiltIn.as_str());
+    let set: Map<_, _> =
+        set.map(|parameter| (parameter.name.clone(), parameter.value.clone().into())).collect();
+    if set.is_empty() { json!({}) } else { json!({ "drbd": set }) }
+}
+
+/// Returns one kind of defaults of each OS that has some.
+fn by_os(
+    cluster: &ClusterInfo,
+    kind: fn(&OsDefaults) -> &HashMap<String, String>,
+    wrap: impl Fn(Value) -> Value,
+) -> Value {
+    let set = cluster.os_defaults.iter().filter(|os| !kind(os).is_empty());
+    set.map(|os| (os.os.as_str(), wrap(json!(kind(os))))).collect()
 }
 
 pub(super) async fn info(ask: &ApiRequest) -> Answer {
@@ -63,15 +71,19 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
         "master_netmask": null,
         "primary_ip_version": 4,
         "architecture": ["64bits", std::env::consts::ARCH],
-        "ipolicy": policy(),
+        "ipolicy": policy::complete(&cluster.ipolicy, &HashMap::new()),
         "ndparams": node_parameters(),
-        "enabled_disk_templates": templates(),
-        "beparams": { "default": { "minmem": 128, "maxmem": 128, "vcpus": 1, "auto_balance": true, "always_failover": false, "spindle_use": 1 } },
+        "enabled_disk_templates": policy::templates(),
+        "hvparams": { hypervisor: typed::<HvParams>(&cluster.hv_params) },
+        "beparams": { "default": typed::<BeParams>(&cluster.be_params) },
+        "nicparams": { "default": typed::<NicParams>(&cluster.nic_params) },
+        "diskparams": disk_parameters(&cluster),
+        "os_hvp": by_os(&cluster, |os| &os.hv_params, |set| json!({ hypervisor: set })),
+        "osparams": by_os(&cluster, |os| &os.os_params, |set| set),
     });
     let unused = json!({
         "vg_name": null, "volume_group_name": null, "drbd_helper": null, "drbd_usermode_helper": null, "uid_pool": [], "reserved_lvs": [],
-        "hidden_os": [], "blacklisted_os": [], "compression_tools": [], "hvparams": {}, "os_hvp": {}, "osparams": {}, "diskparams": {},
-        "nicparams": { "default": {} }, "default_iallocator": "", "default_iallocator_params": {}, "mac_prefix": null, "candidate_pool_size": null,
+        "hidden_os": [], "blacklisted_os": [], "compression_tools": [], "default_iallocator": "", "default_iallocator_params": {}, "mac_prefix": null, "candidate_pool_size": null,
         "max_tracked_jobs": null, "maintain_node_health": false, "prealloc_wipe_disks": false, "use_external_mip_script": false,
         "file_storage_dir": null, "shared_file_storage_dir": null, "gluster_storage_dir": null, "install_image": "",
         "instance_communication_network": "", "zeroing_image": "", "enabled_user_shutdown": true, "enabled_data_collectors": {},
@@ -83,7 +95,13 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
     Ok(info)
 }
 
-/// The names of what every node can install.
+/// Returns the names by which a definition can be installed: its own, and one for each variant.
+fn names(os: &OsInfo) -> Vec<String> {
+    let variants = os.variants.iter().map(|variant| format!("{}+{variant}", os.name));
+    std::iter::once(os.name.clone()).chain(variants).collect()
+}
+
+/// Lists the OS definitions that every node can install.
 pub(super) async fn oses(ask: &ApiRequest) -> Answer {
     let list = |master: muster_client::Master| async move {
         master.queries().list_node_oses(ListNodeOsesRequest::default()).await
@@ -92,10 +110,10 @@ pub(super) async fn oses(ask: &ApiRequest) -> Answer {
     let reached: Vec<_> = nodes.into_iter().filter(|node| node.not_reached.is_none()).collect();
     let mut counts = BTreeMap::<String, usize>::new();
     for node in &reached {
-        let valid: BTreeSet<&String> =
-            node.oses.iter().filter(|os| os.problem.is_none()).map(|os| &os.name).collect();
+        let valid: BTreeSet<String> =
+            node.oses.iter().filter(|os| os.problem.is_none()).flat_map(names).collect();
         for name in valid {
-            *counts.entry(name.clone()).or_default() += 1;
+            *counts.entry(name).or_default() += 1;
         }
     }
     Ok(counts.into_iter().filter(|(_, count)| *count == reached.len()).map(|(name, _)| name).collect())

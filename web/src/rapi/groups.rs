@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::{
     ApiRequest,
-    cluster::{node_parameters, policy},
+    cluster::{self, node_parameters},
+    policy,
 };
 use crate::answer::Refusal;
 
@@ -20,12 +21,14 @@ pub(super) async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<GroupIn
 }
 
 pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
+    let cluster = cluster::get(ask).await?;
     let shown = list(ask, names).await?.into_iter().map(|group| {
         json!({
             "name": group.name, "uuid": group.uuid, "alloc_policy": group.alloc_policy, "tags": group.tags,
             "node_cnt": group.nodes.len(), "node_list": group.nodes,
             "pinst_cnt": group.primary_instances.len(), "pinst_list": group.primary_instances,
-            "ipolicy": policy(), "custom_ipolicy": {}, "ndparams": node_parameters(), "custom_ndparams": {},
+            "ipolicy": policy::complete(&cluster.ipolicy, &group.ipolicy), "custom_ipolicy": policy::own(&group.ipolicy),
+            "ndparams": node_parameters(), "custom_ndparams": {},
             "diskparams": {}, "custom_diskparams": {}, "ctime": null, "mtime": null, "serial_no": null,
         })
     });

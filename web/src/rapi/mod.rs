@@ -11,6 +11,7 @@ mod jobs;
 mod networks;
 mod nodes;
 mod params;
+mod policy;
 mod query;
 mod reads;
 mod tags;

@@ -18,8 +18,10 @@ pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, 
 
 fn shown(network: NetworkInfo) -> Value {
     let groups: Vec<Value> =
-        network.groups.iter().map(|group| json!([group.group, group.mode, group.link, ""])).collect();
-    let instances: Vec<&String> = network.instances.iter().map(|instance| &instance.name).collect();
+        network.groups.iter().map(|group| json!([group.group, group.mode, group.link, group.vlan])).collect();
+    let mut instances: Vec<&String> = network.instances.iter().map(|instance| &instance.name).collect();
+    // An instance is listed for each of its NICs.
+    instances.dedup();
     json!({
         "name": network.name, "uuid": network.uuid, "network": network.subnet, "gateway": network.gateway,
         "network6": network.subnet6, "gateway6": network.gateway6, "mac_prefix": network.mac_prefix, "tags": network.tags,

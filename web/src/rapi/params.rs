@@ -2,7 +2,7 @@
 //!
 //! A handler takes each parameter that it knows, with its type. [`Params::finish`] refuses the rest, so none is ignored.
 
-use std::{fmt::Display, ops::RangeInclusive};
+use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive};
 
 use serde_json::Value;
 
@@ -215,11 +215,36 @@ impl Params {
         list.iter().enumerate().map(nested).collect::<Result<_, _>>().map(Some)
     }
 
-    /// Replaces the word `default`, by which Ganeti's clients reset a parameter.
-    pub(super) fn resolve_default(&mut self, key: &str, default: impl Into<Value> + Copy) {
-        for given in self.given.iter_mut().filter(|given| given.key == key && given.value == "default") {
-            given.value = default.into();
+    /// Returns the path of a nested object.
+    pub(super) fn path(&self) -> &str {
+        self.prefix.trim_end_matches('.')
+    }
+
+    /// Takes all remaining members as texts, each of which `check` must accept with its name.
+    pub(super) fn into_texts<E: Display>(
+        self,
+        check: impl Fn(&str, &str) -> Result<(), E>,
+    ) -> Result<BTreeMap<String, String>, Refusal> {
+        let mut texts = BTreeMap::new();
+        for given in &self.given {
+            let mut text = match &given.value {
+                Value::String(text) => text.clone(),
+                Value::Bool(_) | Value::Number(_) => given.value.to_string(),
+                Value::Null | Value::Array(_) | Value::Object(_) => {
+                    return Err(given.refused("it must be a string, a number or a boolean"));
+                }
+            };
+            if let Err(why) = check(&given.key, &text) {
+                // Booleans may be sent as 0 and 1.
+                let flag = given.as_flag().map(|flag| flag.to_string());
+                text =
+                    flag.filter(|flag| check(&given.key, flag).is_ok()).ok_or_else(|| given.refused(why))?;
+            }
+            if texts.insert(given.key.clone(), text.clone()).is_some_and(|earlier| earlier != text) {
+                return Err(given.refused(format_args!("it conflicts with {}{}", self.prefix, given.key)));
+            }
         }
+        Ok(texts)
     }
 
     /// Takes flags for which Muster does the same with either value.
@@ -240,12 +265,6 @@ impl Params {
     pub(super) fn only_text(&mut self, key: &str, honoured: &[&str], why: &str) -> Result<bool, Refusal> {
         let found = self.parsed(key, why, |value| honoured.iter().any(|word| value == word).then_some(()))?;
         Ok(found.is_some())
-    }
-
-    /// Refuses the members of an object unless they ask for the default.
-    pub(super) fn only_defaults(&mut self, key: &str, why: &str) -> Result<(), Refusal> {
-        let members = self.object(key)?.given;
-        members.iter().find(|given| given.value != "default").map_or(Ok(()), |given| Err(given.refused(why)))
     }
 
     /// Refuses changes to members of `current`. Clients send back what they have read.

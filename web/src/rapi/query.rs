@@ -1,7 +1,7 @@
 //! The remote API's queries: any of Ganeti's fields for each kind of object, in any order.
 
 use muster_client::{
-    ask as ask_master,
+    ask as ask_master, fields,
     filter::{self, Filter, FilterError, Unit},
 };
 use muster_proto::v1::ListExportsRequest;
@@ -24,7 +24,7 @@ const NO_DATA: u8 = 2;
 /// The names of all fields of a kind: what Muster has no word for has no data.
 fn names(what: &str) -> Result<Vec<String>, Refusal> {
     let names = match what {
-        "instance" => instance_names(),
+        "instance" => fields::instance_fields().iter().map(|field| field.name.clone()).collect(),
         "node" => owned(NODE),
         "group" => owned(GROUP),
         "network" => owned(NETWORK),
@@ -48,41 +48,9 @@ const NETWORK: &str = "ctime external_reservations free_count gateway gateway6 g
     mtime name network network6 reserved_count serial_no tags uuid";
 const JOB: &str = "archived end_ts id opend opexec oplog oppriority opresult ops opstart opstatus priority received_ts start_ts status \
     summary";
-const INSTANCE: &str = "admin_state admin_state_source admin_up beparams bridge console ctime custom_beparams custom_hvparams \
-    custom_nicparams custom_osparams disk.count disk.names disk.sizes disk.spindles disk.uuids disk_template disk_usage disks_active \
-    forthcoming hvparams hypervisor ip mac mtime name network_port nic.bridges nic.count nic.ips nic.links nic.macs nic.modes nic.names \
-    nic.networks nic.networks.names nic.uuids nic.vlans nic_link nic_mode nic_network oper_ram oper_state oper_vcpus os osparams pnode \
-    pnode.group pnode.group.uuid sda_size sdb_size serial_no snodes snodes.group snodes.group.uuid status tags uuid vcpus";
-/// Parameters of processors and memory.
-const BACKEND: &str = "always_failover auto_balance maxmem memory minmem spindle_use vcpus";
-/// Parameters of hypervisors.
-const HYPERVISOR: &str = "acpi blockdev_prefix boot_order bootloader_args bootloader_path cdrom2_image_path cdrom_disk_type \
-    cdrom_image_path cpu_cap cpu_cores cpu_mask cpu_sockets cpu_threads cpu_type cpu_weight cpuid device_model devices disk_aio disk_cache \
-    disk_discard disk_type drop_capabilities extra_cgroups extra_config floppy_image_path init_script initrd_path kernel_args kernel_path \
-    keymap kvm_extra kvm_flag kvm_path kvm_pci_reservations machine_version mem_path migration_caps migration_downtime nic_type num_ttys \
-    pae pci_pass reboot_behavior root_path scsi_controller_type security_domain security_model serial_console serial_speed soundhw \
-    spice_bind spice_image_compression spice_ip_version spice_jpeg_wan_compression spice_password_file spice_playback_compression \
-    spice_streaming_video spice_tls_ciphers spice_use_tls spice_use_vdagent spice_zlib_glz_wan_compression startup_timeout usb_devices \
-    usb_mouse use_bootloader use_chroot use_guest_agent use_localtime user_shutdown vga vhost_net vif_script vif_type viridian \
-    virtio_net_queues vnc_bind_address vnc_password_file vnc_tls vnc_x509_path vnc_x509_verify vnet_hdr";
-/// What each disk, and each network card, has; and how many of them have fields of their own.
-const OF_DISKS: (&str, u32) = ("name size spindles uuid", 16);
-const OF_NICS: (&str, u32) = ("bridge ip link mac mode name network network.name uuid vlan", 8);
 
 fn owned(names: &str) -> Vec<String> {
     names.split_whitespace().map(str::to_owned).collect()
-}
-
-fn instance_names() -> Vec<String> {
-    let mut names = owned(INSTANCE);
-    names.extend(owned(BACKEND).iter().map(|name| format!("be/{name}")));
-    names.extend(owned(HYPERVISOR).iter().map(|name| format!("hv/{name}")));
-    for (part, (of, count)) in [("disk", OF_DISKS), ("nic", OF_NICS)] {
-        for name in owned(of) {
-            names.extend((0..count).map(|number| format!("{part}.{name}/{number}")));
-        }
-    }
-    names
 }
 
 fn definition(name: &str, known: &[String]) -> Value {
@@ -135,7 +103,11 @@ impl<'a> Query<'a> {
 
     pub(super) async fn answer(self, ask: &ApiRequest) -> Answer {
         let objects = match self.what {
-            "instance" => instances::for_queries(ask).await?,
+            "instance" => {
+                let filtered = self.filter.iter().flat_map(Filter::fields);
+                let names: Vec<&str> = self.wanted.iter().map(String::as_str).chain(filtered).collect();
+                instances::for_queries(ask, &names).await?
+            }
             "node" => nodes::all(ask, &[]).await?,
             "group" => groups::all(ask, &[]).await?,
             "network" => networks::all(ask, &[]).await?,
@@ -180,7 +152,11 @@ impl<'a> Query<'a> {
         }
         let is_host =
             HOST_FIELDS.contains(&name) || name == "name" && matches!(self.what, "instance" | "node");
-        if is_host { filter::Value::from(value).into_host_names() } else { value.into() }
+        match filter::Value::from(value) {
+            value if is_host => value.into_host_names(),
+            value if name == "disk_template" => value.into_keyword(),
+            value => value,
+        }
     }
 }
 
@@ -198,15 +174,9 @@ async fn exports(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
 
 /// Looks up a field: null where this object has no value, `None` where Muster fills it for no object.
 fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
-    match name.split_once('/') {
+    match name.strip_prefix("ndp/") {
+        Some(key) => object.get("ndparams")?.get(key),
         None => object.get(name),
-        Some(("be", key)) => object.get("beparams")?.get(key),
-        Some(("ndp", key)) => object.get("ndparams")?.get(key),
-        // An item of a list: disk.size/0 of disk.sizes.
-        Some((item, index)) => {
-            let list = format!("{}s", item.replace("network.name", "networks.name").trim_end_matches('s'));
-            Some(&object.get(list)?[index.parse::<usize>().ok()?])
-        }
     }
 }
 

@@ -24,7 +24,7 @@ fn object(path: &[&str]) -> Result<Option<TagObject>, Refusal> {
 pub(super) async fn list(ask: &ApiRequest, path: &[&str]) -> Answer {
     let object = object(path)?;
     let list = |master: muster_client::Master| {
-        let request = ListTagsRequest { object: object.clone(), pattern: String::new() };
+        let request = ListTagsRequest { object: object.clone(), ..ListTagsRequest::default() };
         async move { master.queries().list_tags(request).await }
     };
     Ok(ask_master(&ask.master, list).await?.tags.into_iter().map(|found| found.tag).collect())

@@ -2,54 +2,49 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::ops::DISK_MIB_MAX;
+use muster_core::{devices::DeviceRef, ops::DISK_MIB_MAX};
 use muster_proto::v1::{
     BackupExport, DiskGrow, DisksRecreate, DisksReplace, InstanceInfo, MirrorStatus, operation::Operation,
 };
 use serde_json::Value;
 
-use super::{Change, instances::shutdown_timeout, placement};
+use super::{Change, instances::shutdown_timeout, placement, settings::device_ref};
 use crate::{
     answer::Refusal,
     rapi::{
         ApiRequest, instances,
-        params::{Params, integer, split_list},
+        params::{Params, split_list},
     },
 };
 
-const INDICES: &str = "an instance has only disk 0 and, for swap, disk 1";
-
-/// Returns Muster's name for the disk with an index.
-fn disk_name(index: &Value) -> Option<String> {
-    let names = ["sda", "sdb"];
-    let name = integer(index)
-        .and_then(|index: usize| names.get(index))
-        .or(names.iter().find(|name| index == **name));
-    name.map(|name| (*name).to_owned())
-}
+const DISKS: &str = "a disk is given by its index, name or UUID";
 
 /// Takes `disks`: a list of indices, or of `[INDEX, {}]`, or a text with commas. It is empty for all disks.
-fn take_disks(params: &mut Params) -> Result<BTreeSet<String>, Refusal> {
+fn take_disks(params: &mut Params) -> Result<BTreeSet<DeviceRef>, Refusal> {
     let one = |item: &Value| match item.as_array().map(Vec::as_slice) {
-        Some([index, Value::Object(changes)]) if changes.is_empty() => disk_name(index),
+        Some([index, Value::Object(changes)]) if changes.is_empty() => device_ref(index),
         Some(_) => None,
-        None => disk_name(item),
+        None => device_ref(item),
     };
     let all = |value: &Value| {
         value.as_str().map(split_list).or_else(|| value.as_array().cloned())?.iter().map(one).collect()
     };
-    let why = format!("it must be a list of indices without new disk parameters, and {INDICES}");
+    let why = format!("it must be a list of disks without new parameters; {DISKS}");
     Ok(params.parsed("disks", why, all)?.unwrap_or_default())
 }
 
 pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // Only the disks of a stopped instance grow, and their replicas with them: there is nothing to synchronize.
-    params.without_effect(&["wait_for_sync", "ignore_ipolicy"])?;
-    params.only_flag("absolute", false, "specify the amount to add to the disk")?;
-    let disk = disk_name(&index.into())
-        .ok_or_else(|| Refusal::bad(format!("there is no disk {index:?}; {INDICES}")))?;
-    let by_mib = params.number("amount", 1..=DISK_MIB_MAX)?.ok_or_else(|| params.missing("amount"))?;
-    Ok(Operation::DiskGrow(DiskGrow { instance: name.to_owned(), disk, by_mib }))
+    params.without_effect(&["wait_for_sync"])?;
+    let disk = device_ref(&index.into())
+        .ok_or_else(|| Refusal::bad(format!("there is no disk {index:?}; {DISKS}")))?;
+    Ok(Operation::DiskGrow(DiskGrow {
+        instance: name.to_owned(),
+        disk: disk.to_string(),
+        by_mib: params.number("amount", 1..=DISK_MIB_MAX)?.ok_or_else(|| params.missing("amount"))?,
+        absolute: params.is_on("absolute")?,
+        ignore_ipolicy: params.is_on("ignore_ipolicy")?,
+    }))
 }
 
 pub(super) async fn recreate(
@@ -57,7 +52,7 @@ pub(super) async fn recreate(
     name: &str,
     params: &mut Params,
 ) -> Result<Operation, Refusal> {
-    let disks: Vec<String> = take_disks(params)?.into_iter().collect();
+    let disks: Vec<String> = take_disks(params)?.iter().map(ToString::to_string).collect();
     let on = |nodes| {
         Operation::DisksRecreate(DisksRecreate { instance: name.to_owned(), disks: disks.clone(), nodes })
     };
@@ -104,11 +99,16 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
     }
     let disks = take_disks(params)?;
     if !disks.is_empty() {
-        let all: BTreeSet<String> =
-            instances::one(ask, name).await?.disks.into_iter().map(|disk| disk.name).collect();
-        if disks != all {
+        let all = instances::one(ask, name).await?.disks;
+        let index = |wanted: &DeviceRef| {
+            let wanted = wanted.to_string();
+            (0..all.len())
+                .find(|index| [&index.to_string(), &all[*index].name, &all[*index].id].contains(&&wanted))
+        };
+        if disks.iter().map(index).collect::<BTreeSet<_>>() != (0..all.len()).map(Some).collect() {
+            let (disks, count) = (Vec::from_iter(disks.iter().map(ToString::to_string)), all.len());
             return Err(Refusal::bad(format!(
-                "disks is {disks:?}; {name} has the disks {all:?}, and Muster can only replace all of them together"
+                "disks is {disks:?}; {name} has {count}, and Muster can only replace all of them together"
             )));
         }
     }

@@ -1,12 +1,15 @@
 //! Requests that start, stop, move, reinstall, rename or remove an instance.
 
-use muster_core::ops::SHUTDOWN_TIMEOUT_S_MAX;
+use muster_core::{
+    ops::SHUTDOWN_TIMEOUT_S_MAX,
+    params::{BeParams, HvParams, OsParams},
+};
 use muster_proto::v1::{
     InstanceFailover, InstanceMigrate, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
     InstanceShutdown, InstanceStart, operation::Operation,
 };
 
-use super::{Change, JobOptions, placement};
+use super::{Change, JobOptions, placement, settings};
 use crate::{
     answer::Refusal,
     rapi::{ApiRequest, instances, params::Params},
@@ -14,8 +17,6 @@ use crate::{
 
 /// Ganeti's default for every shutdown timeout, in seconds; Muster's is the same.
 pub(super) const SHUTDOWN_TIMEOUT_S: u32 = 120;
-pub(super) const NO_HVPARAMS: &str = "instances have no hypervisor parameters";
-pub(super) const NO_OSPARAMS: &str = "OS definitions have no parameters";
 const REMEMBERS: &str = "Muster always records the new state";
 const OFFLINE: &str = "the remote API cannot change the state of an instance on an offline node";
 const NO_CLEANUP: &str =
@@ -45,12 +46,16 @@ pub(super) fn start(name: &str, params: &mut Params) -> Result<Operation, Refusa
         SHUTDOWN_TIMEOUT_S.into(),
         "a shutdown timeout does not apply to a start",
     )?;
-    Ok(Operation::InstanceStart(InstanceStart { instance: name.to_owned(), force: params.is_on("force")? }))
+    Ok(Operation::InstanceStart(InstanceStart {
+        instance: name.to_owned(),
+        force: params.is_on("force")?,
+        hv_params: settings::take::<HvParams>(params, "hvparams")?,
+        be_params: settings::take::<BeParams>(params, "beparams")?,
+    }))
 }
 
 pub(super) fn shutdown(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
-    // In Ganeti, `force` shuts down an instance that is marked offline; Muster has no such mark.
-    params.without_effect(&["force"])?;
+    let force = params.is_on("force")?;
     params.only_flag("no_remember", false, REMEMBERS)?;
     params.only_flag("ignore_offline_nodes", false, OFFLINE)?;
     params.only_text(
@@ -60,7 +65,12 @@ pub(super) fn shutdown(name: &str, params: &mut Params) -> Result<Operation, Ref
     )?;
     params.alias("shutdown_timeout", "timeout");
     let timeout_s = shutdown_timeout(params)?;
-    Ok(Operation::InstanceShutdown(InstanceShutdown { instance: name.to_owned(), timeout_s, fenced: false }))
+    Ok(Operation::InstanceShutdown(InstanceShutdown {
+        instance: name.to_owned(),
+        timeout_s,
+        fenced: false,
+        force,
+    }))
 }
 
 pub(super) fn reboot(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
@@ -89,7 +99,7 @@ pub(super) fn take_migration_mode(params: &mut Params) -> Result<(), Refusal> {
     const ALWAYS_LIVE: &str = "migrations are always live";
     params.only_text("mode", &["live"], ALWAYS_LIVE)?;
     params.only_flag("live", true, ALWAYS_LIVE)?;
-    // Muster has no instance policy, and never changes a migrating guest's memory.
+    // The instance policy does not restrict migrations, and Muster never changes a migrating guest's memory.
     params.without_effect(&["ignore_ipolicy", "allow_runtime_changes"])
 }
 
@@ -99,7 +109,13 @@ pub(super) async fn migrate(ask: &ApiRequest, name: &str, params: &mut Params) -
     params.only_flag("cleanup", false, NO_CLEANUP)?;
     let may_fail_over = params.is_on("allow_failover")?;
     let target = Target::parse(params)?;
-    let migration = |node| Operation::InstanceMigrate(InstanceMigrate { instance: name.to_owned(), node });
+    let migration = |node| {
+        Operation::InstanceMigrate(InstanceMigrate {
+            instance: name.to_owned(),
+            node,
+            ..InstanceMigrate::default()
+        })
+    };
     let migration = target.resolve(ask, name, migration).await?;
     if !may_fail_over || placement::is_allowed(ask, &migration).await? {
         return Ok(migration);
@@ -178,8 +194,8 @@ pub(super) async fn reinstall(
     params: &mut Params,
     options: &JobOptions,
 ) -> Result<Change, Refusal> {
-    params.without_effect(&["force_variant"])?;
-    params.only_defaults("osparams", NO_OSPARAMS)?;
+    let force_variant = params.is_on("force_variant")?;
+    let os_params = settings::take::<OsParams>(params, "osparams")?;
     params.alias("os", "os_type");
     let os = params.text("os")?;
     let starts = match (params.flag("start")?, params.flag("nostartup")?) {
@@ -195,6 +211,8 @@ pub(super) async fn reinstall(
             instance: instance(),
             os: os.clone(),
             after_shutdown,
+            os_params: os_params.clone(),
+            force_variant,
         })
     };
     if !may_be_up && !starts {
@@ -202,8 +220,9 @@ pub(super) async fn reinstall(
     }
     let shutdown = InstanceShutdown { instance: instance(), ..InstanceShutdown::default() };
     let shutdown = may_be_up.then_some(Operation::InstanceShutdown(shutdown));
-    let start =
-        starts.then(|| Operation::InstanceStart(InstanceStart { instance: instance(), force: false }));
+    let start = starts.then(|| {
+        Operation::InstanceStart(InstanceStart { instance: instance(), ..InstanceStart::default() })
+    });
     Ok(Change::Sequence {
         checks: [install(may_be_up)].into_iter().chain(start.clone()).collect(),
         jobs: shutdown.into_iter().chain([install(false)]).chain(start).collect(),

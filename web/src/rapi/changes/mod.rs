@@ -1,17 +1,19 @@
 //! Requests that change something. Each is parsed into a [`Change`] and [`JobOptions`] before any job is submitted.
 
+mod defaults;
 mod disks;
 mod groups;
-mod hardware;
 mod instances;
+mod modify_instance;
 mod networks;
 mod new_instance;
 mod nodes;
 mod placement;
+mod settings;
 mod submit;
 
 use self::submit::{Change, JobOptions};
-use super::{ApiRequest, cluster, params::Params, tags};
+use super::{ApiRequest, params::Params, tags};
 use crate::answer::{Answer, Refusal};
 
 pub(super) async fn answer(ask: &ApiRequest, path: &[&str], mut params: Params) -> Answer {
@@ -29,7 +31,7 @@ async fn parse(
 ) -> Result<Change, Refusal> {
     let ["2", resource @ ..] = path else { return Err(ask.not_implemented()) };
     let operation = match (ask.method.as_str(), resource) {
-        ("PUT", ["modify"]) => return modify_cluster(ask, params).await,
+        ("PUT", ["modify"]) => return defaults::modify(ask, params).await,
         ("PUT", ["tags"] | [_, _, "tags"]) => tags::add(path, params),
         ("DELETE", ["tags"] | [_, _, "tags"]) => tags::remove(path, params),
         ("POST", ["instances"]) => new_instance::add(ask, params).await,
@@ -38,7 +40,7 @@ async fn parse(
         ("PUT", ["instances", name, "shutdown"]) => instances::shutdown(name, params),
         ("POST", ["instances", name, "reboot"]) => instances::reboot(name, params),
         ("PUT", ["instances", name, "rename"]) => instances::rename(name, params),
-        ("PUT", ["instances", name, "modify"]) => hardware::modify(ask, name, params).await,
+        ("PUT", ["instances", name, "modify"]) => modify_instance::modify(ask, name, params).await,
         ("PUT", ["instances", name, "migrate"]) => instances::migrate(ask, name, params).await,
         ("PUT", ["instances", name, "failover"]) => instances::failover(ask, name, params).await,
         ("POST", ["instances", name, "reinstall"]) => {
@@ -52,7 +54,7 @@ async fn parse(
         ("POST", ["nodes", name, "evacuate"]) => nodes::evacuate(name, params),
         ("PUT", ["nodes", name, "role"]) => nodes::set_role(ask, name, params).await,
         ("POST", ["nodes", name, "modify"]) => return nodes::modify(ask, name, params).await,
-        ("POST", ["groups"]) => groups::add(params),
+        ("POST", ["groups"]) => groups::add(ask, params).await,
         ("DELETE", ["groups", name]) => Ok(groups::remove(name)),
         ("PUT", ["groups", name, "rename"]) => groups::rename(name, params),
         ("PUT", ["groups", name, "assign-nodes"]) => groups::assign_nodes(name, params),
@@ -66,11 +68,4 @@ async fn parse(
         _ => Err(ask.not_implemented()),
     };
     operation.map(Change::Job)
-}
-
-/// Accepts only the values that the cluster has already.
-async fn modify_cluster(ask: &ApiRequest, params: &mut Params) -> Result<Change, Refusal> {
-    params.without_effect(&["force"])?;
-    params.only_unchanged(&cluster::info(ask).await?)?;
-    Ok(Change::None)
 }

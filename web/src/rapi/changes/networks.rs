@@ -1,5 +1,6 @@
 //! Requests that change networks.
 
+use muster_core::params::{ParamValue, Vlan};
 use muster_proto::v1::{
     NetworkAdd, NetworkConnect, NetworkDisconnect, NetworkModify, NetworkRemove, NetworkRename,
     operation::Operation,
@@ -38,16 +39,15 @@ pub(super) fn rename(name: &str, params: &mut Params) -> Result<Operation, Refus
 
 pub(super) fn connect(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     params.without_effect(&["conflicts_check"])?;
-    params.only_text(
-        "network_vlan",
-        &[""],
-        "Muster does not configure VLANs: specify a bridge that is in the VLAN",
-    )?;
+    let vlan = params.parsed("network_vlan", format_args!("expected {}", Vlan::accepted()), |vlan| {
+        <Option<Vlan>>::parse(vlan.as_str()?).map(|vlan| vlan.show())
+    })?;
     Ok(Operation::NetworkConnect(NetworkConnect {
         network: name.to_owned(),
         group: params.required_text("group_name")?,
         mode: params.required_text("network_mode")?,
         link: params.required_text("network_link")?,
+        vlan: vlan.unwrap_or_default(),
     }))
 }
 

@@ -1,21 +1,25 @@
 //! The request that creates an instance.
 
 use http::StatusCode;
-use muster_core::{disk_template::DiskTemplate, ops::DISK_MIB_MAX};
-use muster_proto::v1::{ClusterInfo, InstanceAdd, NodeInfo, operation::Operation};
-
-use super::{
-    hardware::{self, Backend, MEMORY_MIB, Nic, VCPUS},
-    instances::SHUTDOWN_TIMEOUT_S,
-    placement,
+use muster_core::{
+    devices::{DISKS_MAX, DiskSettings, NICS_MAX},
+    disk_template::DiskTemplate,
+    params::{BeParams, HvParams, OsParams, Params as _},
 };
+use muster_proto::{
+    convert::params::resolved,
+    v1::{self, ClusterInfo, InstanceAdd, NodeInfo, operation::Operation},
+};
+
+use super::{instances::SHUTDOWN_TIMEOUT_S, placement, settings};
 use crate::{
     answer::Refusal,
     rapi::{ApiRequest, cluster, groups, nodes, params::Params},
 };
 
 pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operation, Refusal> {
-    let wanted = parse(params, &cluster::get(ask).await?)?;
+    let cluster = cluster::get(ask).await?;
+    let wanted = parse(params, &cluster)?;
     let group = match params.text("group_name")? {
         Some(name) => Some(group_named(ask, &name).await?),
         None => None,
@@ -28,7 +32,11 @@ pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operati
         }
     }
     match placement::is_requested(params)? {
-        true => place(ask, wanted, group).await,
+        true => {
+            let mut be: BeParams = resolved(&cluster.be_params);
+            wanted.be_params.iter().for_each(|(name, value)| be.set(name, value));
+            place(ask, wanted, be.memory_mib(), group).await
+        }
         false if wanted.primary.is_empty() => {
             Err(Refusal::bad("pnode is missing: specify a node, or an iallocator to choose one"))
         }
@@ -55,32 +63,25 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
     let template = template.unwrap_or(DiskTemplate::File);
     // Clients send disks with the template diskless too, and Ganeti creates none.
-    let (disk_size_mib, swap_size_mib) =
-        Some(disk_sizes(params)?).filter(|_| template.has_disks()).unwrap_or_default();
-    let Nic { ip, network } = nic(params, cluster)?;
-    let Backend { memory_mib, vcpus } = Backend::parse(params, MEMORY_MIB)?;
+    let disks = Some(disks(params)?).filter(|_| template.has_disks()).unwrap_or_default();
+    let nics = nics(params, cluster)?;
     let (os, no_install) = (params.text("os")?, params.is_on("no_install")?);
-    let os = match os {
-        Some(os) if no_install && os != "none" && template.has_disks() => {
-            return Err(Refusal::bad(format!("no_install is true; it requires the OS none, not {os:?}")));
-        }
-        Some(os) => os,
-        None if no_install => "none".to_owned(),
-        None => return Err(params.missing("os")),
-    };
     Ok(InstanceAdd {
         name,
-        os,
+        os: os.or_else(|| no_install.then(|| "none".to_owned())).ok_or_else(|| params.missing("os"))?,
         primary: params.text("pnode")?.unwrap_or_default(),
         secondary: params.text("snode")?,
         disk_template: template.as_str().to_owned(),
-        disk_size_mib,
-        swap_size_mib,
-        memory_mib: memory_mib.unwrap_or(MEMORY_MIB),
-        vcpus: vcpus.unwrap_or(VCPUS),
-        ip: ip.filter(|ip| ip != "none"),
-        network: network.filter(|network| network != "none"),
+        disks: disks.iter().map(settings::to_wire).collect(),
+        no_nics: nics.as_ref().is_some_and(Vec::is_empty),
+        nics: nics.unwrap_or_default(),
+        hv_params: settings::take::<HvParams>(params, "hvparams")?,
+        be_params: settings::take::<BeParams>(params, "beparams")?,
+        os_params: settings::take::<OsParams>(params, "osparams")?,
+        force_variant: params.is_on("force_variant")?,
+        ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         tags: params.texts("tags")?.unwrap_or_default(),
+        no_install,
         no_start: params.flag("start")? == Some(false) || no_install,
         no_wait_for_sync: params.flag("wait_for_sync")? == Some(false),
         ..InstanceAdd::default()
@@ -90,8 +91,8 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
 fn take_unsupported(params: &mut Params, cluster: &ClusterInfo) -> Result<(), Refusal> {
     const IMPORT: &str = "the remote API cannot import instances: use gnt-backup import";
     const RESERVE: &str = "instances cannot be reserved";
-    hardware::take_unsupported(params)?;
-    // Muster neither resolves nor pings names, its node locks are shared, and it has no defaults that could change later.
+    settings::take_unsupported(params)?;
+    // Muster neither resolves nor pings names, its node locks are shared, and `identify_defaults` concerns imports.
     params.without_effect(&["name_check", "ip_check", "opportunistic_locking", "identify_defaults"])?;
     params.only_number("__version__", 1, "only version 1 of this request is supported")?;
     params.only_text("mode", &["create"], IMPORT)?;
@@ -104,50 +105,49 @@ fn take_unsupported(params: &mut Params, cluster: &ClusterInfo) -> Result<(), Re
     params.only_text("hypervisor", &[hypervisor, &cluster.hypervisor, "auto"], &why).map(drop)
 }
 
-/// Takes `disks`, and returns the sizes of the disk and of swap; 0 for none.
-fn disk_sizes(params: &mut Params) -> Result<(u64, u64), Refusal> {
-    let mut sizes = Vec::new();
-    for mut disk in params.objects("disks")?.unwrap_or_default() {
-        sizes.push(disk.number("size", 1..=DISK_MIB_MAX)?.ok_or_else(|| disk.missing("size"))?);
-        disk.only_text("mode", &["rw"], "disks are always writable")?;
-        // A label that no guest sees. Ganeti's own test suite sends one with every disk.
-        disk.text("name")?;
-        disk.finish()?;
-    }
-    match sizes[..] {
-        [] => Ok((0, 0)),
-        [size] => Ok((size, 0)),
-        [size, swap] => Ok((size, swap)),
-        _ => Err(Refusal::bad(format!(
-            "disks has {} entries; an instance has at most one disk and one swap disk",
-            sizes.len()
-        ))),
+/// Takes a list of devices.
+fn devices(params: &mut Params, key: &str, count_max: usize) -> Result<Option<Vec<Params>>, Refusal> {
+    match params.objects(key)? {
+        Some(all) if all.len() > count_max => {
+            Err(Refusal::bad(format!("{key} has {} entries; the limit is {count_max}", all.len())))
+        }
+        all => Ok(all),
     }
 }
 
-fn nic(params: &mut Params, cluster: &ClusterInfo) -> Result<Nic, Refusal> {
-    let Some(mut nics) = params.objects("nics")? else { return Ok(Nic::default()) };
-    let connects_guests =
-        cluster.nic.starts_with("bridge:") || cluster.nic != "none" && cluster.hypervisor != "fake";
-    match (nics.len(), nics.pop()) {
-        (1, Some(nic)) => Nic::parse(nic, cluster, None),
-        (0, _) if !connects_guests => Ok(Nic::default()),
-        (count, _) => {
-            Err(Refusal::bad(format!("nics has {count} entries; every instance has exactly one NIC: [{{}}]")))
-        }
+fn disks(params: &mut Params) -> Result<Vec<DiskSettings>, Refusal> {
+    let mut disks = Vec::new();
+    for members in devices(params, "disks", DISKS_MAX)?.unwrap_or_default() {
+        let missing = members.missing("size");
+        disks.push(Some(settings::disk(members)?).filter(|disk| disk.size_mib.is_some()).ok_or(missing)?);
     }
+    // Earlier releases named the two disks that they allowed, and hook scripts see the names.
+    if disks.len() <= 2 && disks.iter().all(|disk| disk.name.is_none()) {
+        let size = |index: usize| disks.get(index).and_then(|disk| disk.size_mib);
+        return Ok(DiskSettings::from_short_form(size(0), size(1)));
+    }
+    Ok(disks)
+}
+
+fn nics(params: &mut Params, cluster: &ClusterInfo) -> Result<Option<Vec<v1::DeviceSettings>>, Refusal> {
+    let nic = |members| settings::nic(members, cluster).map(|nic| settings::to_wire(&nic));
+    devices(params, "nics", NICS_MAX)?.map(|all| all.into_iter().map(nic).collect()).transpose()
 }
 
 /// Chooses the nodes that the request does not name, by their free memory.
-async fn place(ask: &ApiRequest, wanted: InstanceAdd, group: Option<String>) -> Result<Operation, Refusal> {
+async fn place(
+    ask: &ApiRequest,
+    wanted: InstanceAdd,
+    memory_mib: u64,
+    group: Option<String>,
+) -> Result<Operation, Refusal> {
     let is_mirrored = DiskTemplate::parse(&wanted.disk_template).is_some_and(DiskTemplate::has_copies);
     let needs_secondary = is_mirrored && wanted.secondary.is_none();
     if !wanted.primary.is_empty() && !needs_secondary {
         return Ok(Operation::InstanceAdd(wanted));
     }
     let fits = |node: &NodeInfo| {
-        placement::free_mib(node) >= wanted.memory_mib
-            && group.as_ref().is_none_or(|group| node.group == *group)
+        placement::free_mib(node) >= memory_mib && group.as_ref().is_none_or(|group| node.group == *group)
     };
     let ranked = placement::ranked(ask, fits).await?;
     let primaries = match wanted.primary.as_str() {
@@ -163,46 +163,9 @@ async fn place(ask: &ApiRequest, wanted: InstanceAdd, group: Option<String>) -> 
         false => primaries.into_iter().map(|node| on(node.name, wanted.secondary.clone())).collect(),
     };
     placement::first_allowed(ask, candidates).await?.ok_or_else(|| {
-        let (name, memory_mib) = (&wanted.name, wanted.memory_mib);
+        let name = &wanted.name;
         let explain =
             format!("iallocator cannot place {name}: too few nodes have {memory_mib} MiB of free memory");
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, explain)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn parse_nics(cluster_nic: &str, nics: &Value) -> Result<InstanceAdd, String> {
-        let cluster = ClusterInfo {
-            hypervisor: "qemu".to_owned(),
-            nic: cluster_nic.to_owned(),
-            ..ClusterInfo::default()
-        };
-        let body = json!({ "name": "web1", "os": "none", "hypervisor": "kvm", "nics": nics });
-        parse(&mut Params::new(&[], &body), &cluster).map_err(|refusal| refusal.explain)
-    }
-
-    #[test]
-    fn a_card_is_accepted_only_with_the_connection_that_it_gets() {
-        for (cluster_nic, nics, refused) in [
-            ("bridge:br0", json!([{ "mode": "bridged", "link": "br0", "vlan": "" }]), None),
-            ("bridge:br0", json!([{ "bridge": "br0", "ip": "None" }]), None),
-            ("bridge:br0", json!([{ "link": "br-dmz" }]), Some("nics[0].link is \"br-dmz\"")),
-            ("bridge:br0", json!([{ "link": "br0", "network": "lan" }]), Some("settings of network lan")),
-            ("user", json!([{ "link": "br0" }]), Some("the cluster's setting, user")),
-            ("user", json!([]), Some("nics has 0 entries")),
-            ("none", json!([]), None),
-            ("none", json!([{}, {}]), Some("nics has 2 entries")),
-        ] {
-            match (parse_nics(cluster_nic, &nics), refused) {
-                (Ok(wanted), None) => assert_eq!((wanted.ip, wanted.network), (None, None)),
-                (Err(explain), Some(why)) => assert!(explain.contains(why), "{explain}"),
-                (other, _) => panic!("{cluster_nic} {nics}: {other:?}"),
-            }
-        }
-    }
 }

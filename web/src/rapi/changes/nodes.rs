@@ -20,7 +20,7 @@ pub(super) fn migrate(name: &str, params: &mut Params) -> Result<Operation, Refu
         &[],
         "Muster chooses the target nodes: to specify one, migrate each instance separately",
     )?;
-    Ok(Operation::NodeMigrate(NodeMigrate { name: name.to_owned(), ignore_unmovable: false }))
+    Ok(Operation::NodeMigrate(NodeMigrate { name: name.to_owned(), ..NodeMigrate::default() }))
 }
 
 pub(super) fn evacuate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {

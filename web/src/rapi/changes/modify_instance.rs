@@ -1,0 +1,58 @@
+//! The request that modifies an instance.
+
+use muster_core::{
+    disk_template::DiskTemplate,
+    names::NodeName,
+    params::{BeParams, HvParams, OsParams},
+};
+use muster_proto::v1::{InstanceModify, operation::Operation};
+
+use super::{placement, settings};
+use crate::{
+    answer::Refusal,
+    rapi::{ApiRequest, cluster, instances, params::Params},
+};
+
+pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    // A job that this one depends on may still have to create it.
+    let present = instances::find(ask, name).await?.unwrap_or_default();
+    let cluster = cluster::get(ask).await?;
+    params.alias("beparams", "custom_beparams");
+    params.alias("hvparams", "custom_hvparams");
+    settings::take_unsupported(params)?;
+    // `force` overrides checks that Muster does not make, and no device can be hotplugged.
+    params.without_effect(&["force", "hotplug_if_possible"])?;
+    params.only_flag("hotplug", false, "a change takes effect at the next start")?;
+    params.parsed("pnode", "migrate or fail over the instance to change its node", |wanted| {
+        NodeName::parse(wanted.as_str()?).ok().filter(|wanted| wanted.as_str() == present.primary)
+    })?;
+    let convertible = "only file and drbd can be converted into each other";
+    let template = params.parsed("disk_template", convertible, |name| DiskTemplate::parse(name.as_str()?))?;
+    // Clients send back values that they have read.
+    let template = template.filter(|template| template.as_str() != present.disk_template);
+    let change = InstanceModify {
+        instance: name.to_owned(),
+        disks: settings::take_changes(params, "disks", settings::disk)?,
+        nics: settings::take_changes(params, "nics", |nic| settings::nic(nic, &cluster))?,
+        os: params.text("os_name")?.filter(|os| *os != present.os),
+        hv_params: settings::take::<HvParams>(params, "hvparams")?,
+        be_params: settings::take::<BeParams>(params, "beparams")?,
+        os_params: settings::take::<OsParams>(params, "osparams")?,
+        force_variant: params.is_on("force_variant")?,
+        ignore_ipolicy: params.is_on("ignore_ipolicy")?,
+        disk_template: template.map(|template| template.as_str().to_owned()),
+        secondary: params.text("remote_node")?,
+        no_wait_for_sync: params.flag("wait_for_sync")? == Some(false)
+            && template == Some(DiskTemplate::Mirror),
+        offline: params.flag("offline")?.filter(|offline| *offline || !present.admin_up),
+        ..InstanceModify::default()
+    };
+    if placement::is_requested(params)?
+        && template == Some(DiskTemplate::Mirror)
+        && change.secondary.is_none()
+    {
+        let to = |node| Operation::InstanceModify(InstanceModify { secondary: Some(node), ..change.clone() });
+        return placement::on_other_node(ask, &present, to).await;
+    }
+    Ok(Operation::InstanceModify(change))
+}

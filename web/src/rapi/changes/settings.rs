@@ -1,0 +1,164 @@
+//! Parameters and device settings in a request. They are validated by the tables of `core`, so that a wrong one gets a 400.
+
+use std::collections::{BTreeMap, HashMap};
+
+use muster_core::{
+    devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings},
+    params::{ParamChange, ParamError, ParamSet, RESET},
+};
+use muster_proto::v1::{self, ClusterInfo};
+use serde_json::Value;
+
+use crate::{
+    answer::Refusal,
+    rapi::params::{Params, integer},
+};
+
+pub(super) type Texts = HashMap<String, String>;
+
+/// Validates the members of an object as parameters.
+pub(super) fn parameters<T: ParamSet>(members: Params) -> Result<ParamChange<T>, Refusal> {
+    let path = members.path().to_owned();
+    let mut pairs =
+        members.into_texts(|name, value| ParamChange::<T>::from_pairs([(name, value)]).map(drop))?;
+    // Clients send back what they have read, where `memory` is another name of `maxmem`.
+    if T::def("maxmem").is_some() && pairs.get("memory") == pairs.get("maxmem") {
+        pairs.remove("memory");
+    }
+    ParamChange::from_pairs(pairs).map_err(|why| Refusal::bad(format!("{path}: {why}")))
+}
+
+/// Takes an object of an instance's parameters, such as `hvparams`.
+pub(super) fn take<T: ParamSet>(params: &mut Params, key: &str) -> Result<Texts, Refusal> {
+    let change = parameters::<T>(params.object(key)?)?;
+    change.refuse_cluster_only().map_err(|why| Refusal::bad(format!("{key}: {why}")))?;
+    Ok(change.to_map().into_iter().collect())
+}
+
+fn device<S: DeviceSettings>(members: Params) -> Result<BTreeMap<String, String>, Refusal> {
+    members.into_texts(|key, value| match (key, value) {
+        ("mode", "auto") => Ok(()),
+        _ => S::from_pairs([(key.to_owned(), value.to_owned())].into()).map(drop),
+    })
+}
+
+fn invalid(why: ParamError) -> Refusal {
+    Refusal::bad(why.to_string())
+}
+
+pub(super) fn disk(members: Params) -> Result<DiskSettings, Refusal> {
+    DiskSettings::from_pairs(device::<DiskSettings>(members)?).map_err(invalid)
+}
+
+pub(super) fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSettings, Refusal> {
+    members.alias("link", "bridge");
+    let mut pairs = device::<NicSettings>(members)?;
+    let is_in_network = pairs.get("network").is_some_and(|name| !name.eq_ignore_ascii_case("none"));
+    // Clients fill in every key, with these values for "as usual". Earlier releases accepted them on any cluster.
+    let has_link = pairs.get("link").is_some_and(|link| !link.is_empty());
+    let has_no_bridge = is_in_network || !has_link && matches!(cluster.nic.as_str(), "user" | "none");
+    pairs.retain(|key, value| match (key.as_str(), value.as_str()) {
+        ("mode", "auto") => false,
+        ("mode", "bridged") => !has_no_bridge,
+        ("link" | "vlan", "") => !is_in_network,
+        _ => true,
+    });
+    if let Some(link) = pairs.get_mut("link").filter(|link| link.is_empty()) {
+        RESET.clone_into(link);
+    }
+    NicSettings::from_pairs(pairs).map_err(invalid)
+}
+
+pub(super) fn to_wire(settings: &impl DeviceSettings) -> v1::DeviceSettings {
+    v1::DeviceSettings { values: settings.to_pairs().into_iter().collect() }
+}
+
+/// Reads a disk or a NIC, given by its index, name or UUID.
+pub(super) fn device_ref(value: &Value) -> Option<DeviceRef> {
+    let index = integer::<i64>(value).map(|index| index.to_string());
+    DeviceRef::parse(index.as_deref().or(value.as_str())?).ok()
+}
+
+/// Splits `[ACTION, DEVICE, SETTINGS]`, or the older `[DEVICE, SETTINGS]` and `[ACTION, SETTINGS]`.
+fn change_parts(change: &Value) -> Option<(&str, DeviceRef, &Value)> {
+    match change.as_array()?.as_slice() {
+        [action, device, settings] => Some((action.as_str()?, device_ref(device)?, settings)),
+        [action, settings] if action == "add" || action == "remove" => {
+            Some((action.as_str()?, DeviceRef::Last, settings))
+        }
+        [device, settings] => Some(("modify", device_ref(device)?, settings)),
+        _ => None,
+    }
+}
+
+/// Takes the list of changes `disks` or `nics`.
+pub(super) fn take_changes<S: DeviceSettings>(
+    params: &mut Params,
+    key: &str,
+    read: impl Fn(Params) -> Result<S, Refusal>,
+) -> Result<Vec<v1::DeviceChange>, Refusal> {
+    let mut changes = Vec::new();
+    for (index, change) in params.list(key)?.unwrap_or_default().iter().enumerate() {
+        let path = format!("{key}[{index}]");
+        let (action, device, members) = change_parts(change).ok_or_else(|| {
+            Refusal::bad(format!(
+                r#"{path} is {:.200}; it must be ["add", "modify" or "remove", INDEX, {{...}}]"#,
+                change.to_string()
+            ))
+        })?;
+        let settings = read(Params::nested(&path, members)?)?;
+        if action == "modify" && settings == S::default() {
+            continue;
+        }
+        let values = to_wire(&settings).values;
+        let wire = v1::DeviceChange { action: action.to_owned(), device: device.to_string(), values };
+        DeviceChange::new(action, device, settings).map_err(|why| Refusal::bad(format!("{path}: {why}")))?;
+        changes.push(wire);
+    }
+    Ok(changes)
+}
+
+/// Takes the parameters that a new and a modified instance share and that Muster cannot honour.
+pub(super) fn take_unsupported(params: &mut Params) -> Result<(), Refusal> {
+    // A conflicting address always fails the job.
+    params.without_effect(&["conflicts_check"])?;
+    params.only_text("file_driver", &["loop"], "the file driver is not configurable")?;
+    params.only_flag("instance_communication", false, "Muster has no instance communication network")
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_core::params::BeParams;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn placeholders_of_clients_set_nothing_on_a_nic() {
+        for (cluster_nic, given, expected) in [
+            ("user", json!({ "mode": "bridged", "link": "" }), json!({ "link": "default" })),
+            (
+                "user",
+                json!({ "mode": "bridged", "bridge": "br1" }),
+                json!({ "mode": "bridged", "link": "br1" }),
+            ),
+            ("bridge:br0", json!({ "mode": "auto", "vlan": 42 }), json!({ "vlan": ".42" })),
+            (
+                "bridge:br0",
+                json!({ "mode": "bridged", "vlan": "", "network": "lan" }),
+                json!({ "network": "lan" }),
+            ),
+        ] {
+            let cluster = ClusterInfo { nic: cluster_nic.to_owned(), ..ClusterInfo::default() };
+            let settings = nic(Params::nested("nics[0]", &given).unwrap(), &cluster).unwrap();
+            assert_eq!(json!(settings.to_pairs()), expected, "{given}");
+        }
+    }
+
+    #[test]
+    fn backend_parameters_can_be_sent_back_as_they_were_read() {
+        let read = json!({ "beparams": { "memory": 512, "maxmem": 512, "minmem": 256, "auto_balance": 1 } });
+        let taken = take::<BeParams>(&mut Params::new(&[], &read), "beparams").unwrap();
+        assert_eq!(json!(taken), json!({ "maxmem": "512", "minmem": "256", "auto_balance": "True" }));
+    }
+}
