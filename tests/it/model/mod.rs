@@ -1,1 +1,14 @@
 //! Instances with several disks and NICs, and their parameters.
+
+mod compat;
+mod devices;
+mod ganeti_qa;
+mod grpc;
+mod guests;
+mod migration;
+mod nics;
+mod os;
+mod output;
+mod parameters;
+mod policy;
+mod syntax;

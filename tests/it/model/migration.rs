@@ -1,0 +1,125 @@
+//! Migrations between nodes that differ: in their CPU, or in their QEMU.
+
+use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
+
+use super::guests::{disks_have_their_own_data, label_disks, nics, shell};
+use crate::{
+    cluster::{Cluster, run, start, wait_for},
+    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid},
+    python::tests_dir,
+    tools::not_run,
+};
+
+/// Restarts node2's daemon after shell commands, which run under `wrapper`.
+fn restart_node2(cluster: &Cluster, wrapper: &[&str], setup: &str) {
+    cluster.devcluster(&["kill", "node2"]).exits(0);
+    let inner = cluster.devcluster_command(&["start", "node2"]);
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).args(["sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
+    command.arg(inner.get_program()).args(inner.get_args());
+    run(command).exits(0);
+    wait_for("node2 is reachable", || {
+        cluster.ok("node list --live --no-headers -o state node2").stdout.trim() == "ok"
+    });
+}
+
+#[test]
+fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
+    if !rustix::process::geteuid().is_root() {
+        return not_run("a node with another CPU model: this needs root");
+    }
+    let cluster = cluster(2);
+    let cpuinfo = cluster.dir().join("cpuinfo");
+    let other =
+        |line| if str::starts_with(line, "model name") { "model name\t: Other CPU 3000" } else { line };
+    let text = fs::read_to_string("/proc/cpuinfo").unwrap();
+    fs::write(&cpuinfo, text.lines().map(other).collect::<Vec<_>>().join("\n")).unwrap();
+    restart_node2(
+        &cluster,
+        &["unshare", "--mount"],
+        &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()),
+    );
+    cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=host host1");
+    cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=Nehalem named1");
+
+    cluster
+        .gnt("instance migrate -f -n node2 host1")
+        .exits(1)
+        .says(&["Other CPU 3000", "--ignore-cpu-mismatch"]);
+    assert_eq!(cluster.instance("host1").primary, "node1");
+    has_status(&cluster, "host1", "running");
+    cluster.ok("instance migrate -f -n node2 named1");
+    cluster.ok("instance migrate -f -n node2 --ignore-cpu-mismatch host1");
+    assert_eq!(cluster.instance("host1").primary, "node2");
+    has_status(&cluster, "host1", "running");
+}
+
+#[test]
+fn a_failed_migration_reports_what_the_receiving_qemu_said() {
+    let cluster = cluster(2);
+    // This QEMU gives every guest less memory than it should, which only the receiver can notice.
+    let bin = cluster.dir().join("odd");
+    fs::create_dir(&bin).unwrap();
+    let program = bin.join("qemu-system-x86_64");
+    fs::write(&program, "#!/bin/sh\nexec /usr/bin/qemu-system-x86_64 \"$@\" -m size=48M\n").unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    restart_node2(&cluster, &["env"], &format!("PATH={}:$PATH", bin.display()));
+    cluster.ok("instance add -t diskless -n node1 -m 64M -o none web1");
+    let before = pid(&cluster, 1, "web1");
+
+    let failed =
+        cluster.gnt("instance migrate -f -n node2 web1").exits(1).says(&["node2", "mismatch: pc.ram"]);
+    cluster.ok(&format!("job info {}", failed.job())).says(&["mismatch: pc.ram"]);
+    has_status(&cluster, "web1", "running");
+    assert_eq!(pid(&cluster, 1, "web1"), before);
+}
+
+/// Only `--long` runs it: it downloads QEMU 10.
+#[test]
+fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
+    let mut version = Command::new("qemu-system-x86_64");
+    version.arg("--version");
+    if !run(version).stdout.contains("version 7.2") {
+        return not_run("a migration from QEMU 7.2 to 10: this needs Debian 12");
+    }
+    let fetch = Command::new(tests_dir().join("guest/qemu10.sh"));
+    let unpacked = start(fetch, "").finish_within(Duration::from_secs(600)).exits(0).stdout;
+    let cluster = cluster(2);
+    // Guests run as users of their own, which may not be able to enter the checkout.
+    let newer = cluster.dir().join("qemu10");
+    let mut copy = Command::new("cp");
+    copy.args(["-a", unpacked.trim()]).arg(&newer);
+    run(copy).exits(0);
+    restart_node2(&cluster, &["env"], &format!("PATH={}/bin:$PATH", newer.display()));
+    cluster.ok(
+        "instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M --net 1 -m 112M -o tiny web1",
+    );
+    booted(&cluster, 1, "web1", 1);
+    label_disks(&cluster);
+    let identity = || (nics(&cluster), shell(&cluster, "echo =$(cat /proc/sys/kernel/random/boot_id)"));
+    let before = identity();
+    let machine_type = || {
+        cluster.ok("instance info --live web1");
+        cluster.instance("web1").running.unwrap().machine.unwrap().machine_type
+    };
+
+    for node in [2, 1, 2] {
+        in_sync(&cluster, "web1");
+        cluster.ok("instance migrate -f web1");
+        let program =
+            fs::read_link(format!("/proc/{}/exe", pid(&cluster, node, "web1").as_raw_nonzero())).unwrap();
+        assert_eq!(program.starts_with(&newer), node == 2, "{program:?}");
+        assert_eq!((identity(), boots(&cluster, node, "web1")), (before.clone(), 0));
+        assert_eq!(machine_type(), "pc-q35-7.2");
+        disks_have_their_own_data(&cluster, 2);
+    }
+
+    // A new process gets the newer machine type, which the older QEMU cannot take.
+    cluster.ok("instance reboot -t full web1");
+    booted(&cluster, 2, "web1", 1);
+    assert_eq!((machine_type(), nics(&cluster)), ("pc-q35-10.0".to_owned(), before.0));
+    in_sync(&cluster, "web1");
+    cluster.gnt("instance migrate -f web1").exits(1).says(&["pc-q35-10.0", "node1"]);
+    cluster.ok("instance shutdown web1");
+    copies_are_identical(&cluster, "web1");
+}
