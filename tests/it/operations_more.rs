@@ -54,7 +54,7 @@ fn instances_leave_a_node_by_a_job_each() {
         ["node migrate node2", "node evacuate node2", "instance move -n node3 f1", "cluster rename prod"]
     {
         let refused = cluster.gnt(line).exits(2);
-        refused.says(&["cannot ask for confirmation without a terminal; use -f to confirm"]);
+        refused.says(&["no terminal to ask for confirmation; use -f to confirm"]);
     }
     assert_eq!(cluster.snapshot(), before);
 

@@ -1,11 +1,13 @@
 //! Arguments of `gnt-backup`.
 
 use clap::Subcommand;
-use muster_core::names::{InstanceName, NodeName};
+use muster_core::names::{InstanceName, NodeName, OsName};
 
 use super::{
-    common::{ListFlags, OperationFlags},
-    instance::{ImportedHardware, NewInstance},
+    common::{OperationFlags, ShutdownTimeout},
+    ganeti::{self, NoPrompt},
+    hardware::NewInstance,
+    list::BackupQuery,
     values,
 };
 
@@ -14,14 +16,8 @@ use super::{
 pub(crate) enum BackupVerb {
     #[command(flatten)]
     Operation(BackupOperation),
-    /// List exports
-    List {
-        /// Only exports on this node; may be repeated
-        #[arg(long = "node", short = 'n', value_name = "NODE", value_parser = values::node, num_args = 1)]
-        nodes: Vec<NodeName>,
-        #[command(flatten)]
-        list: ListFlags,
-    },
+    #[command(flatten)]
+    Query(BackupQuery),
 }
 
 /// Verbs of `gnt-backup` that submit operations.
@@ -39,18 +35,26 @@ pub(crate) enum BackupOperation {
         #[arg(long)]
         noshutdown: bool,
         #[command(flatten)]
+        timeout: ShutdownTimeout,
+        /// Has no effect: the transfer needs no extra time to start
+        #[arg(long, help_heading = ganeti::HEADING)]
+        long_sleep: bool,
+        #[command(flatten)]
+        prompt: NoPrompt,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Create an instance from an export
     ///
-    /// The exported MAC address, IP address, network and tags are restored, unless you specify others. An address that is
-    /// already in use is skipped with a warning.
+    /// The exported disks, NICs, parameters and tags are restored, unless you specify others: --disk and --net override
+    /// the exported device at their index. An address that is already in use is skipped with a warning.
     #[command(after_help = "Example: gnt-backup import -t file -n node1 --src-node node2 web1")]
     Import {
         #[command(flatten)]
         new: Box<NewInstance>,
-        #[command(flatten)]
-        hardware: ImportedHardware,
+        /// OS definition [default: as exported]
+        #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
+        os: Option<OsName>,
         /// The node that stores the export
         #[arg(long, value_name = "NODE", value_parser = values::node)]
         src_node: NodeName,

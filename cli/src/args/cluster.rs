@@ -6,14 +6,18 @@ use clap::{Args, Subcommand};
 use muster_core::{
     certificates::ClientRole,
     hooks::{ExitCodes, HooksVersion, OnTimeout, OnUnreachable},
-    hypervisor::{Accel, HypervisorKind, NicMode},
+    hypervisor::HypervisorKind,
     master_address::MasterIp,
     names::{ClientName, ClusterName, NodeName},
+    node_access::FilePath,
     ops::{Change, OnErrorChange},
+    params::{Accel, NicParams, ParamChange},
 };
 
 use super::{
     common::{AsJson, ListFlags, OperationFlags},
+    ganeti::{self, NoPrompt},
+    params::{DefaultsFlags, PolicyFlags},
     site::{AllowedParameters, CommandFlags, CopyfileFlags},
     tags::ClusterTagsVerb,
     values,
@@ -28,7 +32,15 @@ pub(crate) enum ClusterVerb {
     #[command(alias = "show")]
     Info(AsJson),
     /// Check the whole cluster, and run the site's verify hooks; exit code 1 if there is an error
-    Verify(AsJson),
+    Verify(VerifyFlags),
+    /// Run only verify's checks of disk files and replicas
+    VerifyDisks(AsJson),
+    /// Check that all master candidates have the current configuration, which the master distributes by itself
+    RedistConf(AsJson),
+    /// Print the version of the master daemon
+    Version(AsJson),
+    /// Exit with 0 if the master answers
+    MasterPing,
     /// Print the master node's name
     Getmaster(AsJson),
     /// Show, pause or drain the job queue
@@ -54,21 +66,8 @@ pub(crate) enum ClusterVerb {
 pub(crate) enum ClusterOperation {
     /// Make this host the master of a new cluster
     Init {
-        /// The cluster's name
-        #[arg(value_parser = values::cluster)]
-        name: ClusterName,
-        /// Hypervisor for all nodes
-        #[arg(long, default_value = "qemu", value_parser = values::hypervisor())]
-        hypervisor: HypervisorKind,
-        /// Version of the hook interface: 1, or 2 for scripts written for Ganeti 2 and 3
-        #[arg(long, value_name = "1|2", default_value = "1", value_parser = values::hooks_version)]
-        hooks_version: HooksVersion,
-        /// Network interface for the master IP address; it must exist on every master candidate
-        #[arg(long, value_name = "DEV", requires = "master_ip", value_parser = values::netdev)]
-        master_netdev: Option<String>,
-        /// Master IP address, which moves with the master role
-        #[arg(long, value_name = "IP[/PREFIX]", requires = "master_netdev", value_parser = values::master_ip)]
-        master_ip: Option<MasterIp>,
+        #[command(flatten)]
+        new: Box<NewCluster>,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -76,7 +75,7 @@ pub(crate) enum ClusterOperation {
     #[command(alias = "masterfailover")]
     MasterFailover {
         /// Proceed without the unreachable master candidates; use only if their hosts are permanently down
-        #[arg(long, conflicts_with_all = ["submit", "reason", "dry_run", "depend", "priority", "json"])]
+        #[arg(long, conflicts_with_all = ["submit", "print_jobid", "reason", "dry_run", "depend", "priority", "json"])]
         no_voting: bool,
         /// Do not ask for confirmation
         #[arg(short, long, alias = "yes-do-it")]
@@ -95,13 +94,28 @@ pub(crate) enum ClusterOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+    /// Renew the certificates of all nodes; Ganeti's form of renew-certs
+    #[command(group = clap::ArgGroup::new("what").required(true).multiple(true).args(["new_node_certificates", "new_cluster_certificate"]))]
+    RenewCrypto {
+        /// The same as renew-certs
+        #[arg(long)]
+        new_node_certificates: bool,
+        /// The same as renew-certs --new-ca
+        #[arg(long)]
+        new_cluster_certificate: bool,
+        #[command(flatten)]
+        prompt: NoPrompt,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
     /// Change the cluster's parameters
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(
         ["hooks_version", "hook_exit_codes", "hook_on_error", "hook_unreachable", "hook_timeout", "hook_master_required", "hook_timeout_max",
             "hook_warn_limit", "hook_kill_limit", "hook_phase_budget",
             "accel", "nic", "fence_command", "resume_limit", "master_netdev", "master_ip",
-            "allow_command", "disallow_command", "allow_file", "disallow_file"]
-    ))]
+            "allow_command", "disallow_command", "allow_file", "disallow_file", "allow_path", "disallow_path",
+            "ganeti_compat", "enabled_hypervisors"]
+    ).args(DefaultsFlags::IDS).args(PolicyFlags::IDS))]
     Modify {
         #[command(flatten)]
         hooks: Box<HookParameters>,
@@ -110,7 +124,11 @@ pub(crate) enum ClusterOperation {
         #[command(flatten)]
         master: MasterParameters,
         #[command(flatten)]
-        allowed: AllowedParameters,
+        allowed: Box<AllowedParameters>,
+        #[command(flatten)]
+        defaults: Box<DefaultsFlags>,
+        #[command(flatten)]
+        prompt: NoPrompt,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -136,6 +154,62 @@ pub(crate) enum ClusterOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// Arguments of `gnt-cluster init`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct NewCluster {
+    /// The cluster's name
+    #[arg(value_parser = values::cluster)]
+    pub(crate) name: ClusterName,
+    /// Hypervisor for all nodes
+    #[arg(long, default_value = "qemu", value_parser = values::hypervisor())]
+    pub(crate) hypervisor: HypervisorKind,
+    /// The same as --hypervisor; kvm means qemu
+    #[arg(long, value_name = "HYPERVISOR", value_parser = values::enabled_hypervisors, conflicts_with = "hypervisor")]
+    pub(crate) enabled_hypervisors: Option<HypervisorKind>,
+    /// Version of the hook interface: 1, or 2 for scripts written for Ganeti 2 and 3
+    #[arg(long, value_name = "1|2", default_value = "1", value_parser = values::hooks_version)]
+    pub(crate) hooks_version: HooksVersion,
+    /// Use Ganeti's reboot types, default list columns and exit code for an unknown field [default: no]
+    #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
+    pub(crate) ganeti_compat: Option<bool>,
+    /// Network interface for the master IP address; it must exist on every master candidate
+    #[arg(long, value_name = "DEV", requires = "master_ip", value_parser = values::netdev)]
+    pub(crate) master_netdev: Option<String>,
+    /// Master IP address, which moves with the master role
+    #[arg(long, value_name = "IP[/PREFIX]", requires = "master_netdev", value_parser = values::master_ip)]
+    pub(crate) master_ip: Option<MasterIp>,
+    /// Allow hypervisor parameters such as kernel_path to name files below this directory; may be repeated
+    #[arg(long, value_name = "DIR", value_parser = values::directory)]
+    pub(crate) allow_path: Vec<FilePath>,
+    /// Has no effect: Muster does not use SSH
+    #[arg(long, help_heading = ganeti::HEADING)]
+    pub(crate) no_ssh_init: bool,
+    /// Has no effect: Muster never changes /etc/hosts
+    #[arg(long, help_heading = ganeti::HEADING)]
+    pub(crate) no_etc_hosts: bool,
+    #[command(flatten)]
+    pub(crate) defaults: DefaultsFlags,
+}
+
+/// Flags of `gnt-cluster verify`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct VerifyFlags {
+    /// Print each finding as SEVERITY:CODE:TYPE:NAME:TEXT, as Ganeti does
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) error_codes: bool,
+    /// Report errors with this code as warnings; may be repeated
+    #[arg(short = 'I', long, value_name = "CODE", value_delimiter = ',', value_parser = values::finding_code)]
+    pub(crate) ignore_errors: Vec<String>,
+    /// Leave out the findings of the N+1 memory check
+    #[arg(long)]
+    pub(crate) no_nplus1_mem: bool,
+    /// Report every script of the site's verify hooks
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
+    #[command(flatten)]
+    pub(crate) output: AsJson,
 }
 
 /// Verbs of `gnt-cluster queue`.
@@ -235,16 +309,22 @@ pub(crate) struct HookParameters {
     pub(crate) hook_phase_budget: Option<Duration>,
 }
 
-/// Cluster parameters for guests; they take effect at each guest's next start.
+/// Cluster parameters for guests and jobs.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Parameters")]
 pub(crate) struct GuestParameters {
-    /// QEMU accelerator: kvm (hardware virtualization), tcg (emulation), or auto (kvm where available)
+    /// QEMU accelerator: kvm (hardware virtualization), tcg (emulation), or auto (kvm where available); short for -H accel=
     #[arg(long, value_parser = values::accel(), value_name = "auto|kvm|tcg", hide_possible_values = true)]
     pub(crate) accel: Option<Accel>,
-    /// How guest NICs are connected
+    /// How NICs are connected by default; short for -N mode=,link=
     #[arg(long, value_name = "none|user|bridge:NAME", value_parser = values::nic)]
-    pub(crate) nic: Option<NicMode>,
+    pub(crate) nic: Option<ParamChange<NicParams>>,
+    /// Use Ganeti's reboot types, default list columns and exit code for an unknown field
+    #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
+    pub(crate) ganeti_compat: Option<bool>,
+    /// Fail unless this is the cluster's hypervisor, which cannot be changed
+    #[arg(long, value_name = "HYPERVISOR", value_parser = values::enabled_hypervisors)]
+    pub(crate) enabled_hypervisors: Option<HypervisorKind>,
     /// Program that fences (powers off) a node, run on the master as COMMAND NODE ADDRESS; none removes it
     #[arg(long, value_name = "COMMAND")]
     pub(crate) fence_command: Option<String>,

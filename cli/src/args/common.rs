@@ -52,6 +52,9 @@ pub(crate) struct OperationFlags {
     /// Print the job ID and do not wait for the job to finish
     #[arg(long)]
     pub(crate) submit: bool,
+    /// Print the bare job ID as soon as the job is submitted
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) print_jobid: bool,
     /// Reason for the operation; stored with the job and passed to hook scripts
     #[arg(long, value_name = "TEXT", value_parser = values::reason, allow_hyphen_values = true)]
     pub(crate) reason: Option<String>,
@@ -73,6 +76,14 @@ pub(crate) struct OperationFlags {
     pub(crate) json: bool,
 }
 
+/// The flag of commands that stop a guest on their way.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub(crate) struct ShutdownTimeout {
+    /// Seconds to wait for a clean shutdown before forcing it [default: 120]
+    #[arg(long = "shutdown-timeout", value_name = "SECONDS", value_parser = values::shutdown_timeout, allow_hyphen_values = true)]
+    pub(crate) seconds: Option<u32>,
+}
+
 /// Flags of every listing.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ListFlags {
@@ -83,14 +94,34 @@ pub(crate) struct ListFlags {
     #[arg(short = 'F', long, value_name = "FILTER", value_parser = NonEmptyStringValueParser::new(), allow_hyphen_values = true)]
     pub(crate) filter: Option<String>,
     /// Omit the header line
-    #[arg(long)]
+    #[arg(long, alias = "no-header")]
     pub(crate) no_headers: bool,
     /// Separate fields by SEP instead of aligning them; sizes are then in MiB, without a unit
     #[arg(long, value_name = "SEP", value_parser = NonEmptyStringValueParser::new(), allow_hyphen_values = true)]
     pub(crate) separator: Option<String>,
+    /// Unit of sizes [default: h, or m with --separator]
+    #[arg(long, value_name = "UNIT", value_enum, ignore_case = true)]
+    pub(crate) units: Option<Units>,
     /// Print an array of JSON objects
-    #[arg(long, conflicts_with_all = ["separator", "no_headers"])]
+    #[arg(long, conflicts_with_all = ["separator", "no_headers", "units"])]
     pub(crate) json: bool,
+}
+
+/// The unit of the sizes in a listing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Units {
+    /// A suitable unit for each size, with its letter
+    #[value(name = "h")]
+    Human,
+    /// MiB
+    #[value(name = "m")]
+    Mib,
+    /// GiB, with one decimal
+    #[value(name = "g")]
+    Gib,
+    /// TiB, with one decimal
+    #[value(name = "t")]
+    Tib,
 }
 
 /// The `--json` flag of commands that display information.

@@ -1,36 +1,20 @@
 //! Arguments of `gnt-group`.
 
-use clap::Subcommand;
+use clap::{ArgGroup, Subcommand};
 use muster_core::{
     groups::AllocPolicy,
     names::{GroupName, NodeName},
 };
 
 use super::{
-    common::{AsJson, ListFlags, OperationFlags},
-    tags::TagsVerb,
-    values,
+    common::OperationFlags, ganeti::NoPrompt, list::GroupQuery, params::PolicyFlags, tags::TagsVerb, values,
 };
 
 /// Verbs of `gnt-group`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupVerb {
-    /// List groups with their nodes, instances and policy
-    List {
-        /// Only these groups
-        #[arg(value_name = "GROUP", value_parser = values::group)]
-        names: Vec<GroupName>,
-        #[command(flatten)]
-        list: ListFlags,
-    },
-    /// Show details of groups
-    Info {
-        /// Only these groups
-        #[arg(value_name = "GROUP", value_parser = values::group)]
-        names: Vec<GroupName>,
-        #[command(flatten)]
-        json: AsJson,
-    },
+    #[command(flatten)]
+    Query(GroupQuery),
     #[command(flatten)]
     Operation(GroupOperation),
     #[command(flatten)]
@@ -49,16 +33,21 @@ pub(crate) enum GroupOperation {
         #[arg(long, value_name = "POLICY", default_value = "preferred", value_parser = values::alloc_policy())]
         alloc_policy: AllocPolicy,
         #[command(flatten)]
+        policy: PolicyFlags,
+        #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change a group's allocation policy
+    /// Change a group's allocation policy or instance policy
+    #[command(group = ArgGroup::new("change").required(true).multiple(true).arg("alloc_policy").args(PolicyFlags::IDS))]
     Modify {
         /// The group
         #[arg(value_parser = values::group)]
         name: GroupName,
         /// Whether new instances may be placed on its nodes
-        #[arg(long, value_name = "POLICY", required = true, value_parser = values::alloc_policy())]
-        alloc_policy: AllocPolicy,
+        #[arg(long, value_name = "POLICY", value_parser = values::alloc_policy())]
+        alloc_policy: Option<AllocPolicy>,
+        #[command(flatten)]
+        policy: PolicyFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -89,6 +78,8 @@ pub(crate) enum GroupOperation {
         /// The nodes
         #[arg(value_name = "NODE", required = true, value_parser = values::node)]
         nodes: Vec<NodeName>,
+        #[command(flatten)]
+        prompt: NoPrompt,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -1,183 +1,12 @@
 //! Hints for usage errors: equivalents of Ganeti's verbs and flags, and a filter on clap's suggestions.
 //!
-//! A new difference is a row of `HINTS`. Its text names flags and whole command lines in backquotes; a test parses them.
+//! The hints themselves are in `hint_table`.
 
 use std::{ffi::OsString, path::Path};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// Commands (a group and a verb; nothing for all), what is typed there (nothing: the verb itself), and what works here. `GROUP` is
-/// the group that was typed.
-type Hint = (&'static [&'static str], &'static [&'static str], &'static str);
-
-const NEW_INSTANCE: &[&str] = &["instance add", "backup import"];
-
-const HINTS: &[Hint] = &[
-    (
-        &["instance add", "backup import", "instance modify"],
-        &["-B", "--backend-parameters"],
-        "memory and vCPUs have their own flags: `-m 1G -p 2`",
-    ),
-    (NEW_INSTANCE, &["--disk"], "use `-s 10G` for the first disk and `--swap-size 1G` for the second"),
-    (
-        &["instance add", "backup import", "instance modify"],
-        &["--net"],
-        "an instance has one NIC: `--network lan --ip pool`",
-    ),
-    (
-        NEW_INSTANCE,
-        &["-I", "--iallocator"],
-        "specify the node: `-n node1`, or `-n node1:node2` for a mirrored instance",
-    ),
-    (NEW_INSTANCE, &["-t plain", "--disk-template plain"], "disks are files: `-t file`"),
-    (
-        &["instance add", "backup import", "instance rename"],
-        &["--no-name-check", "--no-ip-check", "--no-conflicts-check"],
-        "omit this flag: Muster has no such check",
-    ),
-    (
-        &["instance", "backup import", "cluster"],
-        &["-H", "--hypervisor-parameters"],
-        "hypervisor settings are cluster-wide: `gnt-cluster modify --accel kvm --nic bridge:br0`",
-    ),
-    (
-        &["cluster init", "cluster modify", "instance start", "instance startup"],
-        &["-B", "--backend-parameters"],
-        "memory and vCPUs are set per instance: `gnt-instance modify -m 1G -p 2 web1`",
-    ),
-    (
-        &["instance modify"],
-        &["--disk"],
-        "the number of disks is fixed; `gnt-instance grow-disk web1 sda 2G` enlarges a disk",
-    ),
-    (
-        &["instance modify"],
-        &["-t", "--disk-template"],
-        "`gnt-instance add-mirror -b sda -n node2 web1` adds a replica of a disk on another node",
-    ),
-    (
-        &["instance start", "instance startup", "instance shutdown", "instance stop", "instance reboot"],
-        &["--all", "--node", "--primary", "--secondary"],
-        "specify the instances by name; `gnt-instance list --no-headers -o name` prints all names",
-    ),
-    (
-        &["instance failover", "instance migrate"],
-        &["-n", "--target-node", "-I", "--iallocator"],
-        "a mirrored instance moves to its secondary node; `gnt-instance replace-disks -n node3 web1` makes node3 the secondary",
-    ),
-    (
-        &["instance migrate"],
-        &["--cleanup"],
-        "a failed migration is rolled back automatically; `gnt-job repair 17` retries a failed rollback",
-    ),
-    (
-        &["instance migrate"],
-        &["--allow-failover"],
-        "`gnt-instance failover web1` moves an instance that is down",
-    ),
-    (
-        &["instance replace-disks"],
-        &["-a", "--auto"],
-        "specify which disks to replace: `-s` on the secondary node, `-p` on the primary",
-    ),
-    (&["instance replace-disks"], &["-I", "--iallocator"], "specify the new secondary node: `-n node3`"),
-    (
-        &["instance grow-disk"],
-        &["--absolute"],
-        "the size is the amount to add: `gnt-instance grow-disk web1 sda 2G`",
-    ),
-    (
-        &["instance activate-disks", "instance deactivate-disks"],
-        &[],
-        "disks need no activation; `gnt-instance sync-mirrors web1` resyncs stale replicas",
-    ),
-    (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
-    (
-        &["instance batch-create"],
-        &[],
-        "add them one by one; `gnt-instance add -t file -n node1 -s 10G -o none --submit web1` does not wait for the job",
-    ),
-    (
-        &["instance change-group", "group evacuate"],
-        &[],
-        "move instances one by one: `gnt-instance move -n node3 web1`; if mirrored, use \
-         `gnt-instance replace-disks -n node3 web1` and then `gnt-instance migrate web1`",
-    ),
-    (
-        &[
-            "backup list-fields",
-            "group list-fields",
-            "instance list-fields",
-            "job list-fields",
-            "network list-fields",
-            "node list-fields",
-        ],
-        &[],
-        "`gnt-GROUP list --json` shows all fields",
-    ),
-    (
-        &["node evacuate"],
-        &["-I", "--iallocator"],
-        "omit this flag, or specify the new secondary node: `-n node3`",
-    ),
-    (
-        &["node failover"],
-        &[],
-        "`gnt-node evacuate -p node1` moves the instances that run on a node to their secondary nodes",
-    ),
-    (
-        &["node list-storage", "node modify-storage", "node repair-storage", "node volumes"],
-        &[],
-        "disks are files on the nodes; `gnt-node list -o name,dtotal,dfree` shows the space for them",
-    ),
-    (
-        &["node restricted-command"],
-        &[],
-        "`gnt-cluster command -n node1 /bin/uname -r` runs a program that the cluster's parameters allow",
-    ),
-    (&["node modify"], &["--vm-capable"], "`--drained yes` keeps new instances away from a node"),
-    (
-        &["node modify"],
-        &["--master-capable", "--auto-promote"],
-        "`--master-candidate yes` lets a node become master",
-    ),
-    (
-        &["group assign-nodes", "instance modify", "instance rename", "network remove", "node modify"],
-        &["-f", "--force"],
-        "omit this flag: the command does not ask for confirmation",
-    ),
-    (
-        &["cluster redist-conf"],
-        &[],
-        "the nodes always have the current configuration; `gnt-hooks sync` distributes hook scripts",
-    ),
-    (&["cluster repair-disk-sizes", "cluster verify-disks"], &[], "`gnt-cluster verify` checks disks, too"),
-    (&["cluster renew-crypto"], &[], "`gnt-cluster renew-certs` renews the certificates of the nodes"),
-    (&["cluster master-ping"], &[], "`gnt-cluster getmaster`"),
-    (&["cluster version"], &[], "`gnt --version`"),
-    (
-        &["cluster watcher"],
-        &[],
-        "there is no watcher: an instance that crashed stays down until `gnt-instance start web1`",
-    ),
-    (&["cluster init"], &["--enabled-hypervisors"], "`--hypervisor qemu`, which is the default"),
-    (
-        &["cluster init"],
-        &["--enabled-disk-templates"],
-        "omit this flag: the disk template is chosen per instance",
-    ),
-    (
-        &["cluster init"],
-        &["-s", "--secondary-ip"],
-        "set it after creating the cluster: `gnt-node modify -s 192.0.2.1 node1`",
-    ),
-    (
-        &["job change-priority"],
-        &[],
-        "the priority is set when a job is submitted: `gnt-instance start --priority high web1`",
-    ),
-    (&[""], &["--print-jobid"], "`--submit` prints the job ID and does not wait for the job"),
-];
+use super::hint_table::{HINTS, Hint, MISSING};
 
 /// What is never offered for a word that looks like it: verbs (by their beginning) and flags that may cost data.
 const NEVER_OFFERED: [&str; 8] =
@@ -191,10 +20,12 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
     if !error.use_stderr() || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         return error;
     }
+    let missing = missing_hints(&error);
     name_alternatives(&mut error);
     // "To pass '--disk' as a value, use '-- --disk'": nobody ever wants that here.
     error.remove(ContextKind::Suggested);
-    let hints = hints(&words(argv), error.get(ContextKind::InvalidSubcommand));
+    let mut hints = hints(&words(argv), error.get(ContextKind::InvalidSubcommand));
+    hints.extend(missing);
     for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg] {
         let guesses = match error.remove(kind) {
             Some(ContextValue::String(guess)) => vec![guess],
@@ -212,6 +43,17 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(hints));
     }
     error
+}
+
+/// Returns the hints for missing flags that Ganeti does not require.
+fn missing_hints(error: &clap::Error) -> Vec<String> {
+    match (error.kind(), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::MissingRequiredArgument, Some(ContextValue::Strings(missing))) => {
+            let fitting = MISSING.iter().filter(|(flag, _)| missing.iter().any(|name| name == flag));
+            fitting.map(|(_, text)| (*text).to_owned()).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Where one flag of several is enough, clap shows all of them as if they were one, twice.
@@ -273,8 +115,7 @@ fn hints(words: &[&str], unknown_verb: Option<&ContextValue>) -> Vec<String> {
             }
         })
     };
-    let group = words.first().copied().unwrap_or_default();
-    HINTS.iter().filter(fits).map(|(_, _, text)| text.replace("GROUP", group)).collect()
+    HINTS.iter().filter(fits).map(|(_, _, text)| (*text).to_owned()).collect()
 }
 
 #[cfg(test)]
@@ -294,8 +135,6 @@ mod tests {
                 let command = if command.is_empty() { "instance start web1" } else { command };
                 let command =
                     if command.contains(' ') { command.to_owned() } else { format!("{command} modify") };
-                let group = command.split(' ').next().unwrap();
-                let text = text.replace("GROUP", group);
                 for typed in if typed.is_empty() { &[""] } else { *typed } {
                     for line in [format!("gnt-{command} {typed}"), format!("gnt {command} {typed}")] {
                         assert!(
@@ -318,8 +157,8 @@ mod tests {
 
     #[test]
     fn one_flag_of_several_is_asked_for_in_words() {
-        let text = refused("gnt-instance modify web1");
-        assert!(text.contains("at least one of --memory <SIZE>, --vcpus <COUNT>, --ip <IP>"), "{text}");
+        let text = refused("gnt-node modify node1");
+        assert!(text.contains("at least one of --offline <yes|no>, --drained <yes|no>"), "{text}");
         let text = refused("gnt-cluster modify");
         assert!(text.contains("at least one of the flags that --help lists"), "{text}");
         assert!(text.lines().count() < 8, "{text}");
@@ -327,9 +166,12 @@ mod tests {
 
     #[test]
     fn all_differences_of_a_line_are_named_at_once() {
-        let text = refused("gnt-instance add -t drbd --disk=0:size=30g -Bmaxmem=512 -o debian -n node1 web1");
-        assert!(text.contains("-s 10G") && text.contains("-m 1G -p 2"), "{text}");
-        assert!(!text.contains("-- --disk"), "{text}");
+        let text = refused("gnt-instance add -t plain --iallocator=hail -s 1G -o debian web1");
+        assert!(text.contains("-t file") && text.contains("-n node1:node2"), "{text}");
+        assert!(!refused("gnt-instance start --paused web1").contains("-- --paused"));
+        let text = refused("gnt-instance add -t file -s 1G -o debian web1");
+        assert!(text.contains("tip: automatic placement is not supported yet"), "{text}");
+        assert!(refused("gnt-cluster init --master-netdev eth0 dev").contains("not looked up in DNS"));
     }
 
     #[test]
@@ -345,6 +187,6 @@ mod tests {
             assert!(!text.contains(&format!("'{never}'")), "{line}: {text}");
         }
         assert!(refused("gnt-instance strat web1").contains("'start'"));
-        assert!(refused("gnt-job cancel --kil 17").contains("'--kill'"));
+        assert!(refused("gnt-job cancel --kilk 17").contains("'--kill'"));
     }
 }

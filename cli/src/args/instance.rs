@@ -1,15 +1,18 @@
-//! Arguments of `gnt-instance`, including the flags that it shares with `gnt-backup import`.
+//! Arguments of `gnt-instance`.
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Subcommand};
 use muster_core::{
-    disk_template::DiskTemplate,
-    names::{DiskName, InstanceName, NetworkName, NodeName, OsName},
-    ops::{Change, IpChange},
-    tags::Tag,
+    devices::DeviceRef,
+    names::{InstanceName, NodeName, OsName},
 };
 
 use super::{
-    common::{AsJson, ListFlags, OperationFlags},
+    common::{OperationFlags, ShutdownTimeout},
+    ganeti::{self, NoMigrationChecks, NoNameChecks, NoPolicyCheck, NoPrompt},
+    hardware::{InstanceChanges, NewInstance},
+    list::InstanceQuery,
+    params::{BeFlag, HvFlag, OsFlag},
+    selection::SelectionFlags,
     tags::TagsVerb,
     values::{self, Placement},
 };
@@ -19,34 +22,20 @@ use super::{
 pub(crate) enum InstanceVerb {
     #[command(flatten)]
     Operation(InstanceOperation),
-    /// List instances with node, state and memory
-    List {
-        /// Only these instances
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        names: Vec<InstanceName>,
-        /// Query the nodes now instead of showing their last report
-        #[arg(long)]
-        live: bool,
-        #[command(flatten)]
-        list: ListFlags,
-    },
-    /// Show details of instances, including the DISK_ID of each replica
-    #[command(alias = "show")]
-    Info {
-        /// Only these instances
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        names: Vec<InstanceName>,
-        /// Query the nodes now instead of showing their last report
-        #[arg(long)]
-        live: bool,
-        #[command(flatten)]
-        json: AsJson,
-    },
+    #[command(flatten)]
+    Power(PowerVerb),
+    #[command(flatten)]
+    Relocate(RelocateVerb),
+    #[command(flatten)]
+    Query(InstanceQuery),
     /// Connect to an instance's serial console; Ctrl-] and then q disconnects
     Console {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
+        /// Print the command that connects, instead of running it
+        #[arg(long)]
+        show_cmd: bool,
     },
     #[command(flatten)]
     Tags(TagsVerb),
@@ -54,56 +43,22 @@ pub(crate) enum InstanceVerb {
     OnDisk(DiskVerb),
 }
 
-/// Verbs of `gnt-instance` that submit operations.
+/// Verbs of `gnt-instance` that create, change or remove an instance.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum InstanceOperation {
     /// Create an instance
-    #[command(
-        after_help = "Example: gnt-instance add -t mirror -n node1:node2 -s 10G --swap-size 1G -m 2G -p 2 -o none web1"
-    )]
+    #[command(after_help = "Examples:
+  gnt-instance add -t mirror -n node1:node2 -s 10G -m 2G -p 2 -o none web1
+  gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G --net 0:link=br0 -B memory=2G -o debian db1")]
     Add {
         #[command(flatten)]
-        new: NewInstance,
-        #[command(flatten)]
-        hardware: Hardware,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
-    /// Start instances, one job each
-    #[command(visible_alias = "startup")]
-    Start {
-        /// The instances
-        #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
-        names: Vec<InstanceName>,
-        /// Start despite warnings, such as an unreachable secondary node
-        #[arg(short, long)]
-        force: bool,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
-    /// Shut instances down, one job each
-    #[command(visible_alias = "stop")]
-    Shutdown {
-        /// The instances
-        #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
-        names: Vec<InstanceName>,
-        /// Seconds to wait for a clean shutdown before forcing it [default: 120]
-        #[arg(long, value_name = "SECONDS", value_parser = values::shutdown_timeout, allow_hyphen_values = true)]
-        timeout: Option<u32>,
-        /// Confirm that the instances no longer run on their primary node, which is marked offline
+        new: Box<NewInstance>,
+        /// OS definition to install; none leaves the disks empty
+        #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
+        os: OsName,
+        /// Leave the disks empty and the instance down
         #[arg(long)]
-        fenced: bool,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
-    /// Reboot running instances, one job each
-    Reboot {
-        /// The instances
-        #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
-        names: Vec<InstanceName>,
-        /// Type of reboot [default: soft]
-        #[arg(short = 't', long = "type", value_name = "TYPE", value_parser = values::reboot_type())]
-        kind: Option<values::RebootType>,
+        no_install: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -113,11 +68,16 @@ pub(crate) enum InstanceOperation {
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
         /// OS definition to install instead of the current one
-        #[arg(short = 'o', long = "os-type", value_name = "OS", value_parser = values::os)]
+        #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
         os: Option<OsName>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
+        #[command(flatten)]
+        os_params: OsFlag,
+        /// Accept a variant that the OS definition does not list
+        #[arg(long)]
+        force_variant: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -130,29 +90,87 @@ pub(crate) enum InstanceOperation {
         #[arg(value_parser = values::instance)]
         new_name: InstanceName,
         #[command(flatten)]
-        operation: OperationFlags,
-    },
-    /// Change memory, vCPUs, IP address or network; takes effect at the next start
-    #[command(visible_alias = "set", group = ArgGroup::new("change").required(true).multiple(true).args(["memory", "vcpus", "ip", "network"]))]
-    Modify {
-        /// The instance
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        /// New memory size
-        #[arg(short, long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-        memory: Option<u64>,
-        /// New number of vCPUs
-        #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, allow_hyphen_values = true)]
-        vcpus: Option<u32>,
-        /// New IP address, none, or pool for the network's first free address; for an address in a network, also specify --network
-        #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
-        ip: Option<IpChange>,
-        /// Network to connect it to, or none, which also removes its address
-        #[arg(long, value_name = "NETWORK", value_parser = values::network_or_none)]
-        network: Option<Change<NetworkName>>,
+        checks: NoNameChecks,
+        #[command(flatten)]
+        prompt: NoPrompt,
         #[command(flatten)]
         operation: OperationFlags,
     },
+    /// Change disks, NICs or parameters; most changes take effect at the next start
+    #[command(visible_alias = "set")]
+    Modify {
+        #[command(flatten)]
+        changes: Box<InstanceChanges>,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Remove an instance and its disks
+    Remove {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        force: bool,
+        #[command(flatten)]
+        timeout: ShutdownTimeout,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+}
+
+/// Verbs of `gnt-instance` that start or stop a selection of instances.
+#[derive(Debug, Clone, Subcommand)]
+pub(crate) enum PowerVerb {
+    /// Start instances, one job each; -H and -B apply to this start only
+    #[command(visible_alias = "startup")]
+    Start {
+        #[command(flatten)]
+        selection: SelectionFlags,
+        /// Start despite warnings, such as an unreachable secondary node
+        #[arg(short, long)]
+        force: bool,
+        #[command(flatten)]
+        hv: HvFlag,
+        #[command(flatten)]
+        be: BeFlag,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Shut instances down, one job each
+    #[command(visible_alias = "stop")]
+    Shutdown {
+        #[command(flatten)]
+        selection: SelectionFlags,
+        /// Seconds to wait for a clean shutdown before forcing it [default: 120]
+        #[arg(long, visible_alias = "shutdown-timeout", value_name = "SECONDS", value_parser = values::shutdown_timeout, allow_hyphen_values = true)]
+        timeout: Option<u32>,
+        /// Confirm that the instances no longer run on their primary node, which is marked offline
+        #[arg(long)]
+        fenced: bool,
+        /// Accept an instance that is marked offline
+        #[arg(short, long)]
+        force: bool,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Reboot running instances, one job each
+    Reboot {
+        #[command(flatten)]
+        selection: SelectionFlags,
+        /// Type of reboot [default: soft, or full with ganeti_compat]
+        #[arg(short = 't', long = "type", value_name = "TYPE", value_parser = values::reboot_type())]
+        kind: Option<values::RebootType>,
+        #[command(flatten)]
+        timeout: ShutdownTimeout,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+}
+
+/// Verbs of `gnt-instance` that change the primary node.
+#[derive(Debug, Clone, Subcommand)]
+pub(crate) enum RelocateVerb {
     /// Stop an instance and start it on its secondary node, or on any node if its disks are shared
     Failover {
         /// The instance
@@ -171,6 +189,10 @@ pub(crate) enum InstanceOperation {
         #[arg(long)]
         fenced: bool,
         #[command(flatten)]
+        timeout: ShutdownTimeout,
+        #[command(flatten)]
+        policy: NoPolicyCheck,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Live-migrate a running instance to its secondary node, or to any node if its disks are shared
@@ -184,6 +206,14 @@ pub(crate) enum InstanceOperation {
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
+        /// Migrate a guest with cpu_type=host between different CPU models, which may crash it
+        #[arg(long)]
+        ignore_cpu_mismatch: bool,
+        /// Fail over if the instance cannot be migrated, for example because it is down
+        #[arg(long)]
+        allow_failover: bool,
+        #[command(flatten)]
+        checks: NoMigrationChecks,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -199,16 +229,9 @@ pub(crate) enum InstanceOperation {
         #[arg(short, long)]
         force: bool,
         #[command(flatten)]
-        operation: OperationFlags,
-    },
-    /// Remove an instance and its disks
-    Remove {
-        /// The instance
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        /// Do not ask for confirmation
-        #[arg(short, long)]
-        force: bool,
+        timeout: ShutdownTimeout,
+        #[command(flatten)]
+        policy: NoPolicyCheck,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -218,17 +241,26 @@ pub(crate) enum InstanceOperation {
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskVerb {
     /// Grow a disk
-    #[command(after_help = "Example: gnt-instance grow-disk web1 sda 2G")]
+    #[command(after_help = "Example: gnt-instance grow-disk web1 0 2G")]
     GrowDisk {
         /// The instance; it must be down
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The disk
-        #[arg(value_parser = values::disk())]
-        disk: DiskName,
-        /// Amount to add
+        /// The disk: its index, name or UUID
+        #[arg(value_parser = values::disk, allow_negative_numbers = true)]
+        disk: DeviceRef,
+        /// Amount to add, or with --absolute the new size
         #[arg(value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
         by: u64,
+        /// SIZE is the new size
+        #[arg(long)]
+        absolute: bool,
+        /// Turn violations of the instance policy into warnings
+        #[arg(long)]
+        ignore_ipolicy: bool,
+        /// Do not wait for replicas to sync; growing a disk needs no sync
+        #[arg(long, help_heading = ganeti::HEADING)]
+        no_wait_for_sync: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -237,9 +269,9 @@ pub(crate) enum DiskVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The disk
-        #[arg(short = 'b', long, value_parser = values::disk())]
-        disk: DiskName,
+        /// The disk: its index, name or UUID
+        #[arg(short = 'b', long, value_parser = values::disk, allow_negative_numbers = true)]
+        disk: DeviceRef,
         /// The node for the new replica
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: NodeName,
@@ -251,9 +283,9 @@ pub(crate) enum DiskVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The disk
-        #[arg(short = 'b', long, value_parser = values::disk())]
-        disk: DiskName,
+        /// The disk: its index, name or UUID
+        #[arg(short = 'b', long, value_parser = values::disk, allow_negative_numbers = true)]
+        disk: DeviceRef,
         /// The replica's DISK_ID, as shown by `gnt-instance info`
         #[arg(short = 'p', long, value_name = "DISK_ID", value_parser = values::disk_id, allow_hyphen_values = true)]
         disk_id: u32,
@@ -261,7 +293,7 @@ pub(crate) enum DiskVerb {
         operation: OperationFlags,
     },
     /// Rebuild an instance's disks on a new secondary node, or on one of its current nodes
-    #[command(group = ArgGroup::new("where").multiple(false).args(["new_secondary", "on_secondary", "on_primary"]))]
+    #[command(group = ArgGroup::new("where").multiple(false).args(["new_secondary", "on_secondary", "on_primary", "auto"]))]
     ReplaceDisks {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -275,6 +307,14 @@ pub(crate) enum DiskVerb {
         /// Replace the files on the primary node from the replicas; the instance must be down
         #[arg(short = 'p', long)]
         on_primary: bool,
+        /// Only resync the replicas that are not in sync, as sync-mirrors does
+        #[arg(short, long)]
+        auto: bool,
+        /// Has no effect: the job keeps its locks until it ends
+        #[arg(long, help_heading = ganeti::HEADING)]
+        early_release: bool,
+        #[command(flatten)]
+        policy: NoPolicyCheck,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -284,9 +324,9 @@ pub(crate) enum DiskVerb {
         /// The instance; it must be down
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// Only this disk; may be repeated
-        #[arg(long = "disk", value_parser = values::disk(), value_name = "DISK")]
-        disks: Vec<DiskName>,
+        /// Only this disk (an index, name or UUID); may be repeated
+        #[arg(long = "disk", value_parser = values::disk, allow_negative_numbers = true, value_name = "DISK")]
+        disks: Vec<DeviceRef>,
         /// Create them on these nodes: primary node and, for mirror, secondary node
         #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement, conflicts_with = "disks")]
         node: Option<Placement>,
@@ -301,74 +341,4 @@ pub(crate) enum DiskVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
-}
-
-/// Arguments common to `gnt-instance add` and `gnt-backup import`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct NewInstance {
-    /// The instance's name
-    #[arg(value_parser = values::instance)]
-    pub(crate) name: InstanceName,
-    /// Disk template
-    #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
-    pub(crate) disk_template: DiskTemplate,
-    /// Primary node and, for mirror, secondary node
-    #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
-    pub(crate) node: Placement,
-    /// IP address, or none; pool takes the network's first free address
-    #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
-    pub(crate) ip: Option<IpChange>,
-    /// Network to connect it to, or none
-    #[arg(long, value_name = "NETWORK", value_parser = values::network_or_none)]
-    pub(crate) network: Option<Change<NetworkName>>,
-    /// Tags, separated by commas
-    #[arg(long, value_name = "TAGS", value_delimiter = ',', value_parser = values::tag)]
-    pub(crate) tags: Vec<Tag>,
-    /// Do not start the instance
-    #[arg(long)]
-    pub(crate) no_start: bool,
-    /// Start the instance immediately, and sync its replicas while it runs
-    #[arg(long)]
-    pub(crate) no_wait_for_sync: bool,
-}
-
-/// Hardware and OS of a new instance.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct Hardware {
-    /// Size of the first disk, sda (a Linux guest sees it as vda)
-    #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    #[arg(required_if_eq_any([("disk_template", "file"), ("disk_template", "mirror"), ("disk_template", "remote_raid1"), ("disk_template", "drbd")]))]
-    pub(crate) disk_size: Option<u64>,
-    /// Size of the second disk, sdb [default: no second disk]
-    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    pub(crate) swap_size: Option<u64>,
-    /// Memory
-    #[arg(short, long, value_name = "SIZE", value_parser = values::size, default_value = "128M", allow_hyphen_values = true)]
-    pub(crate) memory: u64,
-    /// Number of vCPUs
-    #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, default_value = "1", allow_hyphen_values = true)]
-    pub(crate) vcpus: u32,
-    /// OS definition to install; none leaves the disks empty
-    #[arg(short = 'o', long = "os-type", value_name = "OS", value_parser = values::os)]
-    pub(crate) os: OsName,
-}
-
-/// Hardware and OS of an imported instance; omitted values come from the export.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ImportedHardware {
-    /// Size of the first disk, sda (a Linux guest sees it as vda) [default: as exported]
-    #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    pub(crate) disk_size: Option<u64>,
-    /// Size of the second disk, sdb [default: as exported]
-    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    pub(crate) swap_size: Option<u64>,
-    /// Memory [default: as exported]
-    #[arg(short, long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    pub(crate) memory: Option<u64>,
-    /// Number of vCPUs [default: as exported]
-    #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, allow_hyphen_values = true)]
-    pub(crate) vcpus: Option<u32>,
-    /// OS definition [default: as exported]
-    #[arg(short = 'o', long = "os-type", value_name = "OS", value_parser = values::os)]
-    pub(crate) os: Option<OsName>,
 }

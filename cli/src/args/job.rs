@@ -1,37 +1,19 @@
 //! Arguments of `gnt-job`.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use super::{
-    common::{AsJson, ListFlags, OperationFlags},
+    common::{AsJson, OperationFlags},
+    ganeti::NoPrompt,
+    list::JobQuery,
     values::{self, Age},
 };
 
 /// Verbs of `gnt-job`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobVerb {
-    /// List jobs
-    List {
-        /// Only these jobs
-        #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
-        ids: Vec<u64>,
-        #[command(flatten)]
-        states: JobStateFlags,
-        #[command(flatten)]
-        list: ListFlags,
-    },
-    /// Show details of jobs: hooks by node and script, timings, log
-    #[command(alias = "show")]
-    Info {
-        /// The jobs
-        #[arg(value_name = "ID", required = true, value_parser = values::job, allow_negative_numbers = true)]
-        ids: Vec<u64>,
-        /// Also show the hook environment and the output of every script
-        #[arg(short, long)]
-        verbose: bool,
-        #[command(flatten)]
-        json: AsJson,
-    },
+    #[command(flatten)]
+    Query(JobQuery),
     /// Cancel jobs: immediately if queued or waiting, otherwise at the next safe point
     Cancel {
         /// The jobs
@@ -40,6 +22,8 @@ pub(crate) enum JobVerb {
         /// Kill their scripts and other work on the nodes immediately
         #[arg(long)]
         kill: bool,
+        #[command(flatten)]
+        prompt: NoPrompt,
         #[command(flatten)]
         json: AsJson,
     },
@@ -83,21 +67,4 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
-}
-
-/// Status filters of `gnt-job list`; without any, all jobs are listed.
-#[derive(Debug, Clone, Copy, Default, Args)]
-pub(crate) struct JobStateFlags {
-    /// Only queued and waiting jobs
-    #[arg(long)]
-    pub(crate) pending: bool,
-    /// Only running jobs
-    #[arg(long)]
-    pub(crate) running: bool,
-    /// Only failed jobs
-    #[arg(long)]
-    pub(crate) error: bool,
-    /// Only finished jobs
-    #[arg(long)]
-    pub(crate) finished: bool,
 }

@@ -8,7 +8,10 @@ mod any_case;
 mod backup;
 mod cluster;
 mod common;
+mod ganeti;
 mod group;
+mod hardware;
+mod hint_table;
 mod hints;
 mod hook_cases;
 mod hook_policy;
@@ -16,11 +19,14 @@ mod hook_runs;
 mod hooks;
 mod instance;
 mod job;
+mod list;
 mod network;
 mod node;
 mod os;
+mod params;
 mod policy_setting;
 mod program;
+mod selection;
 mod since;
 mod site;
 mod tags;
@@ -34,27 +40,34 @@ pub(crate) use amounts::{Age, duration, size as size_mib};
 pub(crate) use backup::{BackupOperation, BackupVerb};
 pub(crate) use cluster::{
     BackupStoreFlags, ClientCertVerb, ClusterOperation, ClusterVerb, GuestParameters, HookParameters,
-    MasterParameters, QueueVerb,
+    MasterParameters, NewCluster, QueueVerb, VerifyFlags,
 };
-pub(crate) use common::{AsJson, ConnectionFlags, ListFlags, OperationFlags};
+pub(crate) use common::{AsJson, ConnectionFlags, ListFlags, OperationFlags, Units};
+pub(crate) use ganeti::NoConflictsCheck;
 pub(crate) use group::{GroupOperation, GroupVerb};
+pub(crate) use hardware::{InstanceChanges, InstanceParameters, NewInstance};
 pub(crate) use hook_cases::{CaseFlags, RehearseFlags};
 pub(crate) use hook_policy::{PolicyOperation, PolicyVerb};
 #[cfg(test)]
 pub(crate) use hook_runs::ScriptPath;
 pub(crate) use hook_runs::{HistoryFlags, RunFlags};
 pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFlag};
-pub(crate) use instance::{
-    DiskVerb, Hardware, ImportedHardware, InstanceOperation, InstanceVerb, NewInstance,
+pub(crate) use instance::{DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, RelocateVerb};
+pub(crate) use job::JobVerb;
+pub(crate) use list::{
+    BackupQuery, FieldsFlags, GroupQuery, InstanceQuery, JobQuery, JobStateFlags, NetworkQuery, NodeQuery,
+    OsQuery, Selector,
 };
-pub(crate) use job::{JobStateFlags, JobVerb};
 pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork};
-pub(crate) use node::{NodeOperation, NodeVerb, TokenVerb};
+pub(crate) use node::{EvacuateFlags, NodeOperation, NodeVerb, TokenVerb};
 pub(crate) use os::OsVerb;
+pub(crate) use params::{DefaultsFlags, HvFlag, OsFlag, merged, with_shorthand};
 pub(crate) use program::{ProgramVerb, ShellValue};
+pub(crate) use selection::{NodeRole, Selection, SelectionFlags};
 pub(crate) use since::Since;
 pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
 pub(crate) use tags::{ClusterTagsVerb, TagArgs, TagsVerb};
+pub(crate) use values::{NicParameters, RebootType};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -72,7 +85,7 @@ Exit codes: 0 success; 1 failed, refused or denied; 2 usage error; 3 the master 
 #[derive(Debug, Parser)]
 #[command(name = "gnt", version = env!("MUSTER_LONG_VERSION"))]
 #[command(after_help = EXAMPLES, arg_required_else_help = true)]
-#[command(infer_subcommands = false, disable_help_subcommand = true)]
+#[command(infer_subcommands = false, infer_long_args = true, disable_help_subcommand = true)]
 struct Gnt {
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -105,7 +118,7 @@ pub(crate) enum Group {
     /// Networks: manage the address pools of instances
     #[command(subcommand)]
     Network(NetworkVerb),
-    /// OS definitions: list and check them
+    /// OS definitions: list and check them, set their parameters
     #[command(subcommand)]
     Os(OsVerb),
     /// Hook scripts: list, explain, check and distribute them
@@ -118,6 +131,7 @@ pub(crate) enum Group {
 /// The form for a link named after a group.
 #[derive(Debug, Parser)]
 #[command(version = env!("MUSTER_LONG_VERSION"), arg_required_else_help = true, disable_help_subcommand = true)]
+#[command(infer_long_args = true)]
 struct Linked<V: Subcommand> {
     #[command(flatten)]
     connection: ConnectionFlags,

@@ -11,7 +11,9 @@ use muster_core::{
 };
 
 use super::{
-    common::{AsJson, ListFlags, OperationFlags},
+    common::OperationFlags,
+    ganeti::{NoConflictsCheck, NoPrompt},
+    list::NetworkQuery,
     tags::TagsVerb,
     values::{self, NicParameters},
 };
@@ -19,22 +21,8 @@ use super::{
 /// Verbs of `gnt-network`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkVerb {
-    /// List networks with their addresses and groups
-    List {
-        /// Only these networks
-        #[arg(value_name = "NETWORK", value_parser = values::network)]
-        names: Vec<NetworkName>,
-        #[command(flatten)]
-        list: ListFlags,
-    },
-    /// Show details of networks, including each instance's address
-    Info {
-        /// Only these networks
-        #[arg(value_name = "NETWORK", value_parser = values::network)]
-        names: Vec<NetworkName>,
-        #[command(flatten)]
-        json: AsJson,
-    },
+    #[command(flatten)]
+    Query(NetworkQuery),
     #[command(flatten)]
     Operation(NetworkOperation),
     #[command(flatten)]
@@ -51,6 +39,8 @@ pub(crate) enum NetworkOperation {
     Add {
         #[command(flatten)]
         new: NewNetwork,
+        #[command(flatten)]
+        conflicts: NoConflictsCheck,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -69,6 +59,8 @@ pub(crate) enum NetworkOperation {
         /// The network
         #[arg(value_parser = values::network)]
         name: NetworkName,
+        #[command(flatten)]
+        prompt: NoPrompt,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -89,12 +81,15 @@ pub(crate) enum NetworkOperation {
         /// The network
         #[arg(value_parser = values::network)]
         network: NetworkName,
-        /// The groups
-        #[arg(value_name = "GROUP", required = true, value_parser = values::group)]
+        /// The groups [default: all that are not connected yet]
+        #[arg(value_name = "GROUP", value_parser = values::group)]
         groups: Vec<GroupName>,
-        /// How instances are connected there: mode=bridged (the default) with link=BRIDGE, or mode=routed with link=INTERFACE
+        /// How instances are connected there: mode=bridged (the default) with link=BRIDGE and optionally vlan=VLANS, or
+        /// mode=routed and optionally link=TABLE
         #[arg(short = 'N', long, value_name = "mode=MODE,link=LINK", required = true, value_parser = values::nic_parameters)]
         nic_parameters: NicParameters,
+        #[command(flatten)]
+        conflicts: NoConflictsCheck,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -103,8 +98,8 @@ pub(crate) enum NetworkOperation {
         /// The network
         #[arg(value_parser = values::network)]
         network: NetworkName,
-        /// The groups
-        #[arg(value_name = "GROUP", required = true, value_parser = values::group)]
+        /// The groups [default: all that are connected]
+        #[arg(value_name = "GROUP", value_parser = values::group)]
         groups: Vec<GroupName>,
         #[command(flatten)]
         operation: OperationFlags,

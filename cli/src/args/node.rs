@@ -2,11 +2,13 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use clap::{ArgGroup, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use muster_core::names::{GroupName, NodeName};
 
 use super::{
-    common::{AsJson, ListFlags, OperationFlags},
+    common::{AsJson, ListFlags, OperationFlags, ShutdownTimeout},
+    ganeti::{self, NoMigrationChecks, NoPrompt},
+    list::NodeQuery,
     tags::TagsVerb,
     values,
 };
@@ -27,29 +29,8 @@ pub(crate) enum NodeVerb {
     },
     #[command(flatten)]
     Operation(NodeOperation),
-    /// List nodes with memory, disk and number of instances
-    List {
-        /// Only these nodes
-        #[arg(value_name = "NODE", value_parser = values::node)]
-        names: Vec<NodeName>,
-        /// Query the nodes now instead of showing their last report
-        #[arg(long)]
-        live: bool,
-        #[command(flatten)]
-        list: ListFlags,
-    },
-    /// Show details of nodes
-    #[command(alias = "show")]
-    Info {
-        /// Only these nodes
-        #[arg(value_name = "NODE", value_parser = values::node)]
-        names: Vec<NodeName>,
-        /// Query the nodes now instead of showing their last report
-        #[arg(long)]
-        live: bool,
-        #[command(flatten)]
-        json: AsJson,
-    },
+    #[command(flatten)]
+    Query(NodeQuery),
     #[command(flatten)]
     Tags(TagsVerb),
 }
@@ -74,6 +55,9 @@ pub(crate) enum NodeOperation {
         /// Group to add it to; required if there are several
         #[arg(short = 'g', long, value_name = "GROUP", conflicts_with = "readd", value_parser = values::group)]
         node_group: Option<GroupName>,
+        /// Do not check the host's SSH key; Muster does not use SSH
+        #[arg(long, help_heading = ganeti::HEADING)]
+        no_ssh_key_check: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -99,31 +83,19 @@ pub(crate) enum NodeOperation {
         /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
         #[arg(long)]
         ignore_unmovable: bool,
+        /// Migrate a guest with cpu_type=host between different CPU models, which may crash it
+        #[arg(long)]
+        ignore_cpu_mismatch: bool,
+        #[command(flatten)]
+        checks: NoMigrationChecks,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move primary instances, secondary replicas, or both off a node
-    #[command(
-        group = ArgGroup::new("which").multiple(false).args(["primary_only", "secondary_only", "all"]),
-        after_help = "Submits one job per instance (two if it leaves the node entirely) and waits for all of them; exit code 1 if \
-                      one of them fails."
-    )]
-    Evacuate {
+    /// Fail over all primary instances of a node to their secondary nodes, one job each; running ones are restarted
+    Failover {
         /// The node
         #[arg(value_name = "NODE", value_parser = values::node)]
         name: NodeName,
-        /// Only the node's primary instances; they move to their secondary nodes
-        #[arg(short = 'p', long)]
-        primary_only: bool,
-        /// Only the replicas of the node's secondary instances
-        #[arg(short = 's', long)]
-        secondary_only: bool,
-        /// Both (the default)
-        #[arg(short = 'a', long)]
-        all: bool,
-        /// The new secondary node [default: for each instance, the node in its group with the least memory in use]
-        #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node, conflicts_with = "primary_only")]
-        new_secondary: Option<NodeName>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
@@ -133,12 +105,18 @@ pub(crate) enum NodeOperation {
         /// Confirm that the node, which is marked offline, no longer runs any instance
         #[arg(long)]
         fenced: bool,
-        /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
-        #[arg(long)]
-        ignore_unmovable: bool,
+        #[command(flatten)]
+        timeout: ShutdownTimeout,
         #[command(flatten)]
         operation: OperationFlags,
     },
+    /// Move primary instances, secondary replicas, or both off a node
+    #[command(
+        group = ArgGroup::new("which").multiple(false).args(["primary_only", "secondary_only", "all"]),
+        after_help = "Submits one job per instance (two if it leaves the node entirely) and waits for all of them; exit code 1 if \
+                      one of them fails."
+    )]
+    Evacuate(EvacuateFlags),
     /// Change a node's state or addresses
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
         ["offline", "drained", "master_candidate", "address", "secondary_ip"]
@@ -163,8 +141,47 @@ pub(crate) enum NodeOperation {
         #[arg(short = 's', long, value_name = "IP", value_parser = values::ip)]
         secondary_ip: Option<IpAddr>,
         #[command(flatten)]
+        prompt: NoPrompt,
+        #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// Arguments of `gnt-node evacuate`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct EvacuateFlags {
+    /// The node
+    #[arg(value_name = "NODE", value_parser = values::node)]
+    pub(crate) name: NodeName,
+    /// Only the node's primary instances; they move to their secondary nodes
+    #[arg(short = 'p', long)]
+    pub(crate) primary_only: bool,
+    /// Only the replicas of the node's secondary instances
+    #[arg(short = 's', long)]
+    pub(crate) secondary_only: bool,
+    /// Both (the default)
+    #[arg(short = 'a', long)]
+    pub(crate) all: bool,
+    /// The new secondary node [default: for each instance, the node in its group with the least memory in use]
+    #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node, conflicts_with = "primary_only")]
+    pub(crate) new_secondary: Option<NodeName>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) force: bool,
+    /// Fail over even if a replica may be stale; writes that it missed are lost
+    #[arg(long)]
+    pub(crate) ignore_consistency: bool,
+    /// Confirm that the node, which is marked offline, no longer runs any instance
+    #[arg(long)]
+    pub(crate) fenced: bool,
+    /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
+    #[arg(long)]
+    pub(crate) ignore_unmovable: bool,
+    /// Has no effect: the job keeps its locks until it ends
+    #[arg(long, help_heading = ganeti::HEADING)]
+    pub(crate) early_release: bool,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }
 
 /// Verbs of `gnt-node token`.

@@ -1,33 +1,32 @@
 //! Arguments of `gnt-os`.
 
-use clap::Subcommand;
+use clap::{ArgGroup, Subcommand};
 use muster_core::names::OsName;
 
 use super::{
-    common::{AsJson, ListFlags},
+    common::OperationFlags,
+    list::OsQuery,
+    params::{HvFlag, OsFlag},
     values,
 };
 
 /// Verbs of `gnt-os`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OsVerb {
-    /// List the OS definitions, and whether they can be used on all nodes
-    List(ListFlags),
-    /// Show where OS definitions are installed, and why any are unusable
-    #[command(alias = "show")]
-    Info {
-        /// Only these definitions
-        #[arg(value_name = "OS", value_parser = values::os)]
-        names: Vec<OsName>,
+    #[command(flatten)]
+    Query(OsQuery),
+    /// Change the parameters that the instances of an OS definition or variant inherit
+    #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["hv", "os_params"]))]
+    #[command(after_help = "Example: gnt-os modify -H kvm:disk_type=scsi-hd -O filesystem=xfs debian+stable")]
+    Modify {
+        /// The OS definition, or one of its variants
+        #[arg(value_name = "OS[+VARIANT]", value_parser = values::os)]
+        name: OsName,
         #[command(flatten)]
-        json: AsJson,
-    },
-    /// List each OS definition on each node: valid, broken (with the reason) or missing
-    Diagnose {
-        /// Only these definitions
-        #[arg(value_name = "OS", value_parser = values::os)]
-        names: Vec<OsName>,
+        hv: HvFlag,
         #[command(flatten)]
-        list: ListFlags,
+        os_params: OsFlag,
+        #[command(flatten)]
+        operation: OperationFlags,
     },
 }

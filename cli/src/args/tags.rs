@@ -57,16 +57,20 @@ pub(crate) enum ClusterTagsVerb {
     /// Search the tags of the cluster, nodes, instances, groups and networks
     #[command(after_help = "\
 A pattern without * and ? matches any part of a tag. With them it must match the whole tag: * stands for any characters, ? for
-one. Regular expressions do not work: instead of Ganeti's '^site:.*', write 'site:*'.
+one. A pattern that contains one of ^ $ \\ [ ( | .* .+ is a regular expression, as in Ganeti.
 
 Examples:
   gnt-cluster search-tags prod
-  gnt-cluster search-tags 'site:*'")]
+  gnt-cluster search-tags 'site:*'
+  gnt-cluster search-tags '^site:(north|south)$'")]
     #[command(name = "search-tags")]
     Search {
-        /// Part of a tag, or a whole tag with * and ?
+        /// Part of a tag, a whole tag with * and ?, or a regular expression
         #[arg(value_parser = values::tag_pattern)]
         pattern: String,
+        /// Read the pattern as a regular expression in any case
+        #[arg(long)]
+        regex: bool,
         #[command(flatten)]
         json: AsJson,
     },

@@ -5,18 +5,18 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use muster_core::{
     certificates::ClientRole,
+    devices::DeviceRef,
     disk_template::DiskTemplate,
     engine::{Dependency, Ending, Priority},
     groups::AllocPolicy,
     hooks::{ExitCodes, HooksVersion, OnError},
-    hypervisor::{Accel, HypervisorKind, NicMode, is_interface},
+    hypervisor::{HypervisorKind, is_interface},
     master_address::{MasterIp, MasterIpError},
-    names::{
-        ClientName, ClusterName, DiskName, GroupName, InstanceName, NetworkName, NodeName, OsName, is_none,
-    },
+    names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName, is_none},
     networks::{LinkMode, MacPrefix, Subnet, Subnet6},
     node_access::{CommandPattern, FilePath},
     ops::{Change, IpChange, OnErrorChange, RebootKind},
+    params::{Accel, NicParams, ParamChange, ParamValue, RESET, syntax},
     tags::{TAG_BYTES_MAX, Tag},
 };
 
@@ -44,8 +44,10 @@ pub(crate) struct Placement {
 pub(crate) struct NicParameters {
     /// Through a bridge, or by the node's own routes.
     pub(crate) mode: LinkMode,
-    /// The interface.
+    /// The bridge, or the routing table; empty for the main table.
     pub(crate) link: String,
+    /// The VLANs in canonical form, or nothing.
+    pub(crate) vlan: String,
 }
 
 /// `P` or `P:S`.
@@ -163,7 +165,7 @@ pub(super) fn reboot_type() -> impl TypedValueParser<Value = RebootType> {
     const WORDS: &[(&str, &str)] = &[
         ("soft", "Shut the guest down cleanly and restart it in the same process"),
         ("reset", "Reset the guest without a shutdown; unwritten data is lost"),
-        ("hard", "The same as reset; for Ganeti's hard reboot, use full"),
+        ("hard", "The same as reset, or with ganeti_compat the same as full"),
         ("full", "Shut it down and start it, so that changed parameters take effect"),
     ];
     word(WORDS, |text| {
@@ -172,13 +174,11 @@ pub(super) fn reboot_type() -> impl TypedValueParser<Value = RebootType> {
     })
 }
 
-/// A disk's name, or its number as Ganeti counts them.
-pub(super) fn disk() -> impl TypedValueParser<Value = DiskName> {
-    let names = [PossibleValue::new("sda").alias("0"), PossibleValue::new("sdb").alias("1")];
-    AnyCase(PossibleValuesParser::new(names)).map(|word| match word.as_str() {
-        "sda" | "0" => DiskName::Sda,
-        _ => DiskName::Sdb,
-    })
+/// A disk's index, name or UUID. `sda` and `sdb` are keywords, and so may have any case.
+pub(super) fn disk(text: &str) -> Result<DeviceRef, String> {
+    let keyword = ["sda", "sdb"].into_iter().find(|keyword| text.trim().eq_ignore_ascii_case(keyword));
+    DeviceRef::parse(keyword.unwrap_or(text.trim()))
+        .map_err(|_| "it must be a disk's index, name or UUID, or -1 for the last disk".to_owned())
 }
 
 /// Values of `--role`.
@@ -196,6 +196,21 @@ pub(super) fn hypervisor() -> impl TypedValueParser<Value = HypervisorKind> {
     const WORDS: &[(&str, &str)] =
         &[("qemu", "QEMU virtual machines"), ("fake", "Simulated guests for tests; nothing is run")];
     word(WORDS, HypervisorKind::parse)
+}
+
+/// The list of `--enabled-hypervisors`, which must have one item.
+pub(super) fn enabled_hypervisors(text: &str) -> Result<HypervisorKind, String> {
+    let name = text.trim().to_ascii_lowercase();
+    let kind =
+        HypervisorKind::ALL.into_iter().find(|kind| name == kind.as_str() || name == kind.ganeti_name());
+    kind.ok_or_else(|| "a cluster has one hypervisor: kvm (also called qemu) or fake".to_owned())
+}
+
+/// The code of a finding of `gnt-cluster verify`.
+pub(super) fn finding_code(text: &str) -> Result<String, String> {
+    let code = text.trim().to_ascii_uppercase();
+    let is_code = code.starts_with('E') && code.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    if is_code { Ok(code) } else { Err("it must be the code of a finding, for example ENODEN1".to_owned()) }
 }
 
 /// Values of `--accel`.
@@ -237,30 +252,24 @@ pub(super) fn allow_deny<T: Copy + Send + Sync + 'static>(
 /// `mode=bridged,link=br0`.
 pub(super) fn nic_parameters(text: &str) -> Result<NicParameters, String> {
     const RIGHT: &str = "it must be mode=MODE,link=LINK, for example mode=bridged,link=br0";
-    let (mut mode, mut link) = (None, None);
-    for part in text.split(',') {
-        let slot = match part.split_once('=').map(|(name, word)| (name.trim(), word.trim())) {
-            Some(("mode", word)) => (&mut mode, word),
-            Some(("link", word)) => (&mut link, word),
-            Some((name, _)) => return Err(format!("unknown parameter {name:?}; {RIGHT}")),
-            None => return Err(RIGHT.to_owned()),
-        };
-        if slot.0.replace(slot.1).is_some() {
-            return Err(format!("a parameter is given twice; {RIGHT}"));
-        }
-    }
-    let link = link.ok_or_else(|| format!("the link is missing; {RIGHT}"))?;
-    let mode = match mode.map(|word| LinkMode::parse(&word.to_ascii_lowercase()).ok_or(word)) {
+    let mut pairs = syntax::pairs(text).map_err(|error| format!("{error}; {RIGHT}"))?;
+    let mode = match pairs.iter().position(|(name, _)| name == "mode").map(|at| pairs.remove(at).1) {
         None => LinkMode::Bridged,
-        Some(Ok(mode)) => mode,
-        Some(Err(word)) => return Err(format!("unknown mode {word:?}: it must be bridged or routed")),
+        Some(word) => LinkMode::parse(&word.trim().to_ascii_lowercase())
+            .ok_or_else(|| format!("unknown mode {word:?}: it must be bridged or routed"))?,
     };
-    if !is_interface(link) {
-        return Err(format!(
-            "{link:?} is not the name of a network interface: at most 15 letters, digits, dots, hyphens and underscores"
-        ));
+    let given = ParamChange::<NicParams>::from_pairs(pairs.iter().map(|(name, value)| (name, value.trim())))
+        .map_err(|error| error.to_string())?;
+    if let Some((name, _)) = given.iter().find(|(name, _)| !["link", "vlan"].contains(name)) {
+        return Err(format!("a network cannot set {name}: expected mode, link or vlan"));
     }
-    Ok(NicParameters { mode, link: link.to_owned() })
+    let value = |name| given.get(name).filter(|value| *value != RESET).unwrap_or_default().to_owned();
+    let (link, vlan) = (value("link"), value("vlan"));
+    match mode {
+        LinkMode::Bridged if link.is_empty() => Err(format!("the link is missing; {RIGHT}")),
+        LinkMode::Routed if !vlan.is_empty() => Err("vlan needs mode=bridged".to_owned()),
+        LinkMode::Bridged | LinkMode::Routed => Ok(NicParameters { mode, link, vlan }),
+    }
 }
 
 /// A tag.
@@ -268,20 +277,12 @@ pub(super) fn tag(text: &str) -> Result<Tag, String> {
     Tag::parse(text.trim()).map_err(|error| error.why().to_owned())
 }
 
-/// What tags are searched by. A pattern that no tag can match is refused: it is a regular expression, as Ganeti takes them.
+/// A pattern to search tags by.
 pub(super) fn tag_pattern(text: &str) -> Result<String, String> {
-    const RIGHT: &str = "it must be a part of the tag, or the whole tag with * for any characters and ? for one, for example 'site:*'; regular expressions do not work here";
     if text.len() > PATTERN_BYTES_MAX {
-        return Err(format!("it is longer than {PATTERN_BYTES_MAX} bytes; {RIGHT}"));
+        return Err(format!("it is longer than {PATTERN_BYTES_MAX} bytes"));
     }
-    if text.contains(".*") || text.contains(".+") {
-        return Err(RIGHT.to_owned());
-    }
-    let without_signs: String = text.chars().filter(|c| !matches!(c, '*' | '?')).collect();
-    match Tag::parse(&without_signs) {
-        Err(_) if !without_signs.is_empty() => Err(RIGHT.to_owned()),
-        Ok(_) | Err(_) => Ok(text.to_owned()),
-    }
+    Ok(text.to_owned())
 }
 
 /// The name of something that has tags, as it was typed: only the master knows whether its case matters.
@@ -313,13 +314,18 @@ pub(super) fn file_path(text: &str) -> Result<FilePath, String> {
     text.parse::<FilePath>().map_err(|error| format!("it {}", error.why()))
 }
 
-/// How network cards are connected.
-pub(super) fn nic(text: &str) -> Result<NicMode, String> {
+/// A directory on the nodes, with or without a trailing slash.
+pub(super) fn directory(text: &str) -> Result<FilePath, String> {
+    file_path(text.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(text))
+}
+
+/// The short form of the cluster's NIC parameters.
+pub(super) fn nic(text: &str) -> Result<ParamChange<NicParams>, String> {
     let right =
         "it must be none, user or bridge:NAME, where NAME has at most 15 letters, digits, dots and hyphens";
     // The bridge's name keeps its case.
     let (mode, bridge) = text.split_at(text.find(':').unwrap_or(text.len()));
-    NicMode::parse(&(mode.to_ascii_lowercase() + bridge)).ok_or_else(|| right.to_owned())
+    ParamChange::from_short_form(&(mode.to_ascii_lowercase() + bridge)).ok_or_else(|| right.to_owned())
 }
 
 /// The master address.
@@ -384,6 +390,11 @@ pub(super) fn instance(text: &str) -> Result<InstanceName, String> {
 
 /// An export: the name of the instance, or its own uuid, which has the form of a name.
 pub(super) fn export(text: &str) -> Result<String, String> {
+    if text.starts_with('/') {
+        return Err("importing the directory of a Ganeti export is not supported yet; specify an export of this cluster, \
+                    as shown by gnt-backup list"
+            .to_owned());
+    }
     let wrong = |_| "it must be the name of the exported instance, or the export's UUID".to_owned();
     InstanceName::parse(text).map(String::from).map_err(wrong)
 }
@@ -475,12 +486,15 @@ mod tests {
         let (bridged, routed) = (LinkMode::Bridged, LinkMode::Routed);
         assert_eq!(right("link=br0"), Ok((bridged, "br0".to_owned())));
         assert_eq!(right("link=eth0, mode=Routed"), Ok((routed, "eth0".to_owned())));
+        assert_eq!(right("mode=routed"), Ok((routed, String::new())));
+        assert_eq!(nic_parameters("link=br0,vlan=5").unwrap().vlan, ".5");
         for (text, word) in [
             ("", "for example mode=bridged,link=br0"),
             ("mode=bridged", "the link is missing"),
-            ("link=", "not the name of a network interface"),
+            ("link=a/b", "link=a/b: expected"),
             ("link=a,link=b", "given twice"),
-            ("link=a,vlan=5", "unknown parameter \"vlan\""),
+            ("link=a,colour=5", "unknown NIC parameter colour"),
+            ("mode=routed,vlan=5", "vlan needs mode=bridged"),
             ("link=a,mode=ovs", "unknown mode \"ovs\""),
         ] {
             let why = right(text).unwrap_err();
@@ -493,7 +507,7 @@ mod tests {
         assert!(network("none").is_err() && network_or_none("none").is_ok());
         assert_eq!(
             (nic("None"), nic("Bridge:brLAN")),
-            (nic("none"), Ok(NicMode::Bridge("brLAN".to_owned())))
+            (nic("none"), Ok(ParamChange::parse("mode=bridged,link=brLAN").unwrap()))
         );
         assert!(os("None").unwrap().is_none());
         assert!(tagged("A b").unwrap_err().starts_with("only letters"));

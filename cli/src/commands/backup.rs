@@ -3,28 +3,24 @@
 use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
-    ops::{BackupExport, BackupRemove, Change, ImportSource, IpChange, Omitted},
+    ops::{BackupExport, BackupRemove, ImportSource, Omitted},
     shared_map::SharedMap,
 };
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
-    instance,
+    hardware,
     operation::{self, OperationBatch},
-    texts,
+    show, texts, warn_if_given,
 };
 use crate::{
     args::{BackupOperation, BackupVerb, ConnectionFlags},
     exit::Failure,
-    output::{exports as render, fields::select, print},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Result<(), Failure> {
     match verb {
-        BackupVerb::List { nodes, list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            print(&selection.render(&exports(connection, nodes).await?)?)
-        }
+        BackupVerb::Query(query) => show::exports(connection, query).await,
         BackupVerb::Operation(BackupOperation::Remove { names, node: None, operation }) => {
             let known = exports(connection, Vec::new()).await?;
             let removed =
@@ -64,7 +60,7 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
-        BackupVerb::List { .. } => Ok(None),
+        BackupVerb::Query(_) => Ok(None),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
     }
 }
@@ -78,17 +74,17 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             let remove = |instance| BackupRemove { instance, node: node.clone() };
             OperationBatch::all(names.into_iter().map(remove), operation)
         }
-        BackupOperation::Export { name, node, noshutdown, operation } => OperationBatch::one(
-            BackupExport { instance: name, node, no_shutdown: noshutdown, shutdown_timeout_s: None },
-            operation,
-        ),
-        BackupOperation::Import { new, hardware, src_node, src_dir, no_tags, operation } => {
+        BackupOperation::Export { name, node, noshutdown, timeout, long_sleep, prompt: _, operation } => {
+            warn_if_given(long_sleep, "--long-sleep", "the transfer needs no extra time to start");
+            let shutdown_timeout_s = timeout.seconds;
+            let export = BackupExport { instance: name, node, no_shutdown: noshutdown, shutdown_timeout_s };
+            OperationBatch::one(export, operation)
+        }
+        BackupOperation::Import { new, os, src_node, src_dir, no_tags, operation } => {
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
-            let (network, ip) = (new.network == Some(Change::Clear), new.ip == Some(IpChange::Clear));
-            let omitted = Omitted { network, ip, tags: no_tags };
+            let omitted = Omitted { tags: no_tags, ..Omitted::default() };
             let source = ImportSource { omitted, ..ImportSource::new(src_node, export) };
-            let add = instance::import(*new, hardware, source);
-            OperationBatch::one(add, operation)
+            OperationBatch::one(hardware::import(*new, os, source)?, operation)
         }
     })
 }

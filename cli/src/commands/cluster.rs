@@ -4,12 +4,14 @@ use muster_client::{Master, answer, master_by_facts};
 use std::time::Duration;
 
 use muster_core::{
+    hypervisor::HypervisorKind,
     master_address::MasterAddress,
     node_access::NodeAccessChange,
     ops::{
         CertificatesRenew, ClusterDestroy, ClusterInit, ClusterModify, ClusterRename, ClusterVerify,
-        HookLimitsChange,
+        DefaultsChange, HookLimitsChange, Op,
     },
+    params::ParamValue,
 };
 use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, SetQueueRequest};
 use serde_json::json;
@@ -17,15 +19,16 @@ use serde_json::json;
 use super::{
     backup_store, client_cert, master_failover, node_command,
     operation::{self, OperationBatch},
-    tags, verify,
+    tags, verify, warn_if_given,
 };
 use crate::{
     args::{
-        AllowedParameters, AsJson, ClusterOperation, ClusterVerb, ConnectionFlags, GuestParameters,
-        HookParameters, MasterParameters, OperationFlags, QueueVerb,
+        AllowedParameters, AsJson, ClusterOperation, ClusterVerb, ConnectionFlags, DefaultsFlags,
+        GuestParameters, HookParameters, MasterParameters, NewCluster, OperationFlags, QueueVerb, merged,
+        with_shorthand,
     },
     exit::Failure,
-    output::{cluster as render, print, print_json},
+    output::{cluster as render, note, print, print_json},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Result<(), Failure> {
@@ -38,7 +41,17 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
                 print(&render::cluster_text(&cluster))
             }
         }
-        ClusterVerb::Verify(output) => verify::run(connection, output.json).await,
+        ClusterVerb::Verify(flags) => verify::run(connection, &flags).await,
+        ClusterVerb::VerifyDisks(output) => verify::disks(connection, output.json).await,
+        ClusterVerb::RedistConf(output) => verify::configuration(connection, output.json).await,
+        ClusterVerb::Version(output) => {
+            let version = get(&Master::connect(connection).await?).await?.version;
+            match output.json {
+                true => print_json(&json!({ "version": version })),
+                false => print(&format!("Software version: {version}")),
+            }
+        }
+        ClusterVerb::MasterPing => get(&Master::connect(connection).await?).await.map(drop),
         ClusterVerb::Tags(verb) => tags::run_cluster(connection, verb).await,
         ClusterVerb::Getmaster(output) => {
             let master = master_name(connection).await?;
@@ -62,15 +75,45 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         ClusterVerb::Operation(ClusterOperation::MasterFailover { force, operation, .. }) => {
             master_failover::by_votes(connection, force, operation).await
         }
-        ClusterVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
+        ClusterVerb::Operation(verb) => {
+            let expected = if let ClusterOperation::Modify { guests, .. } = &verb {
+                guests.enabled_hypervisors
+            } else {
+                None
+            };
+            let batch = operation(verb)?;
+            if let Some(kind) = expected {
+                check_hypervisor(connection, kind).await?;
+                if batch.operations == [Op::from(ClusterModify::default()).into()] {
+                    note(&format!("nothing to change: the hypervisor is already {}", kind.as_str()));
+                    return Ok(());
+                }
+            }
+            operation::carry_out(connection, batch).await
+        }
     }
 }
 
+/// Refuses `modify --enabled-hypervisors` with another hypervisor than the cluster's.
+async fn check_hypervisor(connection: &ConnectionFlags, expected: HypervisorKind) -> Result<(), Failure> {
+    let (actual, expected) = (get(&Master::connect(connection).await?).await?.hypervisor, expected.as_str());
+    if actual == expected {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "cannot change the hypervisor from {actual} to {expected}: it is fixed when the cluster is created"
+    )))
+}
+
 /// The operation that a verb asks for; `None` for one that is none, or makes keys on this host for it.
-pub(super) fn asked(verb: ClusterVerb) -> Option<OperationBatch> {
-    match verb {
+pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure> {
+    Ok(match verb {
         ClusterVerb::Info(_)
         | ClusterVerb::Getmaster(_)
+        | ClusterVerb::VerifyDisks(_)
+        | ClusterVerb::RedistConf(_)
+        | ClusterVerb::Version(_)
+        | ClusterVerb::MasterPing
         | ClusterVerb::Queue(_)
         | ClusterVerb::Backup(_)
         | ClusterVerb::ExportKeys(_)
@@ -79,17 +122,13 @@ pub(super) fn asked(verb: ClusterVerb) -> Option<OperationBatch> {
         | ClusterVerb::ClientCert(_) => None,
         ClusterVerb::Tags(verb) => tags::asked_cluster(verb),
         ClusterVerb::Verify(_) => Some(OperationBatch::one(ClusterVerify {}, OperationFlags::default())),
-        ClusterVerb::Operation(verb) => Some(operation(verb)),
-    }
+        ClusterVerb::Operation(verb) => Some(operation(verb)?),
+    })
 }
 
-fn operation(verb: ClusterOperation) -> OperationBatch {
-    match verb {
-        ClusterOperation::Init { name, hypervisor, hooks_version, master_netdev, master_ip, operation } => {
-            let master_address =
-                master_netdev.zip(master_ip).map(|(netdev, ip)| MasterAddress { netdev, ip });
-            OperationBatch::one(ClusterInit { name, hypervisor, hooks_version, master_address }, operation)
-        }
+fn operation(verb: ClusterOperation) -> Result<OperationBatch, Failure> {
+    Ok(match verb {
+        ClusterOperation::Init { new, operation } => OperationBatch::one(init(*new)?, operation),
         ClusterOperation::Rename { new_name, force, operation } => {
             let question = format!("This renames the cluster to {new_name}.");
             OperationBatch::one(ClusterRename { new_name }, operation).after(question, force)
@@ -98,14 +137,51 @@ fn operation(verb: ClusterOperation) -> OperationBatch {
         ClusterOperation::RenewCerts { nodes, new_ca, operation } => {
             OperationBatch::one(CertificatesRenew { nodes, new_ca }, operation)
         }
-        ClusterOperation::Modify { hooks, guests, master, allowed, operation } => {
-            OperationBatch::one(change(*hooks, *guests, master, allowed), operation)
+        ClusterOperation::RenewCrypto { new_cluster_certificate, operation, .. } => OperationBatch::one(
+            CertificatesRenew { nodes: Vec::new(), new_ca: new_cluster_certificate },
+            operation,
+        ),
+        ClusterOperation::Modify { hooks, guests, master, allowed, defaults, prompt: _, operation } => {
+            let defaults = defaults_change(&defaults, &guests)?;
+            OperationBatch::one(
+                ClusterModify { defaults, ..change(*hooks, *guests, master, *allowed) },
+                operation,
+            )
         }
         ClusterOperation::Destroy { name, force, operation } => {
             let question = format!("This destroys cluster {name}.");
             OperationBatch::one(ClusterDestroy { name }, operation).after(question, force)
         }
-    }
+    })
+}
+
+fn init(new: NewCluster) -> Result<ClusterInit, Failure> {
+    let defaults = defaults_change(&new.defaults, &GuestParameters::default())?;
+    warn_if_given(new.no_ssh_init, "--no-ssh-init", "Muster does not use SSH");
+    warn_if_given(new.no_etc_hosts, "--no-etc-hosts", "Muster never changes /etc/hosts");
+    Ok(ClusterInit {
+        name: new.name,
+        hypervisor: new.enabled_hypervisors.unwrap_or(new.hypervisor),
+        hooks_version: new.hooks_version,
+        master_address: new.master_netdev.zip(new.master_ip).map(|(netdev, ip)| MasterAddress { netdev, ip }),
+        defaults,
+        ganeti_compat: new.ganeti_compat.unwrap_or(false),
+        allow_paths: new.allow_path,
+    })
+}
+
+/// Combines the lists of parameters with their shorthands.
+fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<DefaultsChange, Failure> {
+    let accel = short.accel.map(|accel| ("accel", accel.show()));
+    let nic = short.nic.iter().flat_map(|nic| nic.iter());
+    let vg = flags.vg_name.iter().map(|name| ("vg", name));
+    Ok(DefaultsChange {
+        hv: with_shorthand(&merged(&flags.hv.hv)?, "--accel", accel)?,
+        be: merged(&flags.be.be)?,
+        nic: with_shorthand(&merged(&flags.nic_parameters)?, "--nic", nic)?,
+        disk: with_shorthand(&merged(&flags.disk_parameters)?, "--vg-name", vg)?,
+        ipolicy: flags.policy_change()?,
+    })
 }
 
 /// Asks for the cluster.
@@ -160,8 +236,8 @@ fn change(
             budget_ms: hooks.hook_phase_budget.map(millis),
             directories: Vec::new(),
         },
-        accel: guests.accel,
-        nic: guests.nic,
+        defaults: DefaultsChange::default(),
+        ganeti_compat: guests.ganeti_compat,
         // The empty text takes it away.
         fence_command: guests.fence_command.map(|command| match command.as_str() {
             "none" => String::new(),
@@ -175,6 +251,8 @@ fn change(
             disallow_commands: allowed.disallow_command,
             allow_files: allowed.allow_file,
             disallow_files: allowed.disallow_file,
+            allow_paths: allowed.allow_path,
+            disallow_paths: allowed.disallow_path,
         },
     }
 }

@@ -13,12 +13,22 @@ pub(super) fn is_asked(force: bool, flags: &OperationFlags) -> bool {
 ///
 /// A dry run changes nothing and asks nothing.
 pub(super) fn confirm(question: &str, force: bool, flags: &OperationFlags) -> Result<(), Failure> {
+    confirm_unless("-f", question, force, flags)
+}
+
+/// Asks like [`confirm`], for a command in which another flag than `-f` gives the answer.
+pub(super) fn confirm_unless(
+    flag: &str,
+    question: &str,
+    force: bool,
+    flags: &OperationFlags,
+) -> Result<(), Failure> {
     if force || flags.dry_run {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
         return Err(Failure::Usage(format!(
-            "nothing was done: cannot ask for confirmation without a terminal; use -f to confirm\n  {question}"
+            "nothing was done: there is no terminal to ask for confirmation; use {flag} to confirm\n  {question}"
         )));
     }
     let mut err = io::stderr().lock();

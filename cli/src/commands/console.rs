@@ -3,7 +3,9 @@
 use muster_client::{Master, answer};
 use std::io::{self, IsTerminal, Read, Write};
 
-use muster_proto::v1::{ConsoleOutput, InstanceConsoleInput, instance_console_input::Input};
+use muster_proto::v1::{
+    ConsoleOutput, InstanceConsoleInput, ListInstancesRequest, instance_console_input::Input,
+};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::{mpsc, oneshot},
@@ -14,7 +16,7 @@ use tonic::Streaming;
 use crate::{
     args::ConnectionFlags,
     exit::Failure,
-    output::note,
+    output::{note, print},
     terminal::{Escape, RawTerminal},
 };
 
@@ -22,6 +24,19 @@ use crate::{
 const INPUT_BYTES: usize = 4096;
 /// Messages to the master that may wait: the guest takes what is typed only as fast as its serial line.
 const INPUTS_WAITING_MAX: usize = 16;
+
+/// Prints the command that connects to a running instance's console.
+pub(super) async fn show_command(connection: &ConnectionFlags, instance: String) -> Result<(), Failure> {
+    let master = Master::connect(connection).await?;
+    let request = ListInstancesRequest { names: vec![instance], live: false };
+    for found in answer(master.queries().list_instances(request)).await?.instances {
+        if !found.admin_up {
+            return Err(Failure::Refused(format!("instance {} is down, so it has no console", found.name)));
+        }
+        print(&format!("gnt-instance console {}", found.name))?;
+    }
+    Ok(())
+}
 
 /// Connects, and goes on until the guest's side ends or the operator leaves.
 pub(super) async fn run(connection: &ConnectionFlags, instance: String) -> Result<(), Failure> {

@@ -11,7 +11,7 @@ use muster_proto::{
 
 use super::{
     backup, cluster, group, hook_cases, hook_policy, hook_runs, hooks_host::Host, hooks_init, hooks_lint,
-    hooks_sync, instance, network, node, operation::OperationBatch, rehearse, tag_files, texts,
+    hooks_sync, instance, network, node, operation::OperationBatch, os, rehearse, tag_files, texts,
 };
 use crate::{
     args::{
@@ -91,7 +91,7 @@ async fn version_of(connection: &ConnectionFlags, flag: VersionFlag, host: &Host
 }
 
 /// What the words ask for, parsed by the very definitions of the verb that they name.
-fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch), Failure> {
+pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch), Failure> {
     let CommandLine { connection, mut group } = match parse_explained(words) {
         Ok(line) => line,
         // The help of the verb that is to be explained.
@@ -104,13 +104,14 @@ fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch), Failure>
     tag_files::read(&mut group)?;
     let asked = match group {
         Group::Hooks(HooksVerb::Policy(verb)) => hook_policy::asked(verb),
-        Group::Cluster(verb) => cluster::asked(verb),
+        Group::Cluster(verb) => cluster::asked(verb)?,
         Group::Node(verb) => node::asked(verb),
-        Group::Instance(verb) => instance::asked(verb),
+        Group::Instance(verb) => instance::asked(verb)?,
         Group::Backup(verb) => backup::asked(verb)?,
-        Group::Group(verb) => group::asked(verb),
+        Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
-        Group::Job(_) | Group::Os(_) | Group::Hooks(_) | Group::Program(_) => None,
+        Group::Os(verb) => os::asked(verb)?,
+        Group::Job(_) | Group::Hooks(_) | Group::Program(_) => None,
     };
     let asked = asked.ok_or_else(|| {
         Failure::Usage(format!(
@@ -122,8 +123,9 @@ fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch), Failure>
 }
 
 async fn explain(outer: &ConnectionFlags, flags: ExplainFlags) -> Result<(), Failure> {
-    let (inner, asked) = asked(&flags.operation)?;
+    let (inner, mut asked) = asked(&flags.operation)?;
     let master = Master::connect(&inner.or(outer)).await?;
+    asked.resolve(&master).await?;
     let mut explained = Vec::new();
     for operation in asked.operations {
         let request = ExplainRequest {

@@ -1,53 +1,55 @@
 //! Implementation of `gnt-instance`.
 
-use muster_client::{Master, answer};
 use muster_core::{
-    names::{InstanceName, NodeName},
+    names::NodeName,
     ops::{
-        Change, DiskGrow, DisksRecreate, DisksReplace, ImportSource, InstanceAdd, InstanceFailover,
-        InstanceMigrate, InstanceModify, InstanceMove, InstanceReboot, InstanceReinstall, InstanceRemove,
-        InstanceRename, InstanceShutdown, InstanceStart, IpChange, MirrorAdd, MirrorRemove, MirrorsSync,
+        DiskGrow, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover, InstanceMigrate, InstanceMove,
+        InstanceReinstall, InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
     },
 };
-use muster_proto::v1::ListInstancesRequest;
 
 use super::{
     console,
+    deferred::{Action, Deferred},
+    hardware,
     operation::{self, OperationBatch, Subject},
-    tags, texts,
+    show, tags, warn_if_given,
 };
 use crate::{
     args::{
-        ConnectionFlags, DiskVerb, Hardware, ImportedHardware, InstanceOperation, InstanceVerb, NewInstance,
+        ConnectionFlags, DiskVerb, InstanceOperation, InstanceVerb, OperationFlags, PowerVerb, RelocateVerb,
+        Selection, SelectionFlags, merged,
     },
     exit::Failure,
-    output::{fields::select, instances as render, one_or_array, print, print_json},
 };
+
+const FORCE_MULTIPLE: &str = "--force-multiple";
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Result<(), Failure> {
     match verb {
-        InstanceVerb::List { names, live, list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            let master = Master::connect(connection).await?;
-            let request = ListInstancesRequest { names: texts(names), live };
-            print(&selection.render(&answer(master.queries().list_instances(request)).await?.instances)?)
+        InstanceVerb::Query(query) => show::instances(connection, query).await,
+        InstanceVerb::Console { name, show_cmd: false } => console::run(connection, name.into()).await,
+        InstanceVerb::Console { name, show_cmd: true } => {
+            console::show_command(connection, name.into()).await
         }
-        InstanceVerb::Info { names, live, json } => info(connection, names, live, json.json).await,
-        InstanceVerb::Console { name } => console::run(connection, name.into()).await,
         InstanceVerb::Tags(verb) => tags::run(connection, "instance", verb).await,
-        InstanceVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
+        InstanceVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
+        InstanceVerb::Power(verb) => operation::carry_out(connection, power(verb)?).await,
+        InstanceVerb::Relocate(verb) => operation::carry_out(connection, relocate(verb)).await,
         InstanceVerb::OnDisk(verb) => operation::carry_out(connection, on_disk(verb)).await,
     }
 }
 
 /// The operations that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(verb: InstanceVerb) -> Option<OperationBatch> {
-    match verb {
-        InstanceVerb::List { .. } | InstanceVerb::Info { .. } | InstanceVerb::Console { .. } => None,
+pub(super) fn asked(verb: InstanceVerb) -> Result<Option<OperationBatch>, Failure> {
+    Ok(match verb {
+        InstanceVerb::Query(_) | InstanceVerb::Console { .. } => None,
         InstanceVerb::Tags(verb) => tags::asked("instance", verb),
-        InstanceVerb::Operation(verb) => Some(operation(verb)),
+        InstanceVerb::Operation(verb) => Some(operation(verb)?),
+        InstanceVerb::Power(verb) => Some(power(verb)?),
+        InstanceVerb::Relocate(verb) => Some(relocate(verb)),
         InstanceVerb::OnDisk(verb) => Some(on_disk(verb)),
-    }
+    })
 }
 
 /// Where an instance goes, in words.
@@ -55,26 +57,94 @@ fn next(target: &Option<NodeName>) -> String {
     target.as_ref().map_or_else(|| "its secondary node".to_owned(), |node| format!("node {node}"))
 }
 
-fn operation(verb: InstanceOperation) -> OperationBatch {
+fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
+    Ok(match verb {
+        InstanceOperation::Add { new, os, no_install, operation } => {
+            OperationBatch::one(InstanceAdd { no_install, ..hardware::add(*new, os)? }, operation)
+        }
+        InstanceOperation::Remove { name, force, timeout, operation } => {
+            let subject = Subject::Instance(name.clone());
+            let question = format!("This removes instance {name} and its disks.");
+            let remove = InstanceRemove { instance: name, shutdown_timeout_s: timeout.seconds };
+            OperationBatch::one(remove, operation).after(question, force).about(subject)
+        }
+        InstanceOperation::Reinstall { name, os, force, os_params, force_variant, operation } => {
+            let subject = Subject::Instance(name.clone());
+            let question = format!("This reinstalls instance {name}; all data on its disks is lost.");
+            let os_params = merged(&os_params.os_params)?;
+            let reinstall =
+                InstanceReinstall { instance: name, os, after_shutdown: false, os_params, force_variant };
+            OperationBatch::one(reinstall, operation).after(question, force).about(subject)
+        }
+        InstanceOperation::Modify { changes, operation } => {
+            OperationBatch::one(hardware::modify(*changes)?, operation)
+        }
+        InstanceOperation::Rename { name, new_name, checks: _, prompt: _, operation } => {
+            OperationBatch::one(InstanceRename { instance: name, new_name }, operation)
+        }
+    })
+}
+
+/// Applies an action to each selected instance. Only a selection by flag needs the master, and a confirmation.
+fn on_each(given: &SelectionFlags, action: Action, flags: OperationFlags) -> Result<OperationBatch, Failure> {
+    let selection = given.selection().map_err(Failure::Usage)?;
+    if let Selection::Named(names) = selection {
+        return Ok(OperationBatch::all(names.into_iter().map(|name| action.on(name)), flags));
+    }
+    let batch = OperationBatch::deferred(Deferred::Instances(selection, action), flags);
+    Ok(batch.confirmed_by(FORCE_MULTIPLE, given.force_multiple))
+}
+
+fn power(verb: PowerVerb) -> Result<OperationBatch, Failure> {
     match verb {
-        InstanceOperation::Add { new, hardware, operation } => {
-            OperationBatch::one(add(new, hardware), operation)
+        PowerVerb::Start { selection, force, hv, be, operation } => {
+            on_each(&selection, Action::Start { force, hv: merged(&hv.hv)?, be: merged(&be.be)? }, operation)
         }
-        InstanceOperation::Start { names, force, operation } => {
-            let start = |instance| InstanceStart { instance, force };
-            OperationBatch::all(names.into_iter().map(start), operation)
+        PowerVerb::Shutdown { selection, timeout, fenced, force, operation } => {
+            on_each(&selection, Action::Shutdown { timeout_s: timeout, fenced, force }, operation)
         }
-        InstanceOperation::Shutdown { names, timeout, fenced, operation } => {
-            let stop = |instance| InstanceShutdown { instance, timeout_s: timeout, fenced };
-            OperationBatch::all(names.into_iter().map(stop), operation)
+        PowerVerb::Reboot { selection, kind: Some(given), timeout, operation } if !given.is_ambiguous => {
+            on_each(
+                &selection,
+                Action::Reboot { kind: given.kind, shutdown_timeout_s: timeout.seconds },
+                operation,
+            )
         }
-        InstanceOperation::Migrate { name, target_node, force, operation } => {
+        PowerVerb::Reboot { selection: flags, kind, timeout, operation } => {
+            let selection = flags.selection().map_err(Failure::Usage)?;
+            let reboot = Deferred::Reboot { selection, given: kind, shutdown_timeout_s: timeout.seconds };
+            Ok(OperationBatch::deferred(reboot, operation).confirmed_by(FORCE_MULTIPLE, flags.force_multiple))
+        }
+    }
+}
+
+fn relocate(verb: RelocateVerb) -> OperationBatch {
+    match verb {
+        RelocateVerb::Migrate {
+            name,
+            target_node,
+            force,
+            ignore_cpu_mismatch,
+            allow_failover,
+            checks: _,
+            operation,
+        } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This live-migrates instance {name} to {}.", next(&target_node));
-            let migrate = InstanceMigrate { instance: name, node: target_node };
+            let migrate =
+                InstanceMigrate { instance: name, node: target_node, ignore_cpu_mismatch, allow_failover };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
-        InstanceOperation::Failover { name, target_node, force, ignore_consistency, fenced, operation } => {
+        RelocateVerb::Failover {
+            name,
+            target_node,
+            force,
+            ignore_consistency,
+            fenced,
+            timeout,
+            policy: _,
+            operation,
+        } => {
             let subject = Subject::Instance(name.clone());
             let question = format!(
                 "This moves instance {name} to {}; if it is running, it is restarted.",
@@ -85,45 +155,16 @@ fn operation(verb: InstanceOperation) -> OperationBatch {
                 node: target_node,
                 ignore_consistency,
                 fenced,
-                shutdown_timeout_s: None,
+                shutdown_timeout_s: timeout.seconds,
             };
             OperationBatch::one(failover, operation).after(question, force).about(subject)
         }
-        InstanceOperation::Move { name, node, force, operation } => {
+        RelocateVerb::Move { name, node, force, timeout, policy: _, operation } => {
             let (subject, target) = (Subject::Instance(name.clone()), Subject::Node(node.clone()));
             let question =
                 format!("This moves instance {name} to node {node}; it is down while its disks are copied.");
-            let relocate = InstanceMove { instance: name, node };
+            let relocate = InstanceMove { instance: name, node, shutdown_timeout_s: timeout.seconds };
             OperationBatch::one(relocate, operation).after(question, force).about(subject).about(target)
-        }
-        InstanceOperation::Remove { name, force, operation } => {
-            let subject = Subject::Instance(name.clone());
-            let question = format!("This removes instance {name} and its disks.");
-            let remove = InstanceRemove { instance: name, shutdown_timeout_s: None };
-            OperationBatch::one(remove, operation).after(question, force).about(subject)
-        }
-        InstanceOperation::Reinstall { name, os, force, operation } => {
-            let subject = Subject::Instance(name.clone());
-            let question = format!("This reinstalls instance {name}; all data on its disks is lost.");
-            let reinstall = InstanceReinstall { instance: name, os, after_shutdown: false };
-            OperationBatch::one(reinstall, operation).after(question, force).about(subject)
-        }
-        InstanceOperation::Reboot { names, kind, operation } => {
-            if kind.is_some_and(|kind| kind.is_ambiguous) {
-                crate::output::note(
-                    "warning: -t hard resets the guest without a shutdown, unlike Ganeti's; use -t reset for that, or -t full for Ganeti's hard",
-                );
-            }
-            let kind = kind.map(|kind| kind.kind).unwrap_or_default();
-            let reboot = |instance| InstanceReboot { instance, kind, shutdown_timeout_s: None };
-            OperationBatch::all(names.into_iter().map(reboot), operation)
-        }
-        InstanceOperation::Modify { name, memory, vcpus, ip, network, operation } => {
-            let change = InstanceModify { instance: name, memory_mib: memory, vcpus, ip, network };
-            OperationBatch::one(change, operation)
-        }
-        InstanceOperation::Rename { name, new_name, operation } => {
-            OperationBatch::one(InstanceRename { instance: name, new_name }, operation)
         }
     }
 }
@@ -131,8 +172,8 @@ fn operation(verb: InstanceOperation) -> OperationBatch {
 /// The operation of a verb on a disk.
 fn on_disk(verb: DiskVerb) -> OperationBatch {
     match verb {
-        DiskVerb::GrowDisk { name, disk, by, operation } => {
-            let grow = DiskGrow { instance: name, disk, by_mib: by };
+        DiskVerb::GrowDisk { name, disk, by, absolute, ignore_ipolicy, no_wait_for_sync: _, operation } => {
+            let grow = DiskGrow { instance: name, disk, by_mib: by, absolute, ignore_ipolicy };
             OperationBatch::one(grow, operation)
         }
         DiskVerb::AddMirror { name, disk, node, operation } => {
@@ -147,70 +188,23 @@ fn on_disk(verb: DiskVerb) -> OperationBatch {
             OperationBatch::one(MirrorsSync { instance: name }, operation)
         }
         DiskVerb::RecreateDisks { name, disks, node, operation } => {
-            let disks = disks.into_iter().collect();
             let nodes = node.map(|place| std::iter::once(place.primary).chain(place.secondary).collect());
             let recreate = DisksRecreate { instance: name, disks, nodes: nodes.unwrap_or_default() };
             OperationBatch::one(recreate, operation)
         }
         // The secondary is the default.
-        DiskVerb::ReplaceDisks { name, new_secondary, on_secondary: _, on_primary, operation } => {
+        DiskVerb::ReplaceDisks {
+            name, new_secondary, on_primary, auto, early_release, operation, ..
+        } => {
+            warn_if_given(early_release, "--early-release", "the job keeps its locks until it ends");
+            // `--submit` promises a job, and after a job that it depends on the replicas may be in another state.
+            if auto && (operation.submit || !operation.depend.is_empty()) {
+                return OperationBatch::one(MirrorsSync { instance: name }, operation);
+            } else if auto {
+                return OperationBatch::deferred(Deferred::ResyncIfDegraded(name), operation);
+            }
             let replace = DisksReplace { instance: name, new_secondary, on_primary };
             OperationBatch::one(replace, operation)
         }
-    }
-}
-
-/// An instance made from nothing.
-fn add(new: NewInstance, hardware: Hardware) -> InstanceAdd {
-    let imported = ImportedHardware {
-        disk_size: hardware.disk_size,
-        swap_size: hardware.swap_size,
-        memory: Some(hardware.memory),
-        vcpus: Some(hardware.vcpus),
-        os: Some(hardware.os),
-    };
-    new_instance(new, imported, None)
-}
-
-/// An instance made from an export: 0 and no OS mean "as exported".
-pub(super) fn import(new: NewInstance, hardware: ImportedHardware, source: ImportSource) -> InstanceAdd {
-    new_instance(new, hardware, Some(source))
-}
-
-fn new_instance(new: NewInstance, hardware: ImportedHardware, source: Option<ImportSource>) -> InstanceAdd {
-    InstanceAdd {
-        name: new.name,
-        primary: new.node.primary,
-        secondary: new.node.secondary,
-        template: new.disk_template,
-        disk_size_mib: hardware.disk_size.unwrap_or(0),
-        swap_size_mib: hardware.swap_size.unwrap_or(0),
-        memory_mib: hardware.memory.unwrap_or(0),
-        vcpus: hardware.vcpus.unwrap_or(0),
-        ip: if let Some(IpChange::Set(ip)) = new.ip { Some(ip) } else { None },
-        ip_pool: new.ip == Some(IpChange::Pool),
-        network: if let Some(Change::Set(network)) = new.network { Some(network) } else { None },
-        os: hardware.os,
-        no_start: new.no_start,
-        no_wait_for_sync: new.no_wait_for_sync,
-        tags: new.tags.into_iter().collect(),
-        source,
-    }
-}
-
-async fn info(
-    connection: &ConnectionFlags,
-    names: Vec<InstanceName>,
-    live: bool,
-    as_json: bool,
-) -> Result<(), Failure> {
-    let master = Master::connect(connection).await?;
-    let named = names.len();
-    let request = ListInstancesRequest { names: texts(names), live };
-    let instances = answer(master.queries().list_instances(request)).await?.instances;
-    if as_json {
-        print_json(&one_or_array(instances.iter().map(render::instance_json).collect(), named))
-    } else {
-        print(&instances.iter().map(render::instance_text).collect::<Vec<_>>().join("\n"))
     }
 }

@@ -2,23 +2,19 @@
 
 use muster_client::{Master, answer};
 use muster_core::ops::JobRepair;
-use muster_proto::v1::{
-    ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job, JobStatus, ListJobsRequest,
-};
+use muster_proto::v1::{ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job};
 use serde_json::json;
 
-use super::operation;
+use super::{operation, show};
 use crate::{
-    args::{Age, ConnectionFlags, JobStateFlags, JobVerb, ListFlags, OperationFlags},
+    args::{Age, ConnectionFlags, JobVerb, OperationFlags},
     exit::Failure,
     follow::follow,
     output::{
         denial::place_text,
         denial::{end_text, succeeded},
-        fields::select,
         grouping::{by_cause, by_key, masked},
-        job_info,
-        jobs::{DEFAULT, FIELDS, job_json},
+        jobs::job_json,
         note, one_or_array, print, print_json,
         progress::Detail,
         text::{counted, visible_line},
@@ -27,9 +23,8 @@ use crate::{
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(), Failure> {
     match verb {
-        JobVerb::List { ids, states, list: flags } => list(connection, &ids, states, &flags).await,
-        JobVerb::Info { ids, verbose, json } => info(connection, &ids, verbose, json.json).await,
-        JobVerb::Cancel { ids, kill, json } => cancel(connection, &ids, kill, json.json).await,
+        JobVerb::Query(query) => show::jobs(connection, query).await,
+        JobVerb::Cancel { ids, kill, prompt: _, json } => cancel(connection, &ids, kill, json.json).await,
         JobVerb::Repair { id, operation } => {
             repair(&Master::connect(connection).await?, id, &operation).await
         }
@@ -44,54 +39,6 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(
         }
         JobVerb::Watch { id, json } => watch(connection, id, json.json).await,
         JobVerb::Wait { id, json } => wait(&Master::connect(connection).await?, id, json.json).await,
-    }
-}
-
-async fn list(
-    connection: &ConnectionFlags,
-    ids: &[u64],
-    states: JobStateFlags,
-    flags: &ListFlags,
-) -> Result<(), Failure> {
-    let selection = select(FIELDS, DEFAULT, flags)?;
-    let master = Master::connect(connection).await?;
-    let active = (states.pending || states.running) && !states.error && !states.finished && ids.is_empty();
-    let mut jobs = answer(master.jobs().list_jobs(ListJobsRequest { active })).await?.jobs;
-    if let Some(unknown) = ids.iter().find(|id| !jobs.iter().any(|job| job.id == **id)) {
-        return Err(Failure::Refused(format!(
-            "job {unknown} is not in the job list; if it is archived, use gnt-job info {unknown}"
-        )));
-    }
-    jobs.retain(|job| (ids.is_empty() || ids.contains(&job.id)) && wanted(job, states));
-    print(&selection.render(&jobs)?)
-}
-
-fn wanted(job: &Job, states: JobStateFlags) -> bool {
-    let any = states.pending || states.running || states.error || states.finished;
-    !any || match job.status() {
-        JobStatus::Queued | JobStatus::Waiting => states.pending,
-        JobStatus::Running | JobStatus::Canceling => states.running,
-        JobStatus::Error => states.error || states.finished,
-        JobStatus::Success | JobStatus::Canceled => states.finished,
-        JobStatus::Unspecified => false,
-    }
-}
-
-async fn info(
-    connection: &ConnectionFlags,
-    ids: &[u64],
-    verbose: bool,
-    as_json: bool,
-) -> Result<(), Failure> {
-    let master = Master::connect(connection).await?;
-    let mut jobs = Vec::new();
-    for id in ids {
-        jobs.push(answer(master.jobs().get_job(GetJobRequest { id: *id })).await?);
-    }
-    if as_json {
-        print_json(&one_or_array(jobs.iter().map(job_json).collect(), ids.len()))
-    } else {
-        print(&jobs.iter().map(|job| job_info::render(job, verbose)).collect::<Vec<_>>().join("\n"))
     }
 }
 
@@ -232,20 +179,5 @@ mod tests {
         assert_eq!(archive_summary(&[]), "0 jobs archived");
         assert_eq!(archive_summary(&[7]), "1 job archived: 7");
         assert_eq!(archive_summary(&[9, 7, 8]), "3 jobs archived, from 7 to 9");
-    }
-
-    #[test]
-    fn jobs_are_chosen_by_state() {
-        let all: Vec<Job> = (1..=7).map(|status| Job { status, ..Job::default() }).collect();
-        let chosen = |states: JobStateFlags| -> Vec<i32> {
-            all.iter().filter(|job| wanted(job, states)).map(|job| job.status).collect()
-        };
-        let none = JobStateFlags::default();
-        assert_eq!(chosen(none), [1, 2, 3, 4, 5, 6, 7]);
-        assert_eq!(chosen(JobStateFlags { pending: true, ..none }), [1, 2]);
-        assert_eq!(chosen(JobStateFlags { running: true, ..none }), [3, 4]);
-        assert_eq!(chosen(JobStateFlags { error: true, ..none }), [7]);
-        assert_eq!(chosen(JobStateFlags { finished: true, ..none }), [5, 6, 7]);
-        assert_eq!(chosen(JobStateFlags { pending: true, error: true, ..none }), [1, 2, 7]);
     }
 }

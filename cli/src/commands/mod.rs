@@ -6,7 +6,9 @@ mod client_cert;
 mod cluster;
 mod confirm;
 mod console;
+mod deferred;
 mod group;
+mod hardware;
 mod hook_cases;
 mod hook_points;
 mod hook_policy;
@@ -22,21 +24,30 @@ mod master_failover;
 mod network;
 mod node;
 mod node_command;
+mod old_master;
 mod operation;
 mod os;
 mod rehearse;
+mod show;
 mod tag_files;
 mod tags;
 mod verify;
 
 use crate::{
-    args::{CommandLine, ConnectionFlags, Group, ProgramVerb},
+    args::{CommandLine, ConnectionFlags, Group, NoConflictsCheck, ProgramVerb},
     completions,
     exit::Failure,
     manual,
-    output::print,
+    output::{note, print},
 };
 use muster_client::master_by_facts;
+use muster_core::params::ParamError;
+
+impl From<ParamError> for Failure {
+    fn from(error: ParamError) -> Self {
+        Failure::Usage(error.0)
+    }
+}
 
 /// Carries out a command line.
 pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
@@ -58,6 +69,18 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
     done.map_err(|failure| naming_the_master(failure, &connection))
 }
 
+/// Warns that a flag of Ganeti, if it was given, has no effect.
+fn warn_if_given(is_given: bool, flag: &str, why: &str) {
+    if is_given {
+        note(&format!("warning: {flag} has no effect: {why}"));
+    }
+}
+
+fn warn_of_conflicts_check(flag: NoConflictsCheck) {
+    let why = "addresses are always checked against the networks";
+    warn_if_given(flag.no_conflicts_check, "--no-conflicts-check", why);
+}
+
 /// Names and the like as messages have them.
 fn texts<T: Into<String>>(names: impl IntoIterator<Item = T>) -> Vec<String> {
     names.into_iter().map(Into::into).collect()
@@ -73,3 +96,6 @@ fn naming_the_master(failure: Failure, flags: &ConnectionFlags) -> Failure {
         None => Failure::Unreachable(why),
     }
 }
+
+#[cfg(test)]
+mod tests;

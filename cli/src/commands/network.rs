@@ -1,20 +1,15 @@
 //! Implementation of `gnt-network`.
 
-use muster_client::{Master, answer};
-use muster_core::{
-    names::NetworkName,
-    ops::{NetworkAdd, NetworkConnect, NetworkDisconnect, NetworkModify, NetworkRemove, NetworkRename},
-};
-use muster_proto::v1::{ListNetworksRequest, NetworkInfo};
+use muster_core::ops::{NetworkAdd, NetworkDisconnect, NetworkModify, NetworkRemove, NetworkRename};
 
 use super::{
+    deferred::{self, Deferred},
     operation::{self, OperationBatch},
-    tags, texts,
+    show, tags, warn_of_conflicts_check,
 };
 use crate::{
     args::{ConnectionFlags, NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork},
     exit::Failure,
-    output::{fields::select, networks as render, one_or_array, print, print_json},
 };
 
 /// What its tags are of.
@@ -22,19 +17,7 @@ const KIND: &str = "network";
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: NetworkVerb) -> Result<(), Failure> {
     match verb {
-        NetworkVerb::List { names, list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            print(&selection.render(&ask(connection, names).await?)?)
-        }
-        NetworkVerb::Info { names, json } => {
-            let named = names.len();
-            let networks = ask(connection, names).await?;
-            if json.json {
-                print_json(&one_or_array(networks.iter().map(render::network_json).collect(), named))
-            } else {
-                print(&networks.iter().map(render::network_text).collect::<Vec<_>>().join("\n"))
-            }
-        }
+        NetworkVerb::Query(query) => show::networks(connection, query).await,
         NetworkVerb::Tags(verb) => tags::run(connection, KIND, verb).await,
         NetworkVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
     }
@@ -43,7 +26,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NetworkVerb) -> Resu
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: NetworkVerb) -> Option<OperationBatch> {
     match verb {
-        NetworkVerb::List { .. } | NetworkVerb::Info { .. } => None,
+        NetworkVerb::Query(_) => None,
         NetworkVerb::Tags(verb) => tags::asked(KIND, verb),
         NetworkVerb::Operation(verb) => Some(operation(verb)),
     }
@@ -51,22 +34,29 @@ pub(super) fn asked(verb: NetworkVerb) -> Option<OperationBatch> {
 
 fn operation(verb: NetworkOperation) -> OperationBatch {
     match verb {
-        NetworkOperation::Add { new, operation } => OperationBatch::one(add(new), operation),
+        NetworkOperation::Add { new, conflicts, operation } => {
+            warn_of_conflicts_check(conflicts);
+            OperationBatch::one(add(new), operation)
+        }
         NetworkOperation::Modify { change, operation } => OperationBatch::one(modify(change), operation),
-        NetworkOperation::Remove { name, operation } => {
+        NetworkOperation::Remove { name, prompt: _, operation } => {
             OperationBatch::one(NetworkRemove { name }, operation)
         }
         NetworkOperation::Rename { name, new_name, operation } => {
             OperationBatch::one(NetworkRename { name, new_name }, operation)
         }
-        NetworkOperation::Connect { network, groups, nic_parameters, operation } => {
-            let connect = |group| {
-                let (mode, link) = (nic_parameters.mode, nic_parameters.link.clone());
-                NetworkConnect { network: network.clone(), group, mode, link }
-            };
+        NetworkOperation::Connect { network, groups, nic_parameters, conflicts, operation } => {
+            warn_of_conflicts_check(conflicts);
+            if groups.is_empty() {
+                return OperationBatch::deferred(Deferred::ConnectAll(network, nic_parameters), operation);
+            }
+            let connect = |group| deferred::connect(&network, group, &nic_parameters);
             OperationBatch::all(groups.into_iter().map(connect), operation)
         }
         NetworkOperation::Disconnect { network, groups, operation } => {
+            if groups.is_empty() {
+                return OperationBatch::deferred(Deferred::DisconnectAll(network), operation);
+            }
             let disconnect = |group| NetworkDisconnect { network: network.clone(), group };
             OperationBatch::all(groups.into_iter().map(disconnect), operation)
         }
@@ -96,9 +86,4 @@ fn modify(change: NetworkChanges) -> NetworkModify {
         reserve: change.add_reserved_ips,
         release: change.remove_reserved_ips,
     }
-}
-
-async fn ask(connection: &ConnectionFlags, names: Vec<NetworkName>) -> Result<Vec<NetworkInfo>, Failure> {
-    let master = Master::connect(connection).await?;
-    Ok(answer(master.queries().list_networks(ListNetworksRequest { names: texts(names) })).await?.networks)
 }

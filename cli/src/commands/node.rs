@@ -7,23 +7,18 @@ use muster_core::{
     names::NodeName,
     ops::{EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRemove},
 };
-use muster_proto::v1::{
-    CreateTokenRequest, ListExportsRequest, ListInstancesRequest, ListNodesRequest, ListPendingRequest,
-    NodeInfo, RejectPendingRequest,
-};
+use muster_proto::v1::{CreateTokenRequest, ListNodesRequest, ListPendingRequest, RejectPendingRequest};
 use serde_json::json;
 
 use super::{
-    cluster,
+    deferred::{Action, Deferred},
     operation::{self, OperationBatch, Subject},
-    tags, texts,
+    show, tags, warn_if_given,
 };
 use crate::{
-    args::{ConnectionFlags, NodeOperation, NodeVerb, TokenVerb},
+    args::{ConnectionFlags, EvacuateFlags, NodeOperation, NodeRole, NodeVerb, Selection, TokenVerb},
     exit::Failure,
-    output::{
-        fields::select, nodes as render, note, one_or_array, print, print_json, text::rfc3339, upgrade,
-    },
+    output::{fields::select, nodes as render, print, print_json, text::rfc3339},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<(), Failure> {
@@ -43,39 +38,48 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<
             answer(master.tokens().reject_pending(request)).await?;
             print(&format!("{name} is no longer pending\n"))
         }
-        NodeVerb::List { names, live, list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            let master = Master::connect(connection).await?;
-            let nodes = answer(master.queries().list_nodes(ListNodesRequest { names: texts(names), live }))
-                .await?
-                .nodes;
-            print(&selection.render(&nodes)?)?;
-            warn_of_old_hosts(&master, &nodes).await;
-            Ok(())
-        }
-        NodeVerb::Info { names, live, json } => info(connection, names, live, json.json).await,
+        NodeVerb::Query(query) => show::nodes(connection, query).await,
         NodeVerb::Tags(verb) => tags::run(connection, "node", verb).await,
-        NodeVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
+        NodeVerb::Operation(verb) => {
+            if let NodeOperation::Migrate { name, .. } = &verb {
+                return migrate(connection, name.clone(), operation(verb)).await;
+            }
+            operation::carry_out(connection, operation(verb)).await
+        }
     }
 }
 
-/// Warns on stderr, so that the columns which scripts read stay as they are.
-pub(super) async fn warn_of_old_hosts(master: &Master, nodes: &[NodeInfo]) {
-    // The listing is complete without it.
-    let Ok(cluster) = cluster::get(master).await else { return };
-    if let Some(warning) = upgrade::warning(nodes, &cluster.version) {
-        note(&warning);
+/// Returns a node's full name if it has no primary instances. An unknown node is left for the job to refuse.
+async fn name_if_vacant(master: &Master, node: &NodeName) -> Option<String> {
+    let request = ListNodesRequest { names: vec![node.to_string()], live: false };
+    let found = answer(master.queries().list_nodes(request)).await.ok()?.nodes.pop()?;
+    found.primary_instances.is_empty().then_some(found.name)
+}
+
+/// Migrates a node's instances, and prints the sentences that scripts written for Ganeti look for.
+async fn migrate(connection: &ConnectionFlags, node: NodeName, batch: OperationBatch) -> Result<(), Failure> {
+    let flags = &batch.flags;
+    if flags.submit || flags.json || flags.dry_run {
+        return operation::carry_out(connection, batch).await;
+    }
+    let master = Master::connect(connection).await?;
+    // A job that waits for another one may find instances that are not there yet.
+    let vacant = if flags.depend.is_empty() { name_if_vacant(&master, &node).await } else { None };
+    if let Some(name) = vacant {
+        operation::carry_out(connection, batch.after("", true)).await?;
+        return print(&format!("No primary instances on node {name}, exiting."));
+    }
+    operation::carry_out(connection, batch).await?;
+    match name_if_vacant(&master, &node).await {
+        Some(_) => print("All instances migrated successfully."),
+        None => Ok(()),
     }
 }
 
 /// The operation that a verb asks for; `None` for one that is none.
 pub(super) fn asked(verb: NodeVerb) -> Option<OperationBatch> {
     match verb {
-        NodeVerb::Token(_)
-        | NodeVerb::Pending(_)
-        | NodeVerb::Reject { .. }
-        | NodeVerb::List { .. }
-        | NodeVerb::Info { .. } => None,
+        NodeVerb::Token(_) | NodeVerb::Pending(_) | NodeVerb::Reject { .. } | NodeVerb::Query(_) => None,
         NodeVerb::Tags(verb) => tags::asked("node", verb),
         NodeVerb::Operation(verb) => Some(operation(verb)),
     }
@@ -83,44 +87,23 @@ pub(super) fn asked(verb: NodeVerb) -> Option<OperationBatch> {
 
 fn operation(verb: NodeOperation) -> OperationBatch {
     match verb {
-        NodeOperation::Add { name, secondary_ip, address, readd, node_group, operation } => {
+        NodeOperation::Add { name, secondary_ip, address, readd, node_group, operation, .. } => {
             let add = NodeAdd { name, primary_ip: address, secondary_ip, readd, group: node_group };
             OperationBatch::one(add, operation)
         }
         NodeOperation::Remove { name, operation } => OperationBatch::one(NodeRemove { name }, operation),
-        NodeOperation::Migrate { name, force, ignore_unmovable, operation } => {
+        NodeOperation::Migrate { name, force, ignore_unmovable, ignore_cpu_mismatch, operation, .. } => {
             let subject = Subject::Node(name.clone());
             let question = format!("This moves all primary instances off node {name}.");
-            let migrate = NodeMigrate { name, ignore_unmovable };
+            let migrate = NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
-        NodeOperation::Evacuate {
-            name,
-            primary_only,
-            secondary_only,
-            all: _,
-            new_secondary,
-            force,
-            ignore_consistency,
-            fenced,
-            ignore_unmovable,
-            operation,
-        } => {
-            let which = match (primary_only, secondary_only) {
-                (true, _) => EvacuationScope::Primaries,
-                (false, true) => EvacuationScope::Secondaries,
-                (false, false) => EvacuationScope::All,
-            };
-            let subject = Subject::Node(name.clone());
-            let question = match which {
-                EvacuationScope::Primaries => format!("This moves all primary instances off node {name}."),
-                EvacuationScope::Secondaries => format!("This moves all secondary replicas off node {name}."),
-                EvacuationScope::All => format!("This moves all instances and replicas off node {name}."),
-            };
-            let evacuate =
-                NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable };
-            OperationBatch::one(evacuate, operation).after(question, force).about(subject)
+        NodeOperation::Failover { name, force, ignore_consistency, fenced, timeout, operation } => {
+            let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s: timeout.seconds };
+            let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
+            OperationBatch::deferred(all, operation).confirmed_by("-f", force)
         }
+        NodeOperation::Evacuate(flags) => evacuate(flags),
         NodeOperation::Modify {
             name,
             offline,
@@ -128,6 +111,7 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             master_candidate,
             address,
             secondary_ip,
+            prompt: _,
             operation,
         } => {
             let change =
@@ -135,6 +119,36 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             OperationBatch::one(change, operation)
         }
     }
+}
+
+fn evacuate(flags: EvacuateFlags) -> OperationBatch {
+    let EvacuateFlags {
+        name,
+        primary_only,
+        secondary_only,
+        all: _,
+        new_secondary,
+        force,
+        ignore_consistency,
+        fenced,
+        ignore_unmovable,
+        early_release,
+        operation,
+    } = flags;
+    warn_if_given(early_release, "--early-release", "each job keeps its locks until it ends");
+    let which = match (primary_only, secondary_only) {
+        (true, _) => EvacuationScope::Primaries,
+        (false, true) => EvacuationScope::Secondaries,
+        (false, false) => EvacuationScope::All,
+    };
+    let subject = Subject::Node(name.clone());
+    let question = match which {
+        EvacuationScope::Primaries => format!("This moves all primary instances off node {name}."),
+        EvacuationScope::Secondaries => format!("This moves all secondary replicas off node {name}."),
+        EvacuationScope::All => format!("This moves all instances and replicas off node {name}."),
+    };
+    let evacuate = NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable };
+    OperationBatch::one(evacuate, operation).after(question, force).about(subject)
 }
 
 async fn create_token(
@@ -152,25 +166,5 @@ async fn create_token(
         print_json(&json!({ "token": made.token, "expires": rfc3339(made.expires_ms) }))
     } else {
         print(&made.token)
-    }
-}
-
-async fn info(
-    connection: &ConnectionFlags,
-    names: Vec<NodeName>,
-    live: bool,
-    as_json: bool,
-) -> Result<(), Failure> {
-    let master = Master::connect(connection).await?;
-    let named = names.len();
-    let nodes =
-        answer(master.queries().list_nodes(ListNodesRequest { names: texts(names), live })).await?.nodes;
-    if as_json {
-        print_json(&one_or_array(nodes.iter().map(render::node_json).collect(), named))
-    } else {
-        let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?;
-        let exports = answer(master.queries().list_exports(ListExportsRequest::default())).await?;
-        let names = render::names(&instances.instances, &exports.exports);
-        print(&nodes.iter().map(|node| render::node_text(node, &names)).collect::<Vec<_>>().join("\n"))
     }
 }

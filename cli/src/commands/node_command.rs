@@ -1,6 +1,6 @@
 //! Implementation of `gnt-cluster command` and `gnt-cluster copyfile`.
 
-use muster_client::Master;
+use muster_client::{Master, answer};
 use std::{
     fs::File,
     io::Read,
@@ -9,8 +9,10 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use muster_core::names::{GroupName, NodeName};
 use muster_proto::v1::{
-    CopyFilePart, CopyFileStart, FileStart, NodeCommandResult, RunCommandRequest, copy_file_part::Part,
+    CopyFilePart, CopyFileStart, FileStart, GetClusterRequest, ListGroupsRequest, ListNodesRequest,
+    NodeCommandResult, RunCommandRequest, copy_file_part::Part,
 };
 use rustix::{
     fs::{Mode, OFlags, open},
@@ -39,18 +41,50 @@ fn too_late(limit: Duration) -> Status {
     Status::deadline_exceeded(format!("the timeout is {} s", limit.as_secs()))
 }
 
+/// Returns the named nodes, or those of a group that are not marked offline. An empty list stands for all nodes.
+async fn targets(
+    master: &Master,
+    nodes: Vec<NodeName>,
+    group: Option<GroupName>,
+) -> Result<Vec<String>, Failure> {
+    let Some(group) = group else { return Ok(super::texts(nodes)) };
+    // The master refuses an unknown group.
+    answer(master.queries().list_groups(ListGroupsRequest { names: vec![group.to_string()] })).await?;
+    let all = answer(master.queries().list_nodes(ListNodesRequest::default())).await?.nodes.into_iter();
+    let names: Vec<String> =
+        all.filter(|node| node.group == group.as_str() && !node.offline).map(|node| node.name).collect();
+    if names.is_empty() {
+        return Err(Failure::Refused(format!("group {group} has no online nodes")));
+    }
+    Ok(names)
+}
+
+/// Returns the path of the only allowed program with this file name.
+fn allowed_program<'a>(allowed: &'a [String], name: &str) -> Option<&'a str> {
+    let programs = allowed.iter().filter_map(|line| line.split(' ').next());
+    let mut paths = programs.filter(|path| path.rsplit('/').next() == Some(name));
+    let first = paths.next()?;
+    paths.all(|path| path == first).then_some(first)
+}
+
 /// Runs a command on nodes. The answers come as nodes give them, and are shown in the order of names.
-pub(super) async fn command(master: &Master, flags: CommandFlags) -> Result<(), Failure> {
+pub(super) async fn command(master: &Master, mut flags: CommandFlags) -> Result<(), Failure> {
     if let Some(option) = flags.argv.first().filter(|word| word.starts_with('-')) {
         let text = format!(
             "{option} is neither an option of this command (see --help) nor the absolute path of a program"
         );
         return Err(Failure::Usage(text));
     }
+    if let Some(program) = flags.argv.first_mut().filter(|program| !program.contains('/')) {
+        let allowed = answer(master.queries().get_cluster(GetClusterRequest {})).await?.allowed_commands;
+        if let Some(path) = allowed_program(&allowed, program) {
+            path.clone_into(program);
+        }
+    }
     let limit = flags.timeout + BEYOND_LIMIT;
     let timeout_ms = u64::try_from(flags.timeout.as_millis()).unwrap_or(u64::MAX);
     let request = RunCommandRequest {
-        nodes: super::texts(flags.nodes),
+        nodes: targets(master, flags.nodes, flags.node_group).await?,
         argv: flags.argv,
         timeout_ms: Some(timeout_ms),
     };
@@ -64,8 +98,11 @@ pub(super) async fn command(master: &Master, flags: CommandFlags) -> Result<(), 
     };
     let mut results = timeout(limit, results).await.map_err(|_| too_late(limit))??;
     results.sort_by(|a, b| a.node.cmp(&b.node));
+    results.retain(|result| !flags.failure_only || !render::has_succeeded(result));
     if flags.output.json {
         print_json(&render::json(&results))?;
+    } else if flags.show_machine_names {
+        print(&render::prefixed(&results))?;
     } else if flags.fold {
         print(&render::folded(&results))?;
     } else {
@@ -80,7 +117,7 @@ pub(super) async fn copyfile(master: &Master, flags: CopyfileFlags) -> Result<()
         return Err(Failure::Usage("--to can only be used with a single file".to_owned()));
     }
     let to = flags.to.map(String::from);
-    let nodes = super::texts(flags.nodes);
+    let nodes = targets(master, flags.nodes, flags.node_group).await?;
     let mut rows = Vec::new();
     let mut missed = false;
     let mut refused = None;
@@ -155,6 +192,13 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn a_file_name_finds_only_an_unambiguous_program() {
+        let allowed = ["/bin/cat *", "/bin/cat -n *", "/bin/id", "/usr/bin/id"].map(str::to_owned);
+        let found = ["cat", "id", "at", "*"].map(|name| allowed_program(&allowed, name));
+        assert_eq!(found, [Some("/bin/cat"), None, None, None]);
+    }
 
     #[test]
     fn a_files_path_mode_and_content_are_told() {

@@ -10,7 +10,11 @@ use muster_core::{
 use muster_proto::v1::{self, Job, Operation, SubmitRequest};
 use serde_json::json;
 
-use super::confirm::{confirm, is_asked};
+use super::{
+    confirm::{confirm, confirm_unless, is_asked},
+    deferred::Deferred,
+    old_master,
+};
 use crate::{
     args::{ConnectionFlags, OperationFlags},
     exit::Failure,
@@ -28,6 +32,10 @@ pub(super) struct OperationBatch {
     question: Option<(String, bool)>,
     /// The instances and nodes that the question names.
     subjects: Vec<Subject>,
+    /// The source of further operations.
+    deferred: Option<Deferred>,
+    /// The flag that confirms a selection of instances, unless it was given.
+    missing_flag: Option<&'static str>,
 }
 
 /// An instance or node in a confirmation prompt, named as the user typed it.
@@ -40,7 +48,14 @@ pub(super) enum Subject {
 impl OperationBatch {
     pub(super) fn all(operations: impl IntoIterator<Item = impl Into<Op>>, flags: OperationFlags) -> Self {
         let operations = operations.into_iter().map(|operation| operation.into().into()).collect();
-        OperationBatch { operations, flags, question: None, subjects: Vec::new() }
+        OperationBatch {
+            operations,
+            flags,
+            question: None,
+            subjects: Vec::new(),
+            deferred: None,
+            missing_flag: None,
+        }
     }
 
     pub(super) fn one(operation: impl Into<Op>, flags: OperationFlags) -> Self {
@@ -50,7 +65,32 @@ impl OperationBatch {
     /// One of which the master knows the rest.
     pub(super) fn message(message: v1::operation::Operation, flags: OperationFlags) -> Self {
         let operations = vec![Operation { operation: Some(message) }];
-        OperationBatch { operations, flags, question: None, subjects: Vec::new() }
+        OperationBatch {
+            operations,
+            flags,
+            question: None,
+            subjects: Vec::new(),
+            deferred: None,
+            missing_flag: None,
+        }
+    }
+
+    /// Creates a batch whose operations depend on the cluster's state.
+    pub(super) fn deferred(deferred: Deferred, flags: OperationFlags) -> Self {
+        OperationBatch { deferred: Some(deferred), ..OperationBatch::all(Vec::<Op>::new(), flags) }
+    }
+
+    /// Requires confirmation of the selected instances, unless `flag` is given.
+    pub(super) fn confirmed_by(self, flag: &'static str, is_given: bool) -> Self {
+        OperationBatch { missing_flag: (!is_given).then_some(flag), ..self }
+    }
+
+    /// Builds the deferred operations, and returns the description of a selection.
+    pub(super) async fn resolve(&mut self, master: &Master) -> Result<Option<String>, Failure> {
+        let Some(deferred) = self.deferred.take() else { return Ok(None) };
+        let resolved = deferred.resolve(master).await?;
+        self.operations.extend(resolved.operations.into_iter().map(Operation::from));
+        Ok(resolved.question)
     }
 
     /// The same after a question, unless `force` answers it.
@@ -66,7 +106,10 @@ impl OperationBatch {
 }
 
 /// Asks what is to be confirmed, submits, and tells the end.
-pub(super) async fn carry_out(connection: &ConnectionFlags, asked: OperationBatch) -> Result<(), Failure> {
+pub(super) async fn carry_out(
+    connection: &ConnectionFlags,
+    mut asked: OperationBatch,
+) -> Result<(), Failure> {
     if let Some((question, force)) = &asked.question {
         let mut question = question.clone();
         if !asked.subjects.is_empty() && is_asked(*force, &asked.flags) {
@@ -78,6 +121,10 @@ pub(super) async fn carry_out(connection: &ConnectionFlags, asked: OperationBatc
         confirm(&question, *force, &asked.flags)?;
     }
     let master = Master::connect(connection).await?;
+    if let Some((question, flag)) = asked.resolve(&master).await?.zip(asked.missing_flag) {
+        confirm_unless(flag, &question, false, &asked.flags)?;
+    }
+    old_master::check(&master, &asked.operations).await?;
     run_all(&master, asked.operations, &asked.flags).await
 }
 
@@ -121,7 +168,7 @@ async fn run_all(master: &Master, operations: Vec<Operation>, flags: &OperationF
     }
     with_counts(rejections).iter().for_each(|line| note(line));
     if flags.submit {
-        let printed = print_ids(&ids, flags.json);
+        let printed = if flags.print_jobid { Ok(()) } else { print_ids(&ids, flags.json) };
         return failure.map_or(printed, Err);
     }
     let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
@@ -179,7 +226,14 @@ pub(super) async fn submit(
         will_wait: !flags.submit,
         ..SubmitRequest::default()
     };
-    Ok(muster_client::submit(master, request, |limit| note(&away(limit))).await?)
+    let id = muster_client::submit(master, request, |limit| note(&away(limit))).await?;
+    // A reader such as `head -1` that has gone must not hide the job's result.
+    if flags.print_jobid
+        && let Err(failure) = print(&id.to_string())
+    {
+        failure.text().iter().for_each(|text| note(text));
+    }
+    Ok(id)
 }
 
 /// Follows a job, its progress on stderr; at Ctrl-C the command ends and the job goes on.

@@ -1,91 +1,43 @@
 //! Implementation of `gnt-os`.
 
-use muster_client::{Master, answer};
-use muster_core::names::OsName;
-use muster_proto::v1::{ListNodeOsesRequest, NodeOses};
+use muster_core::{names::OsName, ops::OsModify};
 
+use super::{
+    operation::{self, OperationBatch},
+    show,
+};
 use crate::{
-    args::{ConnectionFlags, OsVerb},
+    args::{ConnectionFlags, HvFlag, OperationFlags, OsFlag, OsVerb, merged},
     exit::Failure,
-    output::{fields::select, grouping::by_cause, note, one_or_array, oses as render, print, print_json},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: OsVerb) -> Result<(), Failure> {
     match verb {
-        OsVerb::List(list) => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            let nodes = ask(connection).await?;
-            print(&selection.render(&render::definitions(&nodes))?)
-        }
-        OsVerb::Info { names, json } => {
-            let nodes = ask(connection).await?;
-            let found = named(&nodes, &names)?;
-            if json.json {
-                print_json(&one_or_array(found.iter().map(render::os_json).collect(), names.len()))
-            } else {
-                print(&found.iter().map(render::os_text).collect::<Vec<_>>().join("\n"))
-            }
-        }
-        OsVerb::Diagnose { names, list } => {
-            let selection = select(render::PLACE_FIELDS, render::PLACE_DEFAULT, &list)?;
-            let nodes = ask(connection).await?;
-            let mut places = Vec::new();
-            for os in named(&nodes, &names)? {
-                places.extend(os.places);
-            }
-            print(&selection.render(&places)?)
+        OsVerb::Query(query) => show::oses(connection, query).await,
+        OsVerb::Modify { name, hv, os_params, operation } => {
+            operation::carry_out(connection, modify(name, &hv, &os_params, operation)?).await
         }
     }
 }
 
-/// What the nodes have; one that does not answer is a warning.
-async fn ask(connection: &ConnectionFlags) -> Result<Vec<NodeOses>, Failure> {
-    let master = Master::connect(connection).await?;
-    let request = ListNodeOsesRequest { nodes: Vec::new() };
-    let nodes = answer(master.queries().list_node_oses(request)).await?.nodes;
-    for line in by_cause(nodes.iter().filter_map(|node| Some((node.node.clone(), node.not_reached.clone()?))))
-    {
-        note(&format!("warning: {line}"));
+/// Returns the operation of a verb, or `None` for a query.
+pub(super) fn asked(verb: OsVerb) -> Result<Option<OperationBatch>, Failure> {
+    match verb {
+        OsVerb::Query(_) => Ok(None),
+        OsVerb::Modify { name, hv, os_params, operation } => {
+            modify(name, &hv, &os_params, operation).map(Some)
+        }
     }
-    Ok(nodes)
 }
 
-/// Those with the names, or all; each name must be there on some node.
-fn named(nodes: &[NodeOses], names: &[OsName]) -> Result<Vec<render::Definition>, Failure> {
-    let found = render::definitions(nodes);
-    if let Some(unknown) = names.iter().find(|name| !found.iter().any(|os| os.name == name.as_str())) {
-        let silent = nodes.iter().filter(|node| node.not_reached.is_some());
-        let silent: Vec<&str> = silent.map(|node| node.node.as_str()).collect();
-        return Err(Failure::Refused(match silent.is_empty() {
-            true => format!("no node has an OS definition {unknown}"),
-            false => format!(
-                "no reachable node has an OS definition {unknown}; unreachable: {}",
-                silent.join(", ")
-            ),
-        }));
-    }
-    Ok(found
-        .into_iter()
-        .filter(|os| names.is_empty() || names.iter().any(|name| os.name == name.as_str()))
-        .collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use muster_proto::v1::OsInfo;
-
-    use super::*;
-
-    #[test]
-    fn what_only_a_silent_node_may_have_is_not_said_to_be_nowhere() {
-        let os = OsInfo { name: "debian".to_owned(), ..OsInfo::default() };
-        let node1 = NodeOses { node: "node1".to_owned(), oses: vec![os], ..NodeOses::default() };
-        let why = Some("no answer within 1 s".to_owned());
-        let node2 = NodeOses { node: "node2".to_owned(), not_reached: why, ..NodeOses::default() };
-        let names = [OsName::parse("alpine").unwrap()];
-        let refused = |nodes: &[NodeOses]| named(nodes, &names).unwrap_err().text().unwrap();
-        assert!(refused(std::slice::from_ref(&node1)).contains("no node has an OS definition alpine"));
-        let text = "no reachable node has an OS definition alpine; unreachable: node2";
-        assert!(refused(&[node1, node2]).contains(text));
-    }
+fn modify(
+    os: OsName,
+    hv: &HvFlag,
+    params: &OsFlag,
+    flags: OperationFlags,
+) -> Result<OperationBatch, Failure> {
+    Ok(OperationBatch::one(
+        OsModify { os, hv: merged(&hv.hv)?, os_params: merged(&params.os_params)? },
+        flags,
+    ))
 }

@@ -1,6 +1,7 @@
 //! The tag verbs of the cluster, nodes, instances, groups and networks.
 
 use muster_client::{Master, answer};
+use muster_core::tags::Tag;
 use muster_proto::v1::{FoundTag, ListTagsRequest, TagObject, TagsDel, TagsSet, operation::Operation};
 
 use super::{
@@ -37,8 +38,9 @@ pub(super) fn asked(kind: &str, verb: TagsVerb) -> Option<OperationBatch> {
 pub(super) async fn run_cluster(connection: &ConnectionFlags, verb: ClusterTagsVerb) -> Result<(), Failure> {
     match verb {
         ClusterTagsVerb::List(output) => list(connection, cluster(), output.json).await,
-        ClusterTagsVerb::Search { pattern, json } => {
-            let found = ask(connection, ListTagsRequest { object: None, pattern }).await?;
+        ClusterTagsVerb::Search { pattern, regex, json } => {
+            let regex = regex || is_regex(&pattern)?;
+            let found = ask(connection, ListTagsRequest { object: None, pattern, regex }).await?;
             if json.json { print_json(&render::json(&found)) } else { print(&render::search_text(&found)) }
         }
         ClusterTagsVerb::Add(tags) => operation::carry_out(connection, add(cluster(), tags)).await,
@@ -53,6 +55,20 @@ pub(super) fn asked_cluster(verb: ClusterTagsVerb) -> Option<OperationBatch> {
         ClusterTagsVerb::Add(tags) => Some(add(cluster(), tags)),
         ClusterTagsVerb::Remove(tags) => Some(remove(cluster(), tags)),
     }
+}
+
+/// Recognizes a regular expression, and refuses any other pattern that no tag can match.
+fn is_regex(pattern: &str) -> Result<bool, Failure> {
+    if pattern.contains(['^', '$', '\\', '[', '(', '|']) || pattern.contains(".*") || pattern.contains(".+") {
+        return Ok(true);
+    }
+    let literal = pattern.replace(['*', '?'], "");
+    if !literal.is_empty() && Tag::parse(&literal).is_err() {
+        return Err(Failure::Usage(format!(
+            "no tag can match '{pattern}': specify a part of a tag, a whole tag with * and ?, or --regex"
+        )));
+    }
+    Ok(false)
 }
 
 fn cluster() -> TagObject {
@@ -74,7 +90,7 @@ fn remove(object: TagObject, words: TagArgs) -> OperationBatch {
 }
 
 async fn list(connection: &ConnectionFlags, object: TagObject, as_json: bool) -> Result<(), Failure> {
-    let request = ListTagsRequest { object: Some(object), pattern: String::new() };
+    let request = ListTagsRequest { object: Some(object), ..ListTagsRequest::default() };
     let found = ask(connection, request).await?;
     if as_json { print_json(&render::json(&found)) } else { print(&render::list_text(&found)) }
 }

@@ -4,32 +4,83 @@ use muster_client::{Master, answer};
 use muster_core::ops::{ClusterVerify, Op};
 use muster_host::{VERSION, is_older_release};
 use muster_proto::v1::{
-    ClusterInfo, ErrorKind, Job, ListNodesRequest, Objection, VerifyFinding, VerifyRequest,
+    ClusterInfo, ErrorKind, Job, ListNodesRequest, Objection, VerifyFinding, VerifyRequest, VerifyResponse,
 };
 
-use super::{cluster, node::warn_of_old_hosts, operation};
+use super::{cluster, operation, show::warn_of_old_hosts};
 use crate::{
-    args::{ConnectionFlags, OperationFlags},
+    args::{ConnectionFlags, OperationFlags, VerifyFlags},
     exit::Failure,
     output::{
         cluster as render,
         denial::{script_text_raw, succeeded},
-        print, print_json,
+        note, print, print_json,
         progress::Detail,
+        text::visible_line,
     },
 };
 
 /// Findings of scripts have the code of findings about hooks.
 const CODE: &str = "ENODEHOOKS";
+/// The code of the N+1 memory check.
+const N_PLUS_ONE: &str = "ENODEN1";
+/// The findings of `verify-disks`, including the nodes that could not be checked.
+const DISK_CODES: &[&str] = &["ENODEDISK", "EINSTANCEMIRROR", "ENODESTORAGE", "ENODEREACH", "ENODEOFFLINE"];
+/// The findings of `redist-conf`.
+const CONFIGURATION_CODES: &[&str] = &["ENODECOPY", "ENODEREACH", "ENODEEPOCH", "ECLUSTEREPOCH"];
 
-pub(super) async fn run(connection: &ConnectionFlags, as_json: bool) -> Result<(), Failure> {
+/// Runs `gnt-cluster verify-disks`.
+pub(super) async fn disks(connection: &ConnectionFlags, as_json: bool) -> Result<(), Failure> {
+    only(connection, DISK_CODES, as_json).await
+}
+
+/// Runs `gnt-cluster redist-conf`.
+pub(super) async fn configuration(connection: &ConnectionFlags, as_json: bool) -> Result<(), Failure> {
+    note(
+        "nothing is copied: the master distributes the configuration by itself, and gnt-hooks sync the hook scripts",
+    );
+    only(connection, CONFIGURATION_CODES, as_json).await
+}
+
+/// Reports the master's findings with some codes.
+async fn only(connection: &ConnectionFlags, codes: &[&str], as_json: bool) -> Result<(), Failure> {
+    let master = Master::connect(connection).await?;
+    let mut check = answer(master.queries().verify(VerifyRequest {})).await?;
+    check.findings.retain(|finding| codes.contains(&finding.code.as_str()));
+    check.advice.clear();
+    let printed = show(&check, as_json);
+    if render::has_errors(&check) { Err(Failure::Told) } else { printed }
+}
+
+fn show(check: &VerifyResponse, as_json: bool) -> Result<(), Failure> {
+    if as_json { print_json(&render::verify_json(check)) } else { print(&render::verify_text(check)) }
+}
+
+/// Formats a finding as Ganeti's `--error-codes` does, on one line.
+fn coded(finding: &VerifyFinding) -> String {
+    let VerifyFinding { error, code, object_type, object, text, .. } = finding;
+    let severity = if *error { "ERROR" } else { "WARNING" };
+    let text = text.lines().map(str::trim).collect::<Vec<_>>().join(" ");
+    visible_line(&format!("  - {severity}:{code}:{object_type}:{object}:{text}")) + "\n"
+}
+
+pub(super) async fn run(connection: &ConnectionFlags, flags: &VerifyFlags) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     let info = cluster::get(&master).await?;
-    let own = if scripts_are_asked(&info) { site_findings(&master, &info.name).await? } else { Vec::new() };
+    let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
+    let own =
+        if scripts_are_asked(&info) { site_findings(&master, &info.name, detail).await? } else { Vec::new() };
     let mut check = answer(master.queries().verify(VerifyRequest {})).await?;
     check.findings.extend(own);
-    let printed =
-        if as_json { print_json(&render::verify_json(&check)) } else { print(&render::verify_text(&check)) };
+    check.findings.retain(|finding| !flags.no_nplus1_mem || finding.code != N_PLUS_ONE);
+    check
+        .findings
+        .iter_mut()
+        .for_each(|finding| finding.error &= !flags.ignore_errors.contains(&finding.code));
+    let printed = match flags.error_codes {
+        true => print(&check.findings.iter().map(coded).collect::<String>()),
+        false => show(&check, flags.output.json),
+    };
     // A master of an older release names the upgraded hosts instead.
     if is_older_release(&info.version, VERSION) {
         let listed = answer(master.queries().list_nodes(ListNodesRequest::default())).await?;
@@ -44,7 +95,11 @@ fn scripts_are_asked(info: &ClusterInfo) -> bool {
 }
 
 /// Runs the site's scripts on all nodes, by a job; one that is not taken is a warning: the rest is worth knowing.
-async fn site_findings(master: &Master, cluster: &str) -> Result<Vec<VerifyFinding>, Failure> {
+async fn site_findings(
+    master: &Master,
+    cluster: &str,
+    detail: Detail,
+) -> Result<Vec<VerifyFinding>, Failure> {
     let flags = OperationFlags::default();
     let id = match operation::submit(master, Op::from(ClusterVerify {}).into(), &flags).await {
         Ok(id) => id,
@@ -55,7 +110,7 @@ async fn site_findings(master: &Master, cluster: &str) -> Result<Vec<VerifyFindi
         }
         Err(failure) => return Err(failure),
     };
-    let job = operation::follow_or_leave(master, id, Detail::Brief).await?;
+    let job = operation::follow_or_leave(master, id, detail).await?;
     Ok(findings(&job, cluster))
 }
 

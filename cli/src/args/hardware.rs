@@ -1,0 +1,141 @@
+//! Arguments that describe an instance: those of `gnt-instance add`, `gnt-backup import` and `gnt-instance modify`.
+
+use clap::{ArgGroup, Args};
+use muster_core::{
+    devices::{DeviceChange, DiskSettings, NicSettings},
+    disk_template::DiskTemplate,
+    names::{InstanceName, NetworkName, NodeName, OsName},
+    ops::{Change, IpChange},
+    tags::Tag,
+};
+
+use super::{
+    ganeti::{self, NoConflictsCheck, NoNameChecks, NoPrompt},
+    params::{BeFlag, HvFlag, OsFlag, device_help},
+    values::{self, Placement},
+};
+
+const CHANGES: &str = "CHANGE is add[:LIST], INDEX:add[,LIST], remove (the last one), ID:remove or ID:[modify,]LIST, where \
+                       ID is an index, -1, a name or a UUID. Several changes are applied in order, in one job.";
+
+/// The parameters of an instance, with their shorthands.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct InstanceParameters {
+    /// Memory; short for -B maxmem=SIZE
+    #[arg(short, long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) memory: Option<u64>,
+    /// Number of vCPUs; short for -B vcpus=COUNT
+    #[arg(short = 'p', long, value_name = "COUNT", value_parser = values::vcpus, allow_hyphen_values = true)]
+    pub(crate) vcpus: Option<u32>,
+    /// IP address of NIC 0, none, or pool for the first free address of its network
+    #[arg(short, long, value_name = "IP", value_parser = values::ip_or_word)]
+    pub(crate) ip: Option<IpChange>,
+    /// Network of NIC 0, or none
+    #[arg(long, value_name = "NETWORK", value_parser = values::network_or_none)]
+    pub(crate) network: Option<Change<NetworkName>>,
+    #[command(flatten)]
+    pub(crate) be: BeFlag,
+    #[command(flatten)]
+    pub(crate) hv: HvFlag,
+    #[command(flatten)]
+    pub(crate) os: OsFlag,
+    /// Accept a variant that the OS definition does not list
+    #[arg(long)]
+    pub(crate) force_variant: bool,
+    /// Turn violations of the instance policy into warnings
+    #[arg(long)]
+    pub(crate) ignore_ipolicy: bool,
+    #[command(flatten)]
+    pub(crate) conflicts: NoConflictsCheck,
+}
+
+/// Arguments common to `gnt-instance add` and `gnt-backup import`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct NewInstance {
+    /// The instance's name
+    #[arg(value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    /// Disk template
+    #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
+    pub(crate) disk_template: DiskTemplate,
+    /// Primary node and, for mirror, secondary node
+    #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
+    pub(crate) node: Placement,
+    /// A disk, for example 0:size=10G,name=root; may be repeated
+    #[arg(long = "disk", value_name = "INDEX:LIST", conflicts_with_all = ["disk_size", "swap_size"])]
+    #[arg(long_help = device_help::<DiskSettings>("A disk, for example 0:size=10G,name=root; may be repeated"))]
+    pub(crate) disks: Vec<String>,
+    /// Size of the first disk, which is named sda (a Linux guest sees it as vda)
+    #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) disk_size: Option<u64>,
+    /// Size of a second disk, which is named sdb
+    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) swap_size: Option<u64>,
+    /// A NIC, for example 0:link=br0; may be repeated
+    #[arg(long = "net", value_name = "INDEX[:LIST]")]
+    #[arg(long_help = device_help::<NicSettings>("A NIC, for example 0:link=br0; may be repeated"))]
+    pub(crate) nics: Vec<String>,
+    /// Create no NIC
+    #[arg(long, conflicts_with_all = ["nics", "ip", "network"])]
+    pub(crate) no_nics: bool,
+    #[command(flatten)]
+    pub(crate) parameters: InstanceParameters,
+    /// Tags, separated by commas
+    #[arg(long, value_name = "TAGS", value_delimiter = ',', value_parser = values::tag)]
+    pub(crate) tags: Vec<Tag>,
+    /// Do not start the instance
+    #[arg(long)]
+    pub(crate) no_start: bool,
+    /// Start the instance immediately, and sync its replicas while it runs
+    #[arg(long)]
+    pub(crate) no_wait_for_sync: bool,
+    #[command(flatten)]
+    checks: NoNameChecks,
+}
+
+/// Arguments of `gnt-instance modify`.
+#[derive(Debug, Clone, Args)]
+#[command(group = ArgGroup::new("change").required(true).multiple(true).args(
+    ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "offline", "online"]
+))]
+pub(crate) struct InstanceChanges {
+    /// The instance
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    /// Add, change or remove a disk, for example add:size=10G or 1:remove; a removed disk's data is lost
+    #[arg(long = "disk", value_name = "CHANGE", value_parser = DeviceChange::<DiskSettings>::parse, allow_hyphen_values = true)]
+    #[arg(long_help = device_help::<DiskSettings>(&format!("Add, change or remove a disk; a removed disk's data is lost\n\n{CHANGES}")))]
+    pub(crate) disks: Vec<DeviceChange<DiskSettings>>,
+    /// Add, change or remove a NIC, for example add:link=br1 or 0:ip=pool
+    #[arg(long = "net", value_name = "CHANGE", value_parser = DeviceChange::<NicSettings>::parse, allow_hyphen_values = true)]
+    #[arg(long_help = device_help::<NicSettings>(&format!("Add, change or remove a NIC\n\n{CHANGES}")))]
+    pub(crate) nics: Vec<DeviceChange<NicSettings>>,
+    #[command(flatten)]
+    pub(crate) parameters: InstanceParameters,
+    /// OS definition; nothing is reinstalled
+    #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
+    pub(crate) os: Option<OsName>,
+    /// Convert all disks between file and mirror
+    #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
+    pub(crate) disk_template: Option<DiskTemplate>,
+    /// The secondary node of a conversion to mirror
+    #[arg(short, long, value_name = "NODE", value_parser = values::node, requires = "disk_template")]
+    pub(crate) node: Option<NodeName>,
+    /// Do not wait until the new replicas are in sync
+    #[arg(long)]
+    pub(crate) no_wait_for_sync: bool,
+    /// Mark a stopped instance offline, so that it cannot be started
+    #[arg(long, conflicts_with = "online")]
+    pub(crate) offline: bool,
+    /// Remove the offline mark; the instance stays down
+    #[arg(long)]
+    pub(crate) online: bool,
+    /// Leave device changes until the next start; Muster always does
+    #[arg(long, help_heading = ganeti::HEADING)]
+    no_hotplug: bool,
+    /// The same, because hotplug is not supported yet
+    #[arg(long, conflicts_with = "no_hotplug", help_heading = ganeti::HEADING)]
+    hotplug_if_possible: bool,
+    #[command(flatten)]
+    prompt: NoPrompt,
+}

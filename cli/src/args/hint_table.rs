@@ -1,0 +1,287 @@
+//! Ganeti's verbs and flags that Muster refuses, each with the reason and the alternative.
+//!
+//! A text quotes flags and whole command lines in backquotes; a test in `hints` parses them.
+
+/// The commands (a group, optionally with a verb), the refused words (none for the verb itself), and the hint.
+pub(super) type Hint = (&'static [&'static str], &'static [&'static str], &'static str);
+
+const NEW_INSTANCE: &[&str] = &["instance add", "backup import"];
+const ANY_INSTANCE: &[&str] = &["instance add", "backup import", "instance modify"];
+const CLUSTER: &[&str] = &["cluster init", "cluster modify"];
+const START: &[&str] = &["instance start", "instance startup"];
+const POWER: &[&str] = &["instance start", "instance startup", "instance shutdown", "instance stop"];
+
+const NO_PLACEMENT: &str = "automatic placement is not supported yet; specify the node: `-n node1`, or `-n node1:node2` for a mirrored instance";
+
+/// Required flags that Ganeti does not require, as clap names them.
+pub(super) const MISSING: [(&str, &str); 2] = [
+    ("--node <NODE[:NODE]>", NO_PLACEMENT),
+    (
+        "--master-ip <IP[/PREFIX]>",
+        "the cluster's name is not looked up in DNS; specify the address, or omit both flags",
+    ),
+];
+
+pub(super) const HINTS: &[Hint] = &[
+    (NEW_INSTANCE, &["-I", "--iallocator", "-g", "--node-group", "--opportunistic-locking"], NO_PLACEMENT),
+    (
+        ANY_INSTANCE,
+        &["-t plain", "--disk-template plain"],
+        "LVM storage is not supported yet; `-t file` keeps disks as files on the primary node",
+    ),
+    (
+        ANY_INSTANCE,
+        &[
+            "-t rbd",
+            "-t ext",
+            "-t blockdev",
+            "-t gluster",
+            "--disk-template rbd",
+            "--disk-template ext",
+            "--disk-template blockdev",
+            "--disk-template gluster",
+            "--ext-params",
+        ],
+        "Ceph, Gluster, block devices and external storage are not supported yet; `-t sharedfile` keeps disks on a \
+         shared file system",
+    ),
+    (
+        &["instance add", "backup import", "instance modify", "cluster init", "cluster modify"],
+        &["--file-storage-dir", "--shared-file-storage-dir", "--gluster-storage-dir", "--file-driver"],
+        "each node's noded.toml sets the directories for disk files",
+    ),
+    (
+        &["instance add", "backup import", "instance modify", "instance reinstall", "os modify"],
+        &["--os-parameters-private", "--os-parameters-secret"],
+        "private and secret OS parameters are not supported yet; the values of `-O name=value` are visible in jobs \
+         and to hooks",
+    ),
+    (&["instance add"], &["--forthcoming", "--commit"], "reservations are not supported; use `--no-install`"),
+    (
+        &["instance add", "instance modify"],
+        &["-c", "--communication"],
+        "instance communication is not supported",
+    ),
+    (
+        &["instance modify"],
+        &["--hotplug"],
+        "hotplug is not supported yet; without this flag, the change takes effect at the next start: \
+         `gnt-instance reboot -t full web1`",
+    ),
+    (
+        &["instance modify"],
+        &["--runtime-memory"],
+        "guests have no balloon device yet; `-B memory=2G` takes effect at the next start",
+    ),
+    (&["instance modify"], &["--new-primary"], "`gnt-instance move -n node2 web1` changes the primary node"),
+    (
+        &["instance modify"],
+        &["-I", "--iallocator"],
+        "automatic placement is not supported yet; specify the secondary node: `-t mirror -n node2`",
+    ),
+    (POWER, &["--no-remember"], "Muster always records the requested state; omit this flag"),
+    (
+        POWER,
+        &["--ignore-offline"],
+        "an instance on an offline node cannot be started; `gnt-instance shutdown --fenced web1` records that it is down",
+    ),
+    (
+        START,
+        &["--paused"],
+        "starting a guest paused is not supported; its console.log has the output from the start",
+    ),
+    (
+        &["instance reboot"],
+        &["--ignore-secondaries"],
+        "shut it down, and start it despite its secondary node: `gnt-instance start -f web1`",
+    ),
+    (
+        &["instance reinstall"],
+        &["--select-os", "--all", "--force-multiple", "--node", "--primary", "--secondary", "--tags"],
+        "specify one instance and its OS definition: `gnt-instance reinstall -o debian web1`",
+    ),
+    (
+        &["instance remove"],
+        &["--ignore-failures"],
+        "omit this flag: the master keeps retrying the deletion of the disks",
+    ),
+    (
+        &["instance failover", "instance migrate"],
+        &["-I", "--iallocator"],
+        "automatic placement is not supported yet; a mirrored instance moves to its secondary node, and others need \
+         `-n node3`",
+    ),
+    (
+        &["instance failover", "instance migrate"],
+        &["--cleanup"],
+        "a failed migration or failover is rolled back automatically; `gnt-job repair 17` retries a failed rollback",
+    ),
+    (
+        &["instance migrate", "node migrate"],
+        &["--non-live", "--migration-mode"],
+        "migrations are always live; `gnt-instance modify -H migration_downtime=5000 web1` allows a longer pause",
+    ),
+    (
+        &["instance replace-disks"],
+        &["-I", "--iallocator"],
+        "automatic placement is not supported yet; specify the new secondary node: `-n node3`",
+    ),
+    (
+        &["instance replace-disks"],
+        &["--disks"],
+        "all disks are replaced together; `gnt-instance add-mirror -b 0 -n node2 web1` adds a replica of one disk",
+    ),
+    (
+        &["instance activate-disks", "instance deactivate-disks"],
+        &[],
+        "disks are files and need no activation; `gnt-instance sync-mirrors web1` resyncs stale replicas",
+    ),
+    (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
+    (
+        &["instance batch-create"],
+        &[],
+        "add them one by one; `gnt-instance add -t file -n node1 -s 10G -o none --submit web1` does not wait for the job",
+    ),
+    (
+        &["instance change-group", "group evacuate"],
+        &[],
+        "move instances one by one: `gnt-instance move -n node3 web1`; if mirrored, use \
+         `gnt-instance replace-disks -n node3 web1` and then `gnt-instance migrate web1`",
+    ),
+    (
+        &["backup export"],
+        &["--remove-instance", "--ignore-remove-failures"],
+        "remove it after the export: `gnt-instance remove web1`",
+    ),
+    (
+        &["backup export", "backup import", "instance move"],
+        &["--compress", "--transport-compression", "--zero-free-space"],
+        "omit this flag: disks are copied as they are",
+    ),
+    (
+        &["backup import"],
+        &["--identify-defaults"],
+        "omit this flag; `-B vcpus=default` makes a parameter follow the cluster's value",
+    ),
+    (
+        &["node evacuate"],
+        &["-I", "--iallocator"],
+        "omit this flag, or specify the new secondary node: `-n node3`",
+    ),
+    (
+        &["node migrate", "node failover"],
+        &["-I", "--iallocator", "-n", "--target-node"],
+        "omit this flag; `gnt-instance migrate -n node3 web1` chooses the target of one instance",
+    ),
+    (
+        &["node list-storage", "node modify-storage", "node repair-storage", "node volumes"],
+        &[],
+        "disks are files on the nodes; `gnt-node list -o name,dtotal,dfree` shows the space for them",
+    ),
+    (
+        &["node power", "node powercycle", "node health", "cluster epo"],
+        &[],
+        "out-of-band management is not supported; `gnt-instance shutdown --all` stops all instances",
+    ),
+    (
+        &["node restricted-command"],
+        &[],
+        "`gnt-cluster command -n node1 /bin/uname -r` runs a program that the cluster's parameters allow",
+    ),
+    (
+        &["node add", "node modify"],
+        &["--vm-capable"],
+        "`gnt-node modify --drained yes node1` keeps new instances away from a node",
+    ),
+    (
+        &["node add", "node modify", "cluster init", "cluster modify"],
+        &["--master-capable", "--auto-promote", "--candidate-pool-size"],
+        "there is no candidate pool; `gnt-node modify --master-candidate yes node2` lets a node become master",
+    ),
+    (
+        &["node add", "node modify", "group add", "group modify", "cluster init", "cluster modify"],
+        &["--node-parameters", "--hypervisor-state", "--disk-state"],
+        "nodes have no parameters in the cluster's configuration; each node has its own noded.toml",
+    ),
+    (
+        &["group add", "group modify"],
+        &["-D", "--disk-parameters"],
+        "groups have no disk parameters, and those of DRBD have no effect; omit this flag",
+    ),
+    (
+        &["os modify"],
+        &["--hidden", "--blacklisted"],
+        "an OS definition cannot be hidden or blacklisted; remove it from the nodes instead",
+    ),
+    (
+        CLUSTER,
+        &["-I", "--default-iallocator", "--default-iallocator-params"],
+        "allocators are not supported yet; omit this flag, and give `gnt-instance add -t file -n node1 -s 10G -o none web1` \
+         its node",
+    ),
+    (
+        CLUSTER,
+        &["-m", "--mac-prefix"],
+        "networks have MAC prefixes: `gnt-network modify --mac-prefix aa:00:55 lan`",
+    ),
+    (
+        CLUSTER,
+        &["--master-netmask"],
+        "the prefix length is a part of the address: `--master-ip 192.0.2.10/24`",
+    ),
+    (
+        CLUSTER,
+        &[
+            "--reserved-lvs",
+            "--drbd-usermode-helper",
+            "--no-lvm-storage",
+            "--no-drbd-storage",
+            "--prealloc-wipe-disks",
+        ],
+        "omit this flag: disks are files that start out empty, and Muster uses neither LVM nor DRBD",
+    ),
+    (
+        CLUSTER,
+        &["--uid-pool", "--add-uids", "--remove-uids", "--user-shutdown"],
+        "omit this flag: each guest runs as a user of its own, and a shutdown from within is always detected",
+    ),
+    (
+        CLUSTER,
+        &["--modify-etc-hosts", "--ssh-key-type", "--ssh-key-bits", "--primary-ip-version"],
+        "omit this flag: nodes reach each other by their addresses, without SSH or /etc/hosts",
+    ),
+    (
+        &["cluster init"],
+        &["-s", "--secondary-ip"],
+        "set it after creating the cluster: `gnt-node modify -s 192.0.2.1 node1`",
+    ),
+    (
+        &["cluster renew-crypto"],
+        &[
+            "--new-ssh-keys",
+            "--new-confd-hmac-key",
+            "--new-cluster-domain-secret",
+            "--new-spice-certificate",
+            "--new-rapi-certificate",
+            "--rapi-certificate",
+        ],
+        "the cluster has only its CA and the nodes' certificates: `--new-cluster-certificate --new-node-certificates`; \
+         the configuration of muster-web names the remote API's certificate",
+    ),
+    (&["cluster repair-disk-sizes"], &[], "`gnt-cluster verify-disks` checks the disks"),
+    (
+        &["cluster watcher"],
+        &[],
+        "there is no watcher: an instance that crashed stays down until `gnt-instance start web1`",
+    ),
+    (
+        &["job cancel"],
+        &["--pending", "--queued", "--waiting"],
+        "specify the jobs; `gnt-job list --pending --no-headers -o id` prints their IDs",
+    ),
+    (
+        &["job change-priority"],
+        &[],
+        "the priority is set when a job is submitted: `gnt-instance start --priority high web1`",
+    ),
+];

@@ -1,0 +1,212 @@
+//! Flags that take lists of parameters (`-H`, `-B`, `-O`, `-N`, `-D`, `--disk`, `--net`) and the instance policy.
+//!
+//! Parsers and help texts come from the tables in `muster_core::params`, so a new row needs no change here.
+
+use clap::Args;
+use muster_core::{
+    devices::DeviceSettings,
+    disk_template::DiskTemplate,
+    ipolicy::PolicyChange,
+    params::{
+        BeParams, DiskParams, HvParams, NicParams, OsParams, ParamChange, ParamError, ParamSet, Params,
+        syntax,
+    },
+};
+
+const SYNTAX: &str =
+    "LIST is NAME=VALUE,...; the value default removes a setting, and \\, is a comma within a value.";
+
+/// Returns the long help of a flag that takes the parameters of one table.
+fn help<T: Params>(summary: &str) -> String {
+    let names = T::TABLE.iter().map(|def| def.name).chain(T::ALIASES.iter().map(|(alias, _)| *alias));
+    format!("{summary}\n\n{SYNTAX} Names: {}", names.collect::<Vec<_>>().join(", "))
+}
+
+/// Returns the long help of `--disk` or `--net`.
+pub(super) fn device_help<S: DeviceSettings>(summary: &str) -> String {
+    let names = S::KEYS.iter().map(|(key, _)| *key).chain(S::Params::TABLE.iter().map(|def| def.name));
+    format!("{summary}\n\nLIST is NAME=VALUE,... Names: {}", names.collect::<Vec<_>>().join(", "))
+}
+
+/// Parses `[HYPERVISOR:]LIST`.
+fn hypervisor_list(text: &str) -> Result<ParamChange<HvParams>, ParamError> {
+    ParamChange::parse(syntax::hypervisor_list(text)?)
+}
+
+/// Parses `[TEMPLATE:]LIST`. All templates share one set of disk parameters.
+fn disk_list(text: &str) -> Result<ParamChange<DiskParams>, ParamError> {
+    match syntax::split_prefix(text) {
+        (Some(template), _) if template != "plain" && DiskTemplate::parse(template).is_none() => {
+            Err(ParamError(format!("unsupported disk template {template}: expected drbd, plain or file")))
+        }
+        (_, list) => ParamChange::parse(list),
+    }
+}
+
+/// Combines the occurrences of a flag.
+pub(crate) fn merged<T: ParamSet>(changes: &[ParamChange<T>]) -> Result<ParamChange<T>, ParamError> {
+    changes.iter().try_fold(ParamChange::default(), |all, change| all.and(change))
+}
+
+/// Adds the values of a shorthand flag to a change, and refuses a parameter that both set.
+pub(crate) fn with_shorthand<T: ParamSet>(
+    change: &ParamChange<T>,
+    flag: &str,
+    pairs: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+) -> Result<ParamChange<T>, ParamError> {
+    let short = ParamChange::from_pairs(pairs).map_err(|error| ParamError(format!("{flag}: {error}")))?;
+    if let Some((name, _)) = short.iter().find(|(name, _)| change.get(name).is_some()) {
+        return Err(ParamError(format!("{} parameter {name} is given twice: {flag} sets it too", T::KIND)));
+    }
+    change.and(&short)
+}
+
+/// The `-H` flag.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct HvFlag {
+    /// Hypervisor parameters, for example cpu_type=host,disk_cache=none
+    #[arg(short = 'H', long = "hypervisor-parameters", value_name = "[kvm:]LIST", value_parser = hypervisor_list)]
+    #[arg(allow_hyphen_values = true, long_help = help::<HvParams>("Hypervisor parameters"))]
+    pub(crate) hv: Vec<ParamChange<HvParams>>,
+}
+
+/// The `-B` flag.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct BeFlag {
+    /// Backend parameters, for example memory=2G,vcpus=2
+    #[arg(short = 'B', long = "backend-parameters", value_name = "LIST", value_parser = ParamChange::<BeParams>::parse)]
+    #[arg(allow_hyphen_values = true, long_help = help::<BeParams>("Backend parameters"))]
+    pub(crate) be: Vec<ParamChange<BeParams>>,
+}
+
+/// The `-O` flag.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct OsFlag {
+    /// OS parameters, as NAME=VALUE,...; `gnt-os info` lists those of each OS definition
+    #[arg(short = 'O', long = "os-parameters", value_name = "LIST", value_parser = ParamChange::<OsParams>::parse)]
+    #[arg(allow_hyphen_values = true)]
+    pub(crate) os_params: Vec<ParamChange<OsParams>>,
+}
+
+/// The defaults that instances inherit from the cluster.
+#[derive(Debug, Clone, Default, Args)]
+#[command(next_help_heading = "Instance defaults")]
+pub(crate) struct DefaultsFlags {
+    #[command(flatten)]
+    pub(crate) hv: HvFlag,
+    #[command(flatten)]
+    pub(crate) be: BeFlag,
+    /// NIC parameters, for example mode=bridged,link=br0
+    #[arg(short = 'N', long, value_name = "LIST", value_parser = ParamChange::<NicParams>::parse)]
+    #[arg(allow_hyphen_values = true, long_help = help::<NicParams>("NIC parameters"))]
+    pub(crate) nic_parameters: Vec<ParamChange<NicParams>>,
+    /// Disk parameters; those of DRBD and LVM are stored but have no effect
+    #[arg(short = 'D', long, value_name = "[TEMPLATE:]LIST", value_parser = disk_list, allow_hyphen_values = true)]
+    pub(crate) disk_parameters: Vec<ParamChange<DiskParams>>,
+    /// LVM volume group; stored as the disk parameter vg, which has no effect
+    #[arg(long, value_name = "VG")]
+    pub(crate) vg_name: Option<String>,
+    /// The same as --ipolicy-disk-templates, which takes precedence
+    #[arg(long, value_name = "TEMPLATES")]
+    pub(crate) enabled_disk_templates: Option<String>,
+    /// The standard instance for capacity planning, for example memory-size=2G,disk-size=20G
+    #[arg(long, value_name = "LIST")]
+    pub(crate) ipolicy_std_specs: Option<String>,
+    #[command(flatten)]
+    pub(crate) policy: PolicyFlags,
+}
+
+impl DefaultsFlags {
+    /// The IDs of the flags, without those of the policy.
+    pub(super) const IDS: [&str; 7] = [
+        "hv",
+        "be",
+        "nic_parameters",
+        "disk_parameters",
+        "vg_name",
+        "enabled_disk_templates",
+        "ipolicy_std_specs",
+    ];
+
+    /// Returns the change of the cluster's instance policy.
+    pub(crate) fn policy_change(&self) -> Result<PolicyChange, ParamError> {
+        self.policy.change_with(&[
+            ("ipolicy-disk-templates", &self.enabled_disk_templates),
+            ("ipolicy-std-specs", &self.ipolicy_std_specs),
+        ])
+    }
+}
+
+/// The instance policy of the cluster or of a group.
+#[derive(Debug, Clone, Default, Args)]
+#[command(next_help_heading = "Instance policy (the value default removes a part)")]
+pub(crate) struct PolicyFlags {
+    /// Allowed ranges, as min:LIST/max:LIST, with // between ranges; LIST sets cpu-count, disk-count, disk-size,
+    /// memory-size, nic-count and spindle-use
+    #[arg(long, value_name = "RANGES")]
+    ipolicy_bounds_specs: Option<String>,
+    /// Allowed disk templates, separated by commas
+    #[arg(long, value_name = "TEMPLATES")]
+    ipolicy_disk_templates: Option<String>,
+    /// Most vCPUs per physical CPU, for placement tools
+    #[arg(long, value_name = "RATIO")]
+    ipolicy_vcpu_ratio: Option<String>,
+    /// Most spindle_use per spindle, for placement tools
+    #[arg(long, value_name = "RATIO")]
+    ipolicy_spindle_ratio: Option<String>,
+    /// Limits on the number of vCPUs
+    #[arg(long, value_name = "min=N,max=N,std=N")]
+    specs_cpu_count: Option<String>,
+    /// Limits on the number of disks
+    #[arg(long, value_name = "min=N,max=N,std=N")]
+    specs_disk_count: Option<String>,
+    /// Limits on the size of each disk
+    #[arg(long, value_name = "min=SIZE,max=SIZE,std=SIZE")]
+    specs_disk_size: Option<String>,
+    /// Limits on memory
+    #[arg(long, value_name = "min=SIZE,max=SIZE,std=SIZE")]
+    specs_mem_size: Option<String>,
+    /// Limits on the number of NICs
+    #[arg(long, value_name = "min=N,max=N,std=N")]
+    specs_nic_count: Option<String>,
+}
+
+impl PolicyFlags {
+    /// The IDs of the flags.
+    pub(super) const IDS: [&str; 9] = [
+        "ipolicy_bounds_specs",
+        "ipolicy_disk_templates",
+        "ipolicy_vcpu_ratio",
+        "ipolicy_spindle_ratio",
+        "specs_cpu_count",
+        "specs_disk_count",
+        "specs_disk_size",
+        "specs_mem_size",
+        "specs_nic_count",
+    ];
+
+    /// Validates the options together.
+    pub(crate) fn change(&self) -> Result<PolicyChange, ParamError> {
+        self.change_with(&[])
+    }
+
+    /// Validates the options together with `others`, over which they take precedence.
+    fn change_with(&self, others: &[(&str, &Option<String>)]) -> Result<PolicyChange, ParamError> {
+        let own = [
+            ("ipolicy-bounds-specs", &self.ipolicy_bounds_specs),
+            ("ipolicy-disk-templates", &self.ipolicy_disk_templates),
+            ("ipolicy-vcpu-ratio", &self.ipolicy_vcpu_ratio),
+            ("ipolicy-spindle-ratio", &self.ipolicy_spindle_ratio),
+            ("specs-cpu-count", &self.specs_cpu_count),
+            ("specs-disk-count", &self.specs_disk_count),
+            ("specs-disk-size", &self.specs_disk_size),
+            ("specs-mem-size", &self.specs_mem_size),
+            ("specs-nic-count", &self.specs_nic_count),
+        ];
+        let given = others
+            .iter()
+            .chain(&own)
+            .filter_map(|(name, value)| Some(((*name).to_owned(), (*value).clone()?)));
+        PolicyChange::from_pairs(given.collect())
+    }
+}

@@ -1,0 +1,137 @@
+//! Translation of an instance's description on the command line into operations, with the shorthands expanded.
+
+use muster_core::{
+    devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings, parse_indexed},
+    disk_template::DiskTemplate,
+    names::OsName,
+    ops::{Change, ImportSource, InstanceAdd, InstanceModify, IpChange},
+    params::{BeParams, ParamChange, ParamError},
+};
+
+use super::warn_of_conflicts_check;
+use crate::args::{InstanceChanges, InstanceParameters, NewInstance, merged, with_shorthand};
+
+/// Returns `-B` together with `-m` and `-p`.
+fn backend(given: &InstanceParameters) -> Result<ParamChange<BeParams>, ParamError> {
+    let be =
+        with_shorthand(&merged(&given.be.be)?, "-m", given.memory.map(|mib| ("maxmem", mib.to_string())))?;
+    with_shorthand(&be, "-p", given.vcpus.map(|count| ("vcpus", count.to_string())))
+}
+
+/// Returns what `-i` and `--network` set on NIC 0.
+fn first_nic(given: &InstanceParameters) -> NicSettings {
+    NicSettings { ip: given.ip, network: given.network.clone(), ..NicSettings::default() }
+}
+
+fn combined(long: &NicSettings, short: &NicSettings) -> Result<NicSettings, ParamError> {
+    long.and(short)
+        .map_err(|error| ParamError(format!("{error}: -i and --network are short for --net 0:...")))
+}
+
+fn new_nics(new: &NewInstance) -> Result<Vec<NicSettings>, ParamError> {
+    let mut nics = parse_indexed::<NicSettings>(&new.nics)?;
+    let mut short = first_nic(&new.parameters);
+    if let Some(first) = nics.first_mut() {
+        *first = combined(first, &short)?;
+        return Ok(nics);
+    }
+    // `none` is the default of a new instance, and an import has it in `ImportSource::omitted`.
+    short.ip.take_if(|ip| *ip == IpChange::Clear);
+    short.network.take_if(|network| *network == Change::Clear);
+    Ok(if short == NicSettings::default() { nics } else { vec![short] })
+}
+
+fn new_disks(new: &NewInstance) -> Result<Vec<DiskSettings>, ParamError> {
+    if !new.disks.is_empty() {
+        return parse_indexed(&new.disks);
+    }
+    // In an import, `--swap-size` alone must not rename the first disk.
+    let unless_absent =
+        |disk: DiskSettings| if disk.size_mib.is_some() { disk } else { DiskSettings::default() };
+    Ok(DiskSettings::from_short_form(new.disk_size, new.swap_size).into_iter().map(unless_absent).collect())
+}
+
+fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, ParamError> {
+    warn_of_conflicts_check(new.parameters.conflicts);
+    Ok(InstanceAdd {
+        disks: new_disks(&new)?,
+        nics: new_nics(&new)?,
+        hv: merged(&new.parameters.hv.hv)?,
+        be: backend(&new.parameters)?,
+        os_params: merged(&new.parameters.os.os_params)?,
+        name: new.name,
+        primary: new.node.primary,
+        secondary: new.node.secondary,
+        template: new.disk_template,
+        no_nics: new.no_nics,
+        os,
+        force_variant: new.parameters.force_variant,
+        ignore_ipolicy: new.parameters.ignore_ipolicy,
+        no_install: false,
+        no_start: new.no_start,
+        no_wait_for_sync: new.no_wait_for_sync,
+        tags: new.tags.into_iter().collect(),
+        source: None,
+    })
+}
+
+/// Builds the operation of `gnt-instance add`.
+pub(super) fn add(new: NewInstance, os: OsName) -> Result<InstanceAdd, ParamError> {
+    let add = new_instance(new, Some(os))?;
+    let unsized_disk = add.disks.iter().position(|disk| disk.size_mib.is_none());
+    match unsized_disk.or(add.disks.is_empty().then_some(0)) {
+        Some(index) if add.template != DiskTemplate::Diskless => {
+            let short = if index == 0 { ", or -s (--os-size)" } else { "" };
+            Err(ParamError(format!("disk {index} has no size: specify --disk {index}:size=SIZE{short}")))
+        }
+        Some(_) | None => Ok(add),
+    }
+}
+
+/// Builds the operation of `gnt-backup import`. Values that are not given come from the export.
+pub(super) fn import(
+    new: NewInstance,
+    os: Option<OsName>,
+    mut source: ImportSource,
+) -> Result<InstanceAdd, ParamError> {
+    source.omitted.network = new.parameters.network == Some(Change::Clear);
+    source.omitted.ip = new.parameters.ip == Some(IpChange::Clear);
+    Ok(InstanceAdd { source: Some(source), ..new_instance(new, os)? })
+}
+
+/// Adds the shorthands' settings to the first change of NIC 0, or else as a change of their own.
+fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>, ParamError> {
+    let (mut changes, short) = (given.nics.clone(), first_nic(&given.parameters));
+    if short == NicSettings::default() {
+        return Ok(changes);
+    }
+    let of_first = changes.iter_mut().find_map(|change| match change {
+        DeviceChange::Modify { device: DeviceRef::Index(0), settings } => Some(settings),
+        DeviceChange::Modify { .. } | DeviceChange::Add { .. } | DeviceChange::Remove { .. } => None,
+    });
+    match of_first {
+        Some(settings) => *settings = combined(settings, &short)?,
+        None => changes.push(DeviceChange::Modify { device: DeviceRef::Index(0), settings: short }),
+    }
+    Ok(changes)
+}
+
+/// Builds the operation of `gnt-instance modify`.
+pub(super) fn modify(given: InstanceChanges) -> Result<InstanceModify, ParamError> {
+    warn_of_conflicts_check(given.parameters.conflicts);
+    Ok(InstanceModify {
+        nics: nic_changes(&given)?,
+        hv: merged(&given.parameters.hv.hv)?,
+        be: backend(&given.parameters)?,
+        os_params: merged(&given.parameters.os.os_params)?,
+        disks: given.disks,
+        os: given.os,
+        force_variant: given.parameters.force_variant,
+        ignore_ipolicy: given.parameters.ignore_ipolicy,
+        template: given.disk_template,
+        secondary: given.node,
+        no_wait_for_sync: given.no_wait_for_sync,
+        offline: (given.offline || given.online).then_some(given.offline),
+        ..InstanceModify::new(given.name)
+    })
+}
