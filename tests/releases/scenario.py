@@ -1,6 +1,6 @@
 """The cluster that is recorded: one of every kind of record, and a job of nearly every operation.
 
-Every line must work with every release. tests/it/upgrade relies on the names.
+Every line must work with every release, or be guarded by `hosts.offers`. tests/it/upgrade relies on the names.
 """
 
 import re
@@ -61,6 +61,20 @@ instance add --dry-run -t diskless -n node1 -o none dry1
 cluster modify --hooks-version 1
 """
 
+# Releases from 0.2.0 on.
+PARAMETERS_AND_DEVICES = """
+cluster modify -H kvm:disk_discard=ignore -B auto_balance=false -D drbd:resync-rate=1024 --specs-cpu-count max=64
+group modify --specs-disk-count max=8 rack2
+os modify -H kvm:kernel_args=quiet marker
+instance add -t file -n node1 --disk 0:size=1M --disk 1:size=1M,name=data --net 0:name=front --net 1 -B memory=64 -o none multi1
+instance modify --disk add:size=1M --net front:remove -H cpu_type=qemu64 multi1
+instance modify -t drbd -n node2 multi1
+instance add -t diskless -n node1 --no-nics -o none --no-start once1
+instance start -B vcpus=2 once1
+instance add -t diskless -n node1 -o none --no-start offline1
+instance modify --offline offline1
+"""
+
 LISTS = ["node list", "node pending", "instance list", "backup list", "job list", "group list", "network list", "os list", "os diagnose"]
 LISTS += ["hooks list", "hooks history", "hooks diff", "hooks policy list", "cluster client-cert list"]
 REPORTS = ["cluster info", "cluster getmaster", "cluster list-tags", "cluster search-tags .", "node info", "instance info", "group info"]
@@ -88,6 +102,9 @@ def build(hosts):
     hosts.gnt("hooks sync")
     for line in OPERATIONS.strip().splitlines():
         hosts.gnt(line.replace("EXPORT", hosts.gnt("backup list -o uuid")[0]["uuid"]) if "EXPORT" in line else line)
+    if hosts.offers("gnt", "--no-nics", "instance", "add"):
+        for line in PARAMETERS_AND_DEVICES.strip().splitlines():
+            hosts.gnt(line)
     fail(hosts)
     hosts.gnt("node token create")
     hosts.gnt("job archive 1 2 3 4")

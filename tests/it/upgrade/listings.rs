@@ -47,6 +47,9 @@ pub(super) fn compare(recorded: &Recorded, is_wanted: impl Fn(&str) -> bool, als
         if recorded.release == BEFORE_RAFT {
             as_8560023_prints(command, &mut expected);
         }
+        if command.starts_with("job info") {
+            accept_reworded_parameters(&mut expected, &found);
+        }
         let name = command.split(" -o ").next().unwrap();
         match GROWING.contains(&name) {
             true => differences.of_growing_list(name, &expected, &found),
@@ -75,6 +78,26 @@ fn as_8560023_prints(command: &str, listing: &mut Value) {
     for undo in listing["failed_undos"].as_array_mut().unwrap() {
         // It names the disk's instance now, and not its UUID.
         undo.as_object_mut().unwrap().remove("step");
+    }
+}
+
+/// Accepts the description of an instance operation, which is prose, if it has each of the released values in today's words.
+fn accept_reworded_parameters(expected: &mut Value, found: &Value) {
+    let (Some(old), Some(new)) = (expected["parameters"].as_str(), found["parameters"].as_str()) else {
+        return;
+    };
+    let reworded = |item: &str| match item.rsplit_once(' ')? {
+        ("memory", size) => Some(format!("maxmem={},", size.strip_suffix('M')?)),
+        ("vcpus", count) => Some(format!("vcpus={count}")),
+        ("disk size", size) => Some(format!("0:size={},name=sda", size.strip_suffix('M')?)),
+        ("swap size", size) => Some(format!("1:size={},name=sdb", size.strip_suffix('M')?)),
+        ("ip pool", "yes") => Some("ip=pool".to_owned()),
+        ("network", name) => Some(format!("network={name}")),
+        _ => None,
+    };
+    let is_kept = |item: &str| new.contains(item) || reworded(item).is_some_and(|item| new.contains(&item));
+    if old.contains("memory ") && old.split(", ").all(is_kept) {
+        expected["parameters"] = new.into();
     }
 }
 

@@ -165,6 +165,60 @@ fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes()
     migrates_and_has_lost_nothing(&cluster, &boot);
 }
 
+/// Returns the guest's PCI devices with their IDs, and the PCI address of each disk and NIC by its name in the guest.
+fn devices(cluster: &Cluster) -> Vec<String> {
+    let script = "echo \"from\"=$(for d in /sys/bus/pci/devices/*; do echo ${d##*/}/$(cat $d/device); done; \
+                  readlink -f /sys/block/vda; readlink -f /sys/block/vdb; readlink -f /sys/class/net/eth0; \
+                  cat /sys/block/vd?/size /sys/class/net/eth0/address)=\"end\"\n";
+    let said = guests::ask(cluster, "web1", script, "=end");
+    let found = said.rsplit_once("from=").and_then(|(_, rest)| rest.split_once("=end")).unwrap().0;
+    found.split_whitespace().map(str::to_owned).collect()
+}
+
+#[test]
+fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_after_a_restart() {
+    let old = programs(FIRST_RAFT);
+    let args = ["--nodes", "2", "--hypervisor", "qemu"];
+    let cluster = Cluster::of_build(&old, &args, |cluster| give_guest(cluster, 2));
+    old_gnt(&cluster, &old, "cluster modify --accel tcg").exits(0);
+    let add = "instance add -t mirror -n node1:node2 -s 16M --swap-size 4M -m 96M -o tiny web1";
+    old_gnt(&cluster, &old, add).exits(0);
+    booted(&cluster, 1, "web1", 1);
+    let (boot, before) = (boot_id(&cluster), devices(&cluster));
+    assert!(
+        before.iter().any(|path| path.contains("0000:00:07.0/") && path.ends_with("/eth0")),
+        "{before:?}"
+    );
+
+    upgrade(&cluster, "node1");
+    upgrade(&cluster, "master");
+    wait_for("both nodes report", || cluster.nodes().iter().all(|node| node.not_reached.is_none()));
+    in_sync(&cluster, "web1");
+    cluster.gnt("instance migrate -f web1").exits(1).says(&["node2", "upgrade"]);
+    cluster.gnt("instance add -t diskless -n node2 -o tiny web2").exits(1).says(&["node2", "upgrade"]);
+    upgrade(&cluster, "node2");
+    wait_for("node2 is upgraded", || {
+        let verified = cluster.gnt("cluster verify");
+        verified.status.success() && !verified.stdout.contains("ENODEVERSION")
+    });
+    in_sync(&cluster, "web1");
+
+    cluster.ok("instance modify -B memory=112 -H disk_discard=ignore web1");
+    cluster.ok("instance migrate -f web1");
+    assert_eq!((boot_id(&cluster), devices(&cluster)), (boot.clone(), before.clone()));
+    cluster.ok("instance info web1").says(&["be/maxmem", "hv/disk_discard"]);
+
+    cluster.ok("instance shutdown web1");
+    cluster.ok("instance start web1");
+    booted(&cluster, 2, "web1", 1);
+    assert_ne!(boot_id(&cluster), boot);
+    assert_eq!(devices(&cluster), before);
+    cluster.ok("instance info web1").does_not_say("be/maxmem");
+    let disk = cluster.ok("instance list --no-headers -o disk.uuid/1 web1").stdout.replace('-', "");
+    let serial = guests::ask(&cluster, "web1", "echo $(cat /sys/block/vdb/serial)=\"end\"\n", "=end");
+    assert!(serial.contains(&disk.trim()[..20]), "{serial}");
+}
+
 #[test]
 fn guests_and_jobs_of_5759b74_outlast_its_upgrade() {
     let old = programs(BEFORE_RAFT);

@@ -57,6 +57,7 @@ fn opens_whole_and_works(release: &'static str) -> Recorded {
     a_pre_hook_denies_and_then_allows(cluster);
     what_was_left_undone_is_repaired(&recorded);
     the_export_is_imported(cluster);
+    devices_are_kept_and_added(cluster);
     cluster.ok("instance failover -f db1");
     cluster.ok("node add --node-group default node4");
     cluster.ok("cluster renew-certs");
@@ -94,6 +95,17 @@ fn what_was_left_undone_is_repaired(recorded: &Recorded) {
     cluster.devcluster(&["kill", "node3"]).exits(0);
     recorded.start(&["node3"]);
     wait_for("the cleanup is done", || cluster.gnt("cluster verify").status.success());
+}
+
+/// The devices of db1 have the UUIDs that the release gave to hooks, and further ones can be added while it runs.
+fn devices_are_kept_and_added(cluster: &Cluster) {
+    let instance = uuid::Uuid::parse_str(&cluster.instance("db1").uuid).unwrap();
+    let id = |device: &str| uuid::Uuid::new_v5(&instance, device.as_bytes()).to_string();
+    cluster.ok("instance modify --disk add:size=1M,name=data --net add db1");
+    let fields = "disk.uuid/0,disk.uuid/1,nic.uuid/0,disk.name/1,disk.name/2,nic.count";
+    let listed = cluster.ok(&format!("instance list --no-headers -o {fields} db1")).stdout;
+    let expected = [&id("sda"), &id("sdb"), &id("nic0"), "sdb", "data", "2"];
+    assert_eq!(listed.split_whitespace().collect::<Vec<_>>(), expected);
 }
 
 fn the_export_is_imported(cluster: &Cluster) {
