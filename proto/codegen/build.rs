@@ -13,6 +13,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(&files, ["../proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("muster.bin"), descriptors.encode_to_vec())?;
-    tonic_prost_build::configure().compile_fds(descriptors)?;
+    // A node recognises a repeated call by the digest of its encoding, so maps in calls must have a fixed order.
+    let ordered = [".muster.v1.Guest", ".muster.v1.GuestDisk", ".muster.v1.GuestNic"];
+    let builder = ordered.into_iter().fold(tonic_prost_build::configure(), |all, name| all.btree_map(name));
+    builder.compile_fds(descriptors)?;
     Ok(())
 }

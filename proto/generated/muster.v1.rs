@@ -6118,9 +6118,12 @@ pub struct ListTagsRequest {
     /// Of this alone; unset for everything.
     #[prost(message, optional, tag = "1")]
     pub object: ::core::option::Option<TagObject>,
-    /// Tags that contain it or, with * or ? in it, have this form; empty for all.
+    /// Tags that contain it or, with * or ? in it, have this form; empty for all. With one of ^$\[(| it is a regular expression.
     #[prost(string, tag = "2")]
     pub pattern: ::prost::alloc::string::String,
+    /// Reads the pattern as a regular expression in any case.
+    #[prost(bool, tag = "3")]
+    pub regex: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTagsResponse {
@@ -10154,29 +10157,29 @@ pub struct Guest {
     #[prost(uint32, tag = "20")]
     pub ports: u32,
     /// Without the parameters that have their built-in value. A node refuses a name that it does not know.
-    #[prost(map = "string, string", tag = "21")]
-    pub hv_params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "21")]
+    pub hv_params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    #[prost(map = "string, string", tag = "22")]
-    pub be_params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "22")]
+    pub be_params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    #[prost(map = "string, string", tag = "23")]
-    pub os_params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "23")]
+    pub os_params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
     /// The overrides of this start, which the above include.
-    #[prost(map = "string, string", tag = "24")]
-    pub start_hv_params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "24")]
+    pub start_hv_params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    #[prost(map = "string, string", tag = "25")]
-    pub start_be_params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "25")]
+    pub start_be_params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
@@ -10221,8 +10224,8 @@ pub struct GuestNic {
     pub ip: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub network_uuid: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "7")]
-    pub params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
@@ -10247,8 +10250,8 @@ pub struct GuestDisk {
     pub slot: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "7")]
     pub serial: ::prost::alloc::string::String,
-    #[prost(map = "string, string", tag = "8")]
-    pub params: ::std::collections::HashMap<
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub params: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
@@ -10641,6 +10644,9 @@ pub struct Output {
     /// MigrateMachine: the specification of the running guest.
     #[prost(message, optional, tag = "6")]
     pub running: ::core::option::Option<Guest>,
+    /// GuestStop: the output of a QEMU that failed to receive a migration.
+    #[prost(string, repeated, tag = "7")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,83 +1,72 @@
 //! Converts node calls between protobuf and core types.
 
 use muster_core::{
-    calls::{CallAnswer, Guest, Image, MirrorStatus, NodeCall, Output},
-    hypervisor::HypervisorParams,
-    names::DiskName,
+    calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output},
+    devices::{DISKS_MAX, PoolName},
+    model::Export,
+    names::InstanceName,
 };
-
 use uuid::Uuid;
 
-use super::{WireError, fields, mirror};
+use super::{WireError, fields, guest, mirror};
 use crate::v1;
 
-impl From<Guest> for v1::Guest {
-    fn from(guest: Guest) -> Self {
-        let disk = |(name, uuid, size_mib): (DiskName, Uuid, u64)| v1::GuestDisk {
-            name: name.as_str().to_owned(),
-            disk_uuid: uuid.to_string(),
-            size_mib,
-        };
-        v1::Guest {
-            instance_uuid: guest.uuid.to_string(),
-            name: guest.name.into(),
-            memory_mib: guest.memory_mib,
-            vcpus: guest.vcpus,
-            disks: guest.disks.into_iter().map(disk).collect(),
-            ip: guest.ip.map(|ip| ip.to_string()),
-            mac: guest.mac,
-            os: guest.os.into(),
-            hypervisor: guest.hypervisor.kind.as_str().to_owned(),
-            accel: guest.hypervisor.accel.as_str().to_owned(),
-            nic: guest.hypervisor.nic.to_text(),
-            generation: guest.generation,
-        }
-    }
+/// Most warnings of one call that are kept, and their length. They are stored with the job, whatever the node sends.
+const WARNINGS_MAX: usize = 32;
+const WARNING_CHARS_MAX: usize = 4096;
+
+/// Reads a pool, or the disk template that a master of protocol 2 sends instead.
+fn pool(text: &str) -> Result<PoolName, WireError> {
+    PoolName::parse(text).map_or_else(|| fields::disk_template("disk_template", text).map(PoolName::of), Ok)
 }
 
-impl TryFrom<v1::Guest> for Guest {
-    type Error = WireError;
+fn write_snapshot(instance: Uuid, name: InstanceName, disks: Vec<(Uuid, Uuid)>) -> v1::DisksSnapshot {
+    let disk = |(disk, snapshot): (Uuid, Uuid)| v1::DiskSnapshot {
+        disk_uuid: disk.to_string(),
+        snapshot_uuid: snapshot.to_string(),
+    };
+    let disks = disks.into_iter().map(disk).collect();
+    v1::DisksSnapshot { instance_uuid: instance.to_string(), name: name.into(), disks }
+}
 
-    fn try_from(wire: v1::Guest) -> Result<Self, WireError> {
-        let disk = |disk: &v1::GuestDisk| -> Result<(DiskName, Uuid, u64), WireError> {
-            let name = fields::disk("guest.disks.name", &disk.name)?;
-            Ok((name, fields::uuid("guest.disks.disk_uuid", &disk.disk_uuid)?, disk.size_mib))
-        };
-        Ok(Guest {
-            uuid: fields::uuid("guest.instance_uuid", &wire.instance_uuid)?,
-            name: fields::instance("guest.name", &wire.name)?,
-            memory_mib: wire.memory_mib,
-            vcpus: wire.vcpus,
-            disks: wire.disks.iter().map(disk).collect::<Result<_, _>>()?,
-            ip: wire.ip.map(|ip| fields::ip("guest.ip", &ip)).transpose()?,
-            mac: fields::text("guest.mac", wire.mac, 17, "expected aa:bb:cc:dd:ee:ff")?,
-            os: fields::os("guest.os", &wire.os)?,
-            hypervisor: HypervisorParams {
-                kind: fields::hypervisor("guest.hypervisor", &wire.hypervisor)?,
-                accel: fields::accel("guest.accel", &wire.accel)?,
-                nic: fields::nic("guest.nic", &wire.nic)?,
-            },
-            generation: wire.generation,
-        })
-    }
+fn read_snapshot(wire: &v1::DisksSnapshot) -> Result<NodeCall, WireError> {
+    let disk = |disk: &v1::DiskSnapshot| -> Result<(Uuid, Uuid), WireError> {
+        let snapshot = fields::uuid("disks.snapshot_uuid", &disk.snapshot_uuid)?;
+        Ok((fields::uuid("disks.disk_uuid", &disk.disk_uuid)?, snapshot))
+    };
+    Ok(NodeCall::DisksSnapshot {
+        instance: fields::uuid("instance_uuid", &wire.instance_uuid)?,
+        name: fields::instance("name", &wire.name)?,
+        disks: wire.disks.iter().map(disk).collect::<Result<_, _>>()?,
+    })
 }
 
 impl From<NodeCall> for v1::NodeCall {
     fn from(call: NodeCall) -> Self {
         use v1::node_call::Call as Wire;
         let call = match call {
-            NodeCall::DiskCreate { disk, size_mib, template } => Wire::DiskCreate(v1::DiskCreate {
+            NodeCall::DiskCreate { disk, size_mib, pool } => Wire::DiskCreate(v1::DiskCreate {
                 disk_uuid: disk.to_string(),
                 size_mib,
-                disk_template: template.as_str().to_owned(),
+                disk_template: pool.to_string(),
             }),
             NodeCall::DiskRemove { disk } => Wire::DiskRemove(v1::DiskRemove { disk_uuid: disk.to_string() }),
             NodeCall::DiskAbsent { disk } => Wire::DiskAbsent(v1::DiskAbsent { disk_uuid: disk.to_string() }),
             NodeCall::DiskPresent { disk } => {
                 Wire::DiskPresent(v1::DiskPresent { disk_uuid: disk.to_string() })
             }
+            NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(v1::DiskOpen {
+                instance_uuid: instance.to_string(),
+                name: name.into(),
+                disk: Some(disk.into()),
+            }),
+            NodeCall::DiskClose { instance, name, disk } => Wire::DiskClose(v1::DiskClose {
+                instance_uuid: instance.to_string(),
+                name: name.into(),
+                disk_uuid: disk.to_string(),
+            }),
             NodeCall::GuestStart { guest, force, paused } => {
-                Wire::GuestStart(v1::GuestStart { guest: Some(guest.into()), force, paused })
+                Wire::GuestStart(v1::GuestStart { guest: Some((*guest).into()), force, paused })
             }
             NodeCall::GuestResume { instance, name } => {
                 Wire::GuestResume(v1::GuestResume { instance_uuid: instance.to_string(), name: name.into() })
@@ -93,10 +82,10 @@ impl From<NodeCall> for v1::NodeCall {
                 timeout_ms,
             }),
             NodeCall::OsCreate { guest, reinstall } => {
-                Wire::OsCreate(v1::OsCreate { guest: Some(guest.into()), reinstall })
+                Wire::OsCreate(v1::OsCreate { guest: Some((*guest).into()), reinstall })
             }
             NodeCall::OsRename { guest, old_name } => {
-                Wire::OsRename(v1::OsRename { guest: Some(guest.into()), old_name: old_name.into() })
+                Wire::OsRename(v1::OsRename { guest: Some((*guest).into()), old_name: old_name.into() })
             }
             NodeCall::DiskResize { disk, size_mib } => {
                 Wire::DiskResize(v1::DiskResize { disk_uuid: disk.to_string(), size_mib })
@@ -114,15 +103,7 @@ impl From<NodeCall> for v1::NodeCall {
                 Wire::ExportCheck(v1::ExportCheck { export_uuid: export.to_string() })
             }
             NodeCall::DisksSnapshot { instance, name, disks } => {
-                let disk = |(disk, snapshot): (Uuid, Uuid)| v1::DiskSnapshot {
-                    disk_uuid: disk.to_string(),
-                    snapshot_uuid: snapshot.to_string(),
-                };
-                Wire::DisksSnapshot(v1::DisksSnapshot {
-                    instance_uuid: instance.to_string(),
-                    name: name.into(),
-                    disks: disks.into_iter().map(disk).collect(),
-                })
+                Wire::DisksSnapshot(write_snapshot(instance, name, disks))
             }
             NodeCall::Mirror(call) => Wire::Mirror(call.into()),
             NodeCall::Migration(call) => Wire::Migration(call.into()),
@@ -140,16 +121,24 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::DiskCreate(w) => NodeCall::DiskCreate {
                 disk: fields::uuid("disk_uuid", &w.disk_uuid)?,
                 size_mib: w.size_mib,
-                template: fields::disk_template("disk_template", &w.disk_template)?,
+                pool: pool(&w.disk_template)?,
             },
             Wire::DiskRemove(w) => NodeCall::DiskRemove { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
             Wire::DiskAbsent(w) => NodeCall::DiskAbsent { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
             Wire::DiskPresent(w) => NodeCall::DiskPresent { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
-            Wire::GuestStart(w) => NodeCall::GuestStart {
-                guest: w.guest.ok_or(WireError::Missing { field: "guest" })?.try_into()?,
-                force: w.force,
-                paused: w.paused,
+            Wire::DiskOpen(w) => NodeCall::DiskOpen {
+                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
+                name: fields::instance("name", &w.name)?,
+                disk: w.disk.ok_or(WireError::Missing { field: "disk" })?.try_into()?,
             },
+            Wire::DiskClose(w) => NodeCall::DiskClose {
+                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
+                name: fields::instance("name", &w.name)?,
+                disk: fields::uuid("disk_uuid", &w.disk_uuid)?,
+            },
+            Wire::GuestStart(w) => {
+                NodeCall::GuestStart { guest: guest::required(w.guest)?, force: w.force, paused: w.paused }
+            }
             Wire::GuestResume(w) => NodeCall::GuestResume {
                 instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
                 name: fields::instance("name", &w.name)?,
@@ -164,12 +153,11 @@ impl TryFrom<v1::NodeCall> for NodeCall {
                 name: fields::instance("name", &w.name)?,
                 timeout_ms: w.timeout_ms,
             },
-            Wire::OsCreate(w) => NodeCall::OsCreate {
-                guest: w.guest.ok_or(WireError::Missing { field: "guest" })?.try_into()?,
-                reinstall: w.reinstall,
-            },
+            Wire::OsCreate(w) => {
+                NodeCall::OsCreate { guest: guest::required(w.guest)?, reinstall: w.reinstall }
+            }
             Wire::OsRename(w) => NodeCall::OsRename {
-                guest: w.guest.ok_or(WireError::Missing { field: "guest" })?.try_into()?,
+                guest: guest::required(w.guest)?,
                 old_name: fields::instance("old_name", &w.old_name)?,
             },
             Wire::DiskResize(w) => {
@@ -188,17 +176,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::ExportCheck(w) => {
                 NodeCall::ExportCheck { export: fields::uuid("export_uuid", &w.export_uuid)? }
             }
-            Wire::DisksSnapshot(w) => {
-                let disk = |disk: &v1::DiskSnapshot| -> Result<(Uuid, Uuid), WireError> {
-                    let snapshot = fields::uuid("disks.snapshot_uuid", &disk.snapshot_uuid)?;
-                    Ok((fields::uuid("disks.disk_uuid", &disk.disk_uuid)?, snapshot))
-                };
-                NodeCall::DisksSnapshot {
-                    instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                    name: fields::instance("name", &w.name)?,
-                    disks: w.disks.iter().map(disk).collect::<Result<_, _>>()?,
-                }
-            }
+            Wire::DisksSnapshot(w) => read_snapshot(&w)?,
             Wire::Mirror(w) => NodeCall::Mirror(w.try_into()?),
             Wire::Migration(w) => NodeCall::Migration(w.try_into()?),
         })
@@ -228,9 +206,8 @@ impl TryFrom<v1::ImageRef> for Image {
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
-                let known = [DiskName::Sda, DiskName::Sdb].iter().any(|disk| disk.image() == w.name);
-                if !known {
-                    return Err(WireError::wrong("name", &w.name, "expected sda.raw or sdb.raw"));
+                if !(0..DISKS_MAX).any(|index| Export::image(index) == w.name) {
+                    return Err(WireError::wrong("name", &w.name, "expected sda.raw to sdp.raw"));
                 }
                 Image::Export { export, name: w.name }
             }
@@ -249,10 +226,12 @@ impl From<Output> for v1::Output {
             mirrors: output.mirrors.into_iter().map(mirror).collect(),
             same_uuids: output.same.iter().map(Uuid::to_string).collect(),
             machines: output
-                .machines
-                .into_iter()
-                .map(|(uuid, machine)| (uuid.to_string(), mirror::machine_to_wire(machine)))
+                .running
+                .iter()
+                .map(|spec| (spec.uuid.to_string(), guest::protocol2::machine(spec)))
                 .collect(),
+            running: output.running.map(|spec| (*spec).into()),
+            warnings: output.warnings,
         }
     }
 }
@@ -261,6 +240,7 @@ impl TryFrom<v1::Output> for Output {
     type Error = WireError;
 
     fn try_from(wire: v1::Output) -> Result<Self, WireError> {
+        let cut = |text: &String| text.chars().take(WARNING_CHARS_MAX).collect();
         Ok(Output {
             path: Some(wire.path).filter(|path| !path.is_empty()),
             ports: mirror::by_uuid("ports", &wire.ports, mirror::output_port)?,
@@ -272,7 +252,8 @@ impl TryFrom<v1::Output> for Output {
                 .iter()
                 .map(|text| fields::uuid("same_uuids", text))
                 .collect::<Result<_, _>>()?,
-            machines: mirror::by_uuid("machines", &wire.machines, mirror::machine_from_wire)?,
+            running: wire.running.map(|spec| spec.try_into().map(Box::new)).transpose()?,
+            warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()
         })
     }
@@ -297,9 +278,9 @@ impl TryFrom<v1::Answer> for CallAnswer {
 #[cfg(test)]
 mod tests {
     use muster_core::{
-        calls::{Call, Machine, MasterCall},
-        hypervisor::{Accel, NicMode},
-        ops::{CheckInput, JobFacts, Op, StepKind, all_examples},
+        calls::{Call, MasterCall},
+        ops::{CheckInput, JobFacts, Op, StepKind, all_examples, examples},
+        spec::GuestSpec,
     };
 
     use super::*;
@@ -347,29 +328,19 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 18, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 20, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]
     fn outputs_and_answers() {
+        let cluster = examples::cluster();
         let output = Output {
             path: Some("/srv/export/1".to_owned()),
             ports: [(Uuid::nil(), 4711)].into(),
             mirrors: [(Uuid::nil(), MirrorStatus::Broken), (Uuid::max(), MirrorStatus::Ready)].into(),
             same: [Uuid::max()].into(),
-            machines: [
-                (Uuid::nil(), Machine { memory_mib: 96, vcpus: 1, accel: None, nic: None }),
-                (
-                    Uuid::max(),
-                    Machine {
-                        memory_mib: 512,
-                        vcpus: 2,
-                        accel: Some(Accel::Kvm),
-                        nic: Some(NicMode::Bridge("br0".to_owned())),
-                    },
-                ),
-            ]
-            .into(),
+            warnings: vec!["the receiving QEMU said: no".to_owned()],
+            running: cluster.instances.values().next().map(|it| Box::new(GuestSpec::of(&cluster, it))),
             ..Output::default()
         };
         assert_eq!(Output::try_from(v1::Output::from(output.clone())), Ok(output.clone()));
@@ -378,6 +349,11 @@ mod tests {
         assert!(Output::try_from(wrong).is_err());
         let wrong = v1::Output { ports: [(Uuid::nil().to_string(), 70_000)].into(), ..v1::Output::default() };
         assert!(Output::try_from(wrong).is_err());
+        let endless = v1::Output { warnings: vec!["x".repeat(5000); 40], ..v1::Output::default() };
+        assert_eq!(
+            Output::try_from(endless).unwrap().warnings,
+            vec!["x".repeat(WARNING_CHARS_MAX); WARNINGS_MAX]
+        );
         let answer = |answer| CallAnswer::try_from(v1::Answer { answer });
         assert_eq!(answer(None), Err(WireError::Missing { field: "answer" }));
         let done = answer(Some(v1::answer::Answer::Done(output.clone().into())));
@@ -388,7 +364,7 @@ mod tests {
 
     #[test]
     fn an_image_name_is_no_path() {
-        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdc.raw"] {
+        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdq.raw"] {
             let export =
                 v1::ExportImage { export_uuid: uuid::Uuid::nil().to_string(), name: name.to_owned() };
             let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)) };

@@ -4,13 +4,13 @@
 use std::{net::IpAddr, str::FromStr};
 
 use muster_core::{
+    devices::{DeviceRef, Mac},
     disk_template::DiskTemplate,
-    hypervisor::{Accel, HypervisorKind, NicMode},
-    names::{
-        ClientName, ClusterName, DiskName, GroupName, InstanceName, NameError, NetworkName, NodeName, OsName,
-    },
+    hypervisor::HypervisorKind,
+    names::{ClientName, ClusterName, GroupName, InstanceName, NameError, NetworkName, NodeName, OsName},
     networks::RangeError,
     node_access::NodeAccessError,
+    params::{NicParams, ParamChange, ParamError},
     tags::TagError,
 };
 use muster_host::error_chain;
@@ -62,6 +62,13 @@ pub enum WireError {
         #[source]
         source: NodeAccessError,
     },
+    /// An invalid parameter or device setting.
+    #[error("{field} is not valid")]
+    Params {
+        field: &'static str,
+        #[source]
+        source: ParamError,
+    },
 }
 
 impl WireError {
@@ -82,15 +89,31 @@ pub(crate) fn disk_template(field: &'static str, text: &str) -> Result<DiskTempl
     DiskTemplate::parse(text).ok_or_else(|| WireError::wrong(field, text, right))
 }
 
-pub(crate) fn accel(field: &'static str, text: &str) -> Result<Accel, WireError> {
-    Accel::parse(text).ok_or_else(|| WireError::wrong(field, text, "expected auto, kvm or tcg"))
-}
-
-/// Reads how a network card is connected.
-pub(crate) fn nic(field: &'static str, text: &str) -> Result<NicMode, WireError> {
+/// Reads the short form of the NIC parameters `mode` and `link`.
+pub(crate) fn nic(field: &'static str, text: &str) -> Result<ParamChange<NicParams>, WireError> {
     let right =
         "expected none, user or bridge:NAME, where NAME has at most 15 letters, digits, dots and hyphens";
-    NicMode::parse(text).ok_or_else(|| WireError::wrong(field, text, right))
+    ParamChange::from_short_form(text).ok_or_else(|| WireError::wrong(field, text, right))
+}
+
+/// Reads a MAC address.
+pub(crate) fn mac(field: &'static str, text: &str) -> Result<Mac, WireError> {
+    Mac::parse(text).ok_or_else(|| WireError::wrong(field, text, "expected a unicast MAC address"))
+}
+
+/// Adds the field's name to an error in parameters.
+pub(crate) fn params<T>(field: &'static str, parsed: Result<T, ParamError>) -> Result<T, WireError> {
+    parsed.map_err(|source| WireError::Params { field, source })
+}
+
+/// Refuses a list with too many items.
+pub(crate) fn count(
+    field: &'static str,
+    count: usize,
+    max: usize,
+    right: &'static str,
+) -> Result<(), WireError> {
+    if count > max { Err(WireError::wrong(field, &format!("{count} items"), right)) } else { Ok(()) }
 }
 
 impl From<WireError> for tonic::Status {
@@ -104,6 +127,7 @@ pub(crate) fn all_parsed<T: FromStr<Err = NodeAccessError>>(
     field: &'static str,
     texts: &[String],
 ) -> Result<Vec<T>, WireError> {
+    count(field, texts.len(), 4096, "expected at most 4096")?;
     let parse = |text: &String| text.parse().map_err(|source| WireError::Allowed { field, source });
     texts.iter().map(parse).collect()
 }
@@ -196,12 +220,13 @@ pub fn ip(field: &'static str, text: &str) -> Result<IpAddr, WireError> {
     Ok(ip.to_canonical())
 }
 
-/// A disk's name.
+/// Reads a reference to a disk or a NIC.
 ///
 /// # Errors
-/// When it is missing or no disk's name.
-pub fn disk(field: &'static str, text: &str) -> Result<DiskName, WireError> {
-    DiskName::parse(present(field, text)?).ok_or_else(|| WireError::wrong(field, text, "expected sda or sdb"))
+/// When it is missing, or is neither an index nor a name nor a UUID.
+pub fn device(field: &'static str, text: &str) -> Result<DeviceRef, WireError> {
+    let wrong = |_| WireError::wrong(field, text, "expected an index, -1, a name or a UUID");
+    DeviceRef::parse(present(field, text)?).map_err(wrong)
 }
 
 /// A text for people and scripts: bounded, without NUL.
@@ -232,7 +257,7 @@ mod tests {
             ip("ip", "1.2.3").unwrap_err(),
             "ip is not valid: \"1.2.3\": expected an IPv4 or IPv6 address, for example 192.0.2.10",
         );
-        check(disk("disk", "").unwrap_err(), "disk is missing");
+        check(device("disk", "").unwrap_err(), "disk is missing");
         check(
             node("primary", "a\0b").unwrap_err(),
             "primary is not valid: node name \"a\\0b\" is not valid: only letters, digits, hyphens, underscores and dots are allowed",

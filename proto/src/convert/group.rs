@@ -4,7 +4,7 @@ use muster_core::{
     groups::Group,
     model::Cluster,
     networks::Network,
-    tags::{TagObject, Tags, tag_matches},
+    tags::{TagObject, Tags},
 };
 
 use crate::v1;
@@ -29,6 +29,7 @@ pub fn group_info(cluster: &Cluster, group: &Group) -> v1::GroupInfo {
         primary_instances,
         networks,
         tags: group.tags.to_texts(),
+        ipolicy: group.ipolicy.to_pairs().into_iter().collect(),
     }
 }
 
@@ -40,6 +41,7 @@ fn connections(cluster: &Cluster, network: &Network) -> Vec<v1::GroupNetwork> {
             group: cluster.groups.get(group)?.name.to_string(),
             mode: connection.mode.as_str().to_owned(),
             link: connection.link.clone(),
+            vlan: connection.vlan.clone(),
         })
     });
     let mut connections: Vec<v1::GroupNetwork> = connections.collect();
@@ -49,11 +51,15 @@ fn connections(cluster: &Cluster, network: &Network) -> Vec<v1::GroupNetwork> {
 
 /// A network with its groups and instances.
 pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
-    let instances = cluster.instances_in(network.uuid).map(|instance| v1::NetworkInstance {
-        name: instance.name.to_string(),
-        ip: instance.ip.map(|ip| ip.to_string()),
-    });
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    let instances = cluster.instances_in(network.uuid).flat_map(|instance| {
+        let nics = instance.nics.iter().enumerate().filter(|(_, nic)| nic.network == Some(network.uuid));
+        nics.map(|(index, nic)| v1::NetworkInstance {
+            name: instance.name.to_string(),
+            ip: nic.ip.map(|ip| ip.to_string()),
+            nic: count(index),
+        })
+    });
     v1::NetworkInfo {
         name: network.name.to_string(),
         uuid: network.uuid.to_string(),
@@ -72,7 +78,11 @@ pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
 }
 
 /// Tags that match, of everything or of one object.
-pub fn found_tags(cluster: &Cluster, wanted: Option<&TagObject>, pattern: &str) -> Vec<v1::FoundTag> {
+pub fn found_tags(
+    cluster: &Cluster,
+    wanted: Option<&TagObject>,
+    matches: impl Fn(&str) -> bool,
+) -> Vec<v1::FoundTag> {
     let mut objects: Vec<(TagObject, &Tags)> = vec![(TagObject::Cluster, &cluster.tags)];
     objects.extend(cluster.nodes.iter().map(|(name, node)| (TagObject::Node(name.clone()), &node.tags)));
     objects.extend(cluster.instances.iter().map(|(name, it)| (TagObject::Instance(name.clone()), &it.tags)));
@@ -81,7 +91,7 @@ pub fn found_tags(cluster: &Cluster, wanted: Option<&TagObject>, pattern: &str) 
     objects.sort_by(|one, other| one.0.cmp(&other.0));
     let wanted = objects.into_iter().filter(|(object, _)| wanted.is_none_or(|wanted| wanted == object));
     let found = wanted.flat_map(|(object, tags)| {
-        let matching = tags.iter().filter(|tag| tag_matches(pattern, tag.as_str()));
+        let matching = tags.iter().filter(|tag| matches(tag.as_str()));
         let object = v1::TagObject::from(&object);
         matching.map(move |tag| v1::FoundTag { object: Some(object.clone()), tag: tag.to_string() })
     });
@@ -114,11 +124,11 @@ mod tests {
     #[test]
     fn tags_are_found_by_object_and_form() {
         let cluster = examples::networked();
-        let all = found_tags(&cluster, None, "ol");
+        let all = found_tags(&cluster, None, |tag| tag.contains("ol"));
         let kinds: Vec<String> =
             all.iter().map(|found| found.object.as_ref().unwrap().kind.clone()).collect();
         assert_eq!(kinds, ["cluster", "node", "instance", "group", "network"]);
-        assert_eq!(found_tags(&cluster, None, "o?").len(), 0);
-        assert_eq!(found_tags(&cluster, Some(&TagObject::Cluster), "").len(), 1);
+        assert_eq!(found_tags(&cluster, None, |_| false).len(), 0);
+        assert_eq!(found_tags(&cluster, Some(&TagObject::Cluster), |_| true).len(), 1);
     }
 }

@@ -320,7 +320,7 @@ mod tests {
         Submission {
             id,
             uuid: uuid::Uuid::from_u128(u128::from(id)),
-            op: Op::InstanceStart(InstanceStart { instance, force: false }),
+            op: Op::InstanceStart(InstanceStart::new(instance)),
             user: "root".to_owned(),
             reason: "test".to_owned(),
             dry_run: false,

@@ -3,14 +3,13 @@
 //!
 //! Each field is parsed once. An error names the field, its value and what was expected.
 
-use std::{
-    collections::BTreeSet,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use muster_core::{
+    devices::DeviceRef,
+    disk_template::DiskTemplate,
     groups::AllocPolicy,
-    names::{ClientName, ClusterName, DiskName, GroupName, InstanceName, NetworkName, NodeName, OsName},
+    names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
     ops::{Change, EvacuationScope, IpChange, RebootKind},
     tags::{Tag, TagObject, Tags},
@@ -77,7 +76,9 @@ texts! {
     GroupName: fields::group, Into::into;
     NetworkName: fields::network, Into::into;
     OsName: fields::os, Into::into;
-    DiskName: fields::disk, |disk| disk.as_str().to_owned();
+    DeviceRef: fields::device, Into::into;
+    DiskTemplate: |field, text| fields::disk_template(field, fields::present(field, text)?),
+        |template| template.as_str().to_owned();
     IpAddr: fields::ip, |ip| ip.to_string();
     Ipv4Addr: ipv4, |ip| ip.to_string();
     Ipv6Addr: ipv6, |ip| ip.to_string();
@@ -170,9 +171,7 @@ impl<T: Field> Field for Option<T> {
 
 /// Each item, if there are not too many.
 fn items<T: Field, C: FromIterator<T>>(field: &'static str, wire: Vec<T::Wire>) -> Result<C, WireError> {
-    if wire.len() > ITEMS_MAX {
-        return Err(WireError::wrong(field, &format!("{} items", wire.len()), "expected at most 4096"));
-    }
+    fields::count(field, wire.len(), ITEMS_MAX, "expected at most 4096")?;
     wire.into_iter().map(|item| T::read(field, item)).collect()
 }
 
@@ -183,16 +182,6 @@ impl<T: Field> Field for Vec<T> {
     }
     fn write(self) -> Self::Wire {
         self.into_iter().map(T::write).collect()
-    }
-}
-
-impl Field for BTreeSet<DiskName> {
-    type Wire = Vec<String>;
-    fn read(field: &'static str, wire: Vec<String>) -> Result<Self, WireError> {
-        items(field, wire)
-    }
-    fn write(self) -> Vec<String> {
-        self.into_iter().map(Field::write).collect()
     }
 }
 

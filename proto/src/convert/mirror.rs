@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use muster_core::calls::{Machine, MigrationCall, MirrorCall, MirrorLink, MirrorStatus, Sync};
+use muster_core::calls::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
 use uuid::Uuid;
 
-use super::{WireError, fields};
+use super::{WireError, fields, guest};
 use crate::v1;
 
 fn texts(uuids: &[Uuid]) -> Vec<String> {
@@ -66,22 +66,6 @@ pub(super) fn by_uuid<T, W: Clone>(
 /// Reads the port of an output.
 pub(super) fn output_port(wire: u32) -> Result<u16, WireError> {
     port(wire)?.ok_or(WireError::Missing { field: "ports" })
-}
-
-pub(super) fn machine_to_wire(machine: Machine) -> v1::Machine {
-    v1::Machine {
-        memory_mib: machine.memory_mib,
-        vcpus: machine.vcpus,
-        accel: machine.accel.map(|accel| accel.as_str().to_owned()).unwrap_or_default(),
-        nic: machine.nic.map(|nic| nic.to_text()).unwrap_or_default(),
-    }
-}
-
-pub(super) fn machine_from_wire(wire: v1::Machine) -> Result<Machine, WireError> {
-    let said = |text: String| Some(text).filter(|text| !text.is_empty());
-    let accel = said(wire.accel).map(|text| fields::accel("accel", &text)).transpose()?;
-    let nic = said(wire.nic).map(|text| fields::nic("nic", &text)).transpose()?;
-    Ok(Machine { memory_mib: wire.memory_mib, vcpus: wire.vcpus, accel, nic })
 }
 
 fn sync_to_wire(sync: Sync) -> v1::MirrorSync {
@@ -227,12 +211,15 @@ impl From<MigrationCall> for v1::MigrationCall {
             MigrationCall::Machine { instance, name } => {
                 Wire::Machine(v1::MigrateMachine { instance_uuid: instance.to_string(), name: name.into() })
             }
-            MigrationCall::Receive { guest, peer, listen } => Wire::Receive(v1::MigrateReceive {
-                guest: Some(guest.into()),
-                peer: peer.into(),
-                listen_ip: listen.to_string(),
-            }),
-            MigrationCall::Send { instance, name, peer, address, port, sees_disks } => {
+            MigrationCall::Receive { guest, ignore_cpu_mismatch, peer, listen } => {
+                Wire::Receive(v1::MigrateReceive {
+                    guest: Some((*guest).into()),
+                    ignore_cpu_mismatch,
+                    peer: peer.into(),
+                    listen_ip: listen.to_string(),
+                })
+            }
+            MigrationCall::Send { instance, name, peer, address, port, sees_disks, limits } => {
                 Wire::Send(v1::MigrateSend {
                     instance_uuid: instance.to_string(),
                     name: name.into(),
@@ -240,6 +227,8 @@ impl From<MigrationCall> for v1::MigrationCall {
                     ip: address.to_string(),
                     port: port.map(u32::from).unwrap_or_default(),
                     sees_disks,
+                    bandwidth_mib_s: limits.bandwidth_mib_s,
+                    downtime_ms: limits.downtime_ms,
                 })
             }
             MigrationCall::Finish { instance, name } => {
@@ -265,7 +254,8 @@ impl TryFrom<v1::MigrationCall> for MigrationCall {
                 name: fields::instance("name", &w.name)?,
             },
             Wire::Receive(w) => MigrationCall::Receive {
-                guest: w.guest.ok_or(WireError::Missing { field: "guest" })?.try_into()?,
+                guest: guest::required(w.guest)?,
+                ignore_cpu_mismatch: w.ignore_cpu_mismatch,
                 peer: fields::node("peer", &w.peer)?,
                 listen: fields::ip("listen_ip", &w.listen_ip)?,
             },
@@ -276,6 +266,7 @@ impl TryFrom<v1::MigrationCall> for MigrationCall {
                 address: fields::ip("ip", &w.ip)?,
                 port: port(w.port)?,
                 sees_disks: w.sees_disks,
+                limits: MigrationLimits { bandwidth_mib_s: w.bandwidth_mib_s, downtime_ms: w.downtime_ms },
             },
             Wire::Finish(w) => MigrationCall::Finish {
                 instance: instance(&w.instance_uuid)?,

@@ -3,6 +3,7 @@
 pub mod calls;
 pub mod fields;
 pub mod group;
+mod guest;
 pub mod hook_cases;
 mod hook_policy;
 pub mod hook_runs;
@@ -14,8 +15,11 @@ pub mod message;
 pub mod mirror;
 pub mod operation;
 mod parameters;
+pub mod params;
+pub mod protocol2;
 pub mod query;
 pub mod rehearsal;
 pub mod releases;
 
 pub use fields::WireError;
+pub use guest::{decode_spec, encode_spec};

@@ -1,6 +1,8 @@
 //! Converts operations between protobuf and core types. A client's request is parsed here, once.
 
 mod by_hand;
+mod instance;
+mod short_forms;
 
 use std::collections::BTreeSet;
 
@@ -156,23 +158,21 @@ operations! {
     ClusterDestroy { name }
     ClusterRename { new_name }
     ClusterVerify {}
-    DiskGrow { instance, disk, by_mib }
+    DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy }
     DisksReplace { instance, new_secondary, on_primary }
-    GroupAdd { name, alloc_policy }
+    GroupAdd { name, alloc_policy, ipolicy }
     GroupAssignNodes { group, nodes }
-    GroupModify { name, alloc_policy }
+    GroupModify { name, alloc_policy, ipolicy }
     GroupRemove { name }
     GroupRename { name, new_name }
     InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s }
-    InstanceMigrate { instance, node }
-    InstanceModify { instance, memory_mib, vcpus, ip, network }
-    InstanceMove { instance, node }
+    InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover }
+    InstanceMove { instance, node, shutdown_timeout_s }
     InstanceReboot { instance, kind, shutdown_timeout_s }
-    InstanceReinstall { instance, os, after_shutdown }
+    InstanceReinstall { instance, os, after_shutdown, os_params, force_variant }
     InstanceRemove { instance, shutdown_timeout_s }
     InstanceRename { instance, new_name }
-    InstanceShutdown { instance, timeout_s, fenced }
-    InstanceStart { instance, force }
+    InstanceShutdown { instance, timeout_s, fenced, force }
     JobRepair { job }
     MirrorAdd { instance, disk, node }
     MirrorRemove { instance, disk, disk_id }
@@ -185,13 +185,16 @@ operations! {
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
     NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable }
-    NodeMigrate { name, ignore_unmovable }
+    NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch }
     NodeModify { name, offline, drained, master_candidate, primary_ip, secondary_ip }
     NodeRemove { name }
     TagsDel { object, tags }
     TagsSet { object, tags };
-    by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, NetworkConnect
+    by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
+        InstanceStart, NetworkConnect, OsModify
 }
 
+#[cfg(test)]
+mod model_tests;
 #[cfg(test)]
 mod tests;

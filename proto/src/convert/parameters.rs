@@ -1,10 +1,12 @@
-//! Formats the parameters of an operation that its title does not show: `memory 512M, vcpus 2`.
+//! Formats the parameters of an operation that its title does not show: `be maxmem=512, disks 0:size=1024`.
 
 use muster_core::{
+    devices::DeviceSettings,
     ops::Op,
+    params::syntax,
     text::{duration, size},
 };
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// What is shown of a value, for example of a list of nodes.
 const VALUE_CHARS_MAX: usize = 200;
@@ -12,9 +14,11 @@ const VALUE_CHARS_MAX: usize = 200;
 /// All parameters that were given, but not the object that the title names.
 pub(super) fn parameters(op: &Op) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(op) else { return String::new() };
+    as_typed(op, &mut fields);
+    // The master adds these for the locks; nobody asked for them.
+    fields.retain(|name, _| !name.starts_with("expected_"));
     if let Some(Value::Object(source)) = fields.get_mut("source") {
-        // The master adds these for the locks; nobody asked for them.
-        source.remove("expected_nics");
+        source.retain(|name, _| !name.starts_with("expected_"));
         if let Some(Value::Object(omitted)) = source.remove("omitted") {
             fields.extend(omitted.into_iter().map(|(name, value)| (format!("omit_{name}"), value)));
         }
@@ -37,10 +41,46 @@ pub(super) fn parameters(op: &Op) -> String {
     told.join(", ")
 }
 
+/// Replaces parameters and devices by their form on the command line.
+fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
+    if let Some(Value::Object(defaults)) = fields.remove("defaults") {
+        fields.extend(defaults);
+    }
+    for name in ["hv", "be", "nic", "disk", "os_params", "ipolicy"] {
+        if let Some(Value::Object(map)) = fields.get(name) {
+            let list = syntax::join(
+                map.iter().map(|(key, value)| (key.as_str(), value.as_str().unwrap_or_default())),
+            );
+            fields.insert(name.to_owned(), list.into());
+        }
+    }
+    let (disks, nics) = if let Op::InstanceAdd(add) = op {
+        (indexed(&add.disks), indexed(&add.nics))
+    } else if let Op::InstanceModify(modify) = op {
+        (
+            modify.disks.iter().map(ToString::to_string).collect(),
+            modify.nics.iter().map(ToString::to_string).collect(),
+        )
+    } else {
+        return;
+    };
+    fields.extend([("disks".to_owned(), disks.into()), ("nics".to_owned(), nics.into())]);
+}
+
+/// Writes each device as `INDEX:LIST`, with its own keys before its parameters.
+fn indexed<S: DeviceSettings>(devices: &[S]) -> Vec<String> {
+    let one = |(index, device): (usize, &S)| {
+        let mut pairs = Vec::from_iter(device.to_pairs());
+        pairs.sort_by_key(|(name, _)| S::KEYS.iter().position(|(key, _)| key == name).unwrap_or(usize::MAX));
+        let list = syntax::join(pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+        format!("{index}{}{list}", if list.is_empty() { "" } else { ":" })
+    };
+    devices.iter().enumerate().map(one).collect()
+}
+
 /// A parameter with its value; `None` for one that was not given.
 fn one(name: &str, value: &Value, is_change: bool) -> Option<String> {
-    let is_no_size = (name.ends_with("_mib") || name == "vcpus") && value.as_u64() == Some(0);
-    if !is_change && (*value == Value::Bool(false) || is_no_size) {
+    if !is_change && *value == Value::Bool(false) {
         return None;
     }
     let is_cleared = is_change && value.as_str().is_some_and(|text| text == "clear" || text.is_empty());
@@ -88,12 +128,14 @@ fn plain(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use muster_core::{
-        names::{InstanceName, NodeName},
+        devices::{DeviceChange, parse_indexed},
+        names::{InstanceName, NetworkName, NodeName},
         node_access::NodeAccessChange,
         ops::{
-            ClusterModify, InstanceModify, InstanceShutdown, InstanceStart, IpChange, NodeModify,
-            all_examples,
+            ClusterModify, DefaultsChange, InstanceAdd, InstanceModify, InstanceShutdown, InstanceStart,
+            NodeModify, all_examples,
         },
+        params::ParamChange,
     };
 
     use super::*;
@@ -102,13 +144,16 @@ mod tests {
     fn a_change_says_what_it_changes() {
         let instance = InstanceName::parse("web1").unwrap();
         let change = InstanceModify {
-            instance: instance.clone(),
-            memory_mib: Some(2048),
-            vcpus: None,
-            ip: Some(IpChange::Clear),
-            network: None,
+            be: ParamChange::parse("maxmem=2G").unwrap(),
+            os_params: ParamChange::parse("set=a\\,b").unwrap(),
+            nics: ["0:ip=none", "remove"].map(|text| DeviceChange::parse(text).unwrap()).into(),
+            expected_networks: vec![NetworkName::parse("lan").unwrap()],
+            ..InstanceModify::new(instance.clone())
         };
-        assert_eq!(parameters(&change.into()), "ip none, memory 2.0G");
+        assert_eq!(
+            parameters(&change.into()),
+            "be maxmem=2048, nics 0:modify,ip=none -1:remove, os params set=a\\,b"
+        );
         let node = NodeModify {
             name: NodeName::parse("node2").unwrap(),
             offline: None,
@@ -118,9 +163,9 @@ mod tests {
             secondary_ip: None,
         };
         assert_eq!(parameters(&node.into()), "drained no");
-        let start = InstanceStart { instance: instance.clone(), force: false };
+        let start = InstanceStart::new(instance.clone());
         assert_eq!(parameters(&start.into()), "", "the title says it all");
-        let off = InstanceShutdown { instance, timeout_s: Some(0), fenced: false };
+        let off = InstanceShutdown { instance, timeout_s: Some(0), fenced: false, force: false };
         assert_eq!(parameters(&off.into()), "timeout 0 ms");
         let allowed = NodeAccessChange {
             disallow_files: vec!["/etc/motd".parse().unwrap()],
@@ -129,6 +174,21 @@ mod tests {
         let cluster =
             ClusterModify { allowed, fence_command: Some(String::new()), ..ClusterModify::default() };
         assert_eq!(parameters(&cluster.into()), "disallow files /etc/motd, fence command none");
+    }
+
+    #[test]
+    fn devices_and_defaults_read_like_the_command_line() {
+        let is_add = |(_, _, op)| if let Op::InstanceAdd(add) = op { Some(add) } else { None };
+        let add = all_examples().into_iter().find_map(is_add).unwrap();
+        let disks = parse_indexed(&["0:name=data,size=1G", "1:size=8"]).unwrap();
+        let text = parameters(&InstanceAdd { disks, ..add }.into());
+        assert!(text.contains("disks 0:size=1024,name=data 1:size=8, "), "{text}");
+        let defaults =
+            DefaultsChange { hv: ParamChange::parse("accel=tcg").unwrap(), ..DefaultsChange::default() };
+        assert_eq!(
+            parameters(&ClusterModify { defaults, ..ClusterModify::default() }.into()),
+            "hv accel=tcg"
+        );
     }
 
     #[test]

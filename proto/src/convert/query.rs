@@ -1,9 +1,14 @@
 //! Converts the configuration for queries and node daemons. Fields that exist only in the master's memory (states, ages,
 //! epochs) are left empty for the master to fill in.
 
-use muster_core::model::{Client, Cluster, Disk, Export, Instance, Node};
+use muster_core::{
+    devices::Device,
+    model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
+    params::{HvParams, Layer, NicParams, Overrides, ParamValue, Params, resolve, settings},
+    spec::{GuestSpec, PendingChange},
+};
 
-use super::fields;
+use super::{fields, params};
 use crate::v1;
 
 fn names<'a>(instances: impl Iterator<Item = &'a Instance>) -> Vec<String> {
@@ -12,6 +17,15 @@ fn names<'a>(instances: impl Iterator<Item = &'a Instance>) -> Vec<String> {
 
 /// The cluster's own part of an answer.
 pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
+    fn inherited<T: Params>(defaults: &Overrides<T>) -> Vec<v1::Parameter> {
+        params::to_wire(&settings(&[(Layer::Cluster, defaults)]))
+    }
+    let defaults = &cluster.defaults;
+    let os_defaults = defaults.os.iter().map(|(os, own)| v1::OsDefaults {
+        os: os.to_string(),
+        hv_params: params::map(own.hv.iter()),
+        os_params: params::map(own.params.iter()),
+    });
     v1::ClusterInfo {
         name: cluster.name.to_string(),
         uuid: cluster.uuid.to_string(),
@@ -24,9 +38,17 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         groups: u32::try_from(cluster.groups.len()).unwrap_or(u32::MAX),
         networks: u32::try_from(cluster.networks.len()).unwrap_or(u32::MAX),
         clients: cluster.clients.values().map(client_info).collect(),
-        hypervisor: cluster.hypervisor.kind.as_str().to_owned(),
-        accel: cluster.hypervisor.accel.as_str().to_owned(),
-        nic: cluster.hypervisor.nic.to_text(),
+        hypervisor: cluster.hypervisor.as_str().to_owned(),
+        accel: resolve::<HvParams>(&[&defaults.hv]).accelerator().show(),
+        nic: resolve::<NicParams>(&[&defaults.nic]).short_form(),
+        hv_params: inherited(&defaults.hv),
+        be_params: inherited(&defaults.be),
+        nic_params: inherited(&defaults.nic),
+        disk_params: inherited(&defaults.disk),
+        os_defaults: os_defaults.collect(),
+        ipolicy: defaults.ipolicy.to_pairs().into_iter().collect(),
+        ganeti_compat: cluster.ganeti_compat,
+        allowed_paths: fields::all_texts(cluster.allowed.directories.iter().cloned()),
         fence_command: cluster.fence_command.clone(),
         resume_limit_ms: cluster.resume_limit_ms,
         master_netdev: cluster.master_address.as_ref().map(|address| address.netdev.clone()),
@@ -75,45 +97,105 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
     }
 }
 
-fn disk_info(disk: &Disk) -> v1::DiskInfo {
+fn disk_info(cluster: &Cluster, index: usize, disk: &Disk) -> v1::DiskInfo {
     let mirror = |mirror: &muster_core::model::Mirror| v1::MirrorInfo {
         disk_id: mirror.id,
         node: mirror.node.to_string(),
-        uuid: mirror.uuid.to_string(),
+        uuid: mirror.volume.name.to_string(),
         state: mirror.state.as_str().to_owned(),
         mirror: v1::MirrorStatus::Unspecified.into(),
         percent: None,
     };
     v1::DiskInfo {
-        name: disk.name.as_str().to_owned(),
-        uuid: disk.uuid.to_string(),
+        name: disk.label(index),
+        uuid: disk.volume.name.to_string(),
         size_mib: disk.size_mib,
         mirrors: disk.mirrors.iter().map(mirror).collect(),
+        id: disk.id.to_string(),
+        given_name: disk.name.as_ref().map(ToString::to_string),
+        pool: disk.volume.pool.to_string(),
+        serial: disk.serial(),
+        slot: disk.slot.to_string(),
+        params: params::sparse(&[(Layer::Cluster, &cluster.defaults.disk), (Layer::Instance, &disk.params)]),
+    }
+}
+
+fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
+    let (layer, own) = cluster.nic_layer(instance, nic);
+    v1::NicInfo {
+        uuid: nic.id.to_string(),
+        name: nic.name.as_ref().map(ToString::to_string),
+        mac: nic.mac.to_string(),
+        ip: nic.ip.map(|ip| ip.to_string()),
+        network: cluster.network_of(nic).map(|network| network.name.to_string()),
+        network_uuid: nic.network.map(|uuid| uuid.to_string()),
+        params: params::sparse(&[(Layer::Cluster, &cluster.defaults.nic), (layer, &own)]),
+        slot: nic.slot.to_string(),
     }
 }
 
 /// An instance, without its status.
 pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo {
+    let (be, defaults) = (cluster.be_of(instance), &cluster.defaults);
+    let mut be_params = params::sparse(&defaults.be_layers(instance));
+    // The only derived value: it is capped at maxmem.
+    if let Some(minmem) = be_params.iter_mut().find(|parameter| parameter.name == "minmem") {
+        minmem.value = be.minmem.show();
+    }
+    let nics: Vec<v1::NicInfo> = instance.nics.iter().map(|nic| nic_info(cluster, instance, nic)).collect();
     v1::InstanceInfo {
         name: instance.name.to_string(),
         uuid: instance.uuid.to_string(),
         primary: instance.primary.to_string(),
         secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
         disk_template: instance.template.as_str().to_owned(),
-        memory_mib: instance.memory_mib,
-        vcpus: instance.vcpus,
-        ip: instance.ip.map(|ip| ip.to_string()),
-        mac: instance.mac.clone(),
-        network: cluster.network_of(instance).map(|network| network.name.to_string()),
+        memory_mib: be.memory_mib(),
+        vcpus: be.vcpus.0,
+        ip: nics.first().and_then(|nic| nic.ip.clone()),
+        mac: nics.first().map(|nic| nic.mac.clone()).unwrap_or_default(),
+        network: nics.first().and_then(|nic| nic.network.clone()),
         tags: instance.tags.to_texts(),
         os: instance.os.to_string(),
         admin_up: instance.up,
+        admin_offline: instance.offline,
         status: String::new(),
-        disks: instance.disks.iter().map(disk_info).collect(),
+        disks: instance
+            .disks
+            .iter()
+            .enumerate()
+            .map(|(index, disk)| disk_info(cluster, index, disk))
+            .collect(),
+        nics,
+        hv_params: params::sparse(&defaults.hv_layers(instance)),
+        be_params,
+        os_params: params::sparse(&defaults.os_layers(instance)),
+        hypervisor: cluster.hypervisor.as_str().to_owned(),
         created_ms: instance.created_ms,
+        modified_ms: instance.modified_ms,
+        serial: instance.serial,
         state_age_ms: None,
         blocked_by: None,
         degraded: false,
+        running: None,
+    }
+}
+
+/// Describes a running guest, with its differences from the guest that the next start would create.
+pub fn running_guest(cluster: &Cluster, instance: &Instance, running: GuestSpec) -> v1::RunningGuest {
+    let next = GuestSpec::of(cluster, instance);
+    // Most guests have no pending changes, and comparing types is much cheaper than comparing texts.
+    let is_same = (&running.be, &running.hv, &running.disks, &running.nics)
+        == (&next.be, &next.hv, &next.disks, &next.nics);
+    let pending = if is_same { Vec::new() } else { running.pending(&next) };
+    let change =
+        |PendingChange { field, running, configured }| v1::PendingChange { field, running, configured };
+    v1::RunningGuest {
+        memory_mib: running.be.memory_mib(),
+        vcpus: running.be.vcpus.0,
+        machine: running.machine.map(Into::into),
+        hv_params: params::map(running.once.hv.iter()),
+        be_params: params::map(running.once.be.iter()),
+        pending: pending.into_iter().map(change).collect(),
     }
 }
 
@@ -124,7 +206,7 @@ pub fn export_info(export: &Export) -> v1::ExportInfo {
         node: export.node.to_string(),
         path: export.path.clone(),
         created_ms: export.created_ms,
-        size_mib: export.disks.iter().fold(0, |sum, (_, size_mib)| sum.saturating_add(*size_mib)),
+        size_mib: export.disks.iter().fold(0, |sum, disk| sum.saturating_add(disk.size_mib)),
         did_shutdown: export.did_shutdown,
     }
 }
@@ -159,6 +241,41 @@ mod tests {
             .collect();
         assert_eq!(ids, [("sda", 1, "stale"), ("sdb", 2, "stale")]);
         assert_eq!((info.secondaries, info.admin_up), (vec!["node3".to_owned()], true));
+    }
+
+    #[test]
+    fn instances_list_only_the_parameters_that_a_layer_sets() {
+        let mut cluster = examples::cluster();
+        cluster.defaults.be = Overrides::from_pairs([("vcpus", "4"), ("minmem", "1024")]).unwrap();
+        let mut web =
+            cluster.instances.get(&muster_core::names::InstanceName::parse("web1").unwrap()).unwrap().clone();
+        web.params.be = Overrides::from_pairs([("maxmem", "256")]).unwrap();
+        let info = instance_info(&cluster, &web);
+        let shown = info.be_params.iter().map(|it| format!("{}={} {}", it.name, it.value, it.source));
+        assert_eq!(
+            shown.collect::<Vec<_>>(),
+            ["maxmem=256 instance", "minmem=256 cluster", "vcpus=4 cluster"]
+        );
+        assert_eq!((info.memory_mib, info.vcpus, &info.mac), (256, 4, &info.nics[0].mac));
+        web.nics.clear();
+        let info = instance_info(&cluster, &web);
+        assert_eq!((info.mac.as_str(), info.ip, info.network), ("", None, None));
+        assert_eq!(cluster_info(&cluster).hv_params.len(), HvParams::TABLE.len());
+    }
+
+    #[test]
+    fn a_running_guest_shows_its_pending_changes() {
+        let cluster = examples::cluster();
+        let mut web =
+            cluster.instances.get(&muster_core::names::InstanceName::parse("web1").unwrap()).unwrap().clone();
+        let running = GuestSpec::of(&cluster, &web);
+        assert_eq!(running_guest(&cluster, &web, running.clone()).pending, []);
+        web.params.be = web.params.be.under(&Overrides::from_pairs([("vcpus", "9")]).unwrap());
+        let shown = running_guest(&cluster, &web, running.clone());
+        assert_eq!(shown.vcpus, running.be.vcpus.0);
+        let pending: Vec<_> =
+            shown.pending.iter().map(|it| (it.field.as_str(), it.configured.as_str())).collect();
+        assert_eq!(pending, [("be/vcpus", "9")]);
     }
 
     #[test]

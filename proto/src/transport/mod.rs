@@ -58,15 +58,15 @@ pub use self::{
     lease::{ADDRESS_TAKEOVER_LIMIT, FENCE_LIMIT, LEASE_LIMIT, LEASE_RENEWAL_INTERVAL},
     list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
-        ELECTION_LIMIT, WARNING, is_not_the_master, names_another_master, no_master, not_a_candidate,
-        not_the_master,
+        ELECTION_LIMIT, WARNING, is_not_the_master, names_another_master, no_cluster, no_master,
+        not_a_candidate, not_the_master, release_without_cluster,
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
         Validity, certificate_key_fingerprint, certificate_pem, csr_key_fingerprint, csr_of, is_ca_of,
         key_fingerprint, new_key_and_csr,
     },
-    protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible},
+    protocols::{PROTOCOLS, check_protocols, common_protocol, incompatible, is_incompatible},
     roles::{ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, roles_for},
     serve::{
         ANONYMOUS_MAX, DRAIN_LIMIT, HANDSHAKE_LIMIT, HANDSHAKES_MAX, SERVER_PING_INTERVAL, SERVER_PING_LIMIT,

@@ -7,6 +7,9 @@ use tonic::{Status, metadata::MetadataValue};
 /// Names the master; empty where there is none at present.
 const MASTER: &str = "muster-master";
 
+/// Metadata of [`no_cluster`]: the daemon's release, which release 0.1.0 does not send.
+const RELEASE: &str = "muster-release";
+
 /// Metadata of an answer: what the caller should know although it was answered.
 pub const WARNING: &str = "muster-warning";
 
@@ -40,6 +43,20 @@ pub fn not_a_candidate() -> Status {
      --master-candidate yes NODE; if no host still has the configuration, restore a backup: muster-masterd \
      --restore FILE)";
     with_master(Status::failed_precondition(text), "")
+}
+
+/// Refuses a call on a master daemon that has no cluster yet.
+pub fn no_cluster() -> Status {
+    let mut status = Status::failed_precondition("this host has no cluster: run `gnt-cluster init NAME`");
+    status.metadata_mut().insert(RELEASE, MetadataValue::from_static(muster_host::VERSION));
+    status
+}
+
+/// Returns the release of the daemon that answered [`no_cluster`]; `None` for any other status.
+pub fn release_without_cluster(status: &Status) -> Option<&str> {
+    let release = status.metadata().get(RELEASE).and_then(|release| release.to_str().ok());
+    // Release 0.1.0 can be told only by its words.
+    release.or_else(|| status.message().starts_with("there is no cluster here").then_some("0.1.0"))
 }
 
 fn with_master(mut status: Status, master: &str) -> Status {

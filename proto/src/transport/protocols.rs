@@ -3,7 +3,8 @@
 //! | protocol | releases |
 //! |---|---|
 //! | 1 | 5759b74 |
-//! | 2 | 8560023, 0.2.0 |
+//! | 2 | 8560023 |
+//! | 3 | 0.2.0, which also speaks 2: see [`crate::convert::protocol2`] |
 //!
 //! Raise `newest` when the other side must understand a change to act correctly, and `oldest` only when the code for an older
 //! protocol is removed. A field that may be ignored needs neither.
@@ -14,11 +15,16 @@ use tonic::{Status, metadata::MetadataValue};
 use crate::v1::ProtocolRange;
 
 /// The protocols that this release speaks.
-pub const PROTOCOLS: ProtocolRange = ProtocolRange { oldest: 2, newest: 2 };
+pub const PROTOCOLS: ProtocolRange = ProtocolRange { oldest: 2, newest: 3 };
 /// The protocol of release 8560023, which does not report it.
 const UNREPORTED: ProtocolRange = ProtocolRange { oldest: 2, newest: 2 };
 /// Metadata key of a node's refusal of a master whose protocol it does not speak.
 const INCOMPATIBLE: &str = "muster-incompatible";
+
+/// Returns the newest protocol that this daemon and a compatible other one both speak.
+pub fn common_protocol(reported: Option<ProtocolRange>) -> u32 {
+    reported.unwrap_or(UNREPORTED).newest.min(PROTOCOLS.newest)
+}
 
 /// Checks the protocols that the other daemon has reported. `own` and `other` name the two daemons in the error.
 pub fn check_protocols(

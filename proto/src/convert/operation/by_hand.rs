@@ -8,12 +8,16 @@ use muster_core::{
     networks::LinkMode,
     node_access::NodeAccessChange,
     ops::{
-        Change, ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, ImportSource, InstanceAdd,
-        NetworkConnect, Omitted, OnErrorChange,
+        Change, ClientCertificateSign, ClusterInit, ClusterModify, DefaultsChange, DisksRecreate,
+        NetworkConnect, OnErrorChange,
     },
+    params::{NicParams, ParamSet},
 };
 
-use super::{Field, Message, WireError, fields};
+use super::{
+    Field, Message, WireError, fields,
+    short_forms::{merge, single, take, take_nic},
+};
 use crate::{
     convert::{
         hook_policy::limits_change,
@@ -65,6 +69,9 @@ impl Message for ClusterInit {
                 (Some(_), None) => return Err(WireError::Missing { field: "master_ip" }),
                 (None, Some(_)) => return Err(WireError::Missing { field: "master_netdev" }),
             },
+            defaults: Field::read("defaults", wire.defaults)?,
+            ganeti_compat: wire.ganeti_compat,
+            allow_paths: fields::all_parsed("allow_paths", &wire.allow_paths)?,
         })
     }
     fn write(self) -> v1::ClusterInit {
@@ -75,8 +82,36 @@ impl Message for ClusterInit {
             hooks_version: Some(version_to_wire(op.hooks_version)),
             master_ip: op.master_address.as_ref().map(|address| address.ip.to_string()),
             master_netdev: op.master_address.map(|address| address.netdev),
+            defaults: op.defaults.write(),
+            ganeti_compat: op.ganeti_compat,
+            allow_paths: fields::all_texts(op.allow_paths),
         }
     }
+}
+
+/// Reads a change of the defaults with its two short forms.
+fn read_defaults(
+    wire: Option<v1::DefaultsChange>,
+    accel: Option<String>,
+    nic: Option<String>,
+) -> Result<DefaultsChange, WireError> {
+    let long = DefaultsChange::read("defaults", wire)?;
+    let nic = nic.map(|nic| fields::nic("nic", &nic)).transpose()?.unwrap_or_default();
+    Ok(DefaultsChange {
+        hv: merge(("defaults.hv_params", long.hv), single("accel", "accel", accel)?)?,
+        nic: merge(("defaults.nic_params", long.nic), ("nic", nic))?,
+        ..long
+    })
+}
+
+/// Writes the fields `defaults`, `accel` and `nic`.
+fn write_defaults(
+    mut change: DefaultsChange,
+) -> (Option<v1::DefaultsChange>, Option<String>, Option<String>) {
+    let nic = take_nic(&mut change.nic);
+    let mut long = change.write();
+    let accel = long.as_mut().and_then(|long| take(&mut long.hv_params, "accel"));
+    (long.filter(|long| *long != v1::DefaultsChange::default()), accel, nic)
 }
 
 impl Message for ClusterModify {
@@ -103,8 +138,8 @@ impl Message for ClusterModify {
             timeout: policy.timeout,
             master_required: hooks.master_required,
             timeout_max_ms: hooks.timeout_max_ms,
-            accel: wire.accel.map(|accel| fields::accel("accel", &accel)).transpose()?,
-            nic: wire.nic.map(|nic| fields::nic("nic", &nic)).transpose()?,
+            defaults: read_defaults(wire.defaults, wire.accel, wire.nic)?,
+            ganeti_compat: wire.ganeti_compat,
             fence_command: wire.fence_command,
             resume_limit_ms: wire.resume_limit_ms,
             master_netdev: master_netdev(wire.master_netdev)?,
@@ -119,6 +154,8 @@ impl Message for ClusterModify {
                 disallow_commands: fields::all_parsed("disallow_commands", &wire.disallow_commands)?,
                 allow_files: fields::all_parsed("allow_files", &wire.allow_files)?,
                 disallow_files: fields::all_parsed("disallow_files", &wire.disallow_files)?,
+                allow_paths: fields::all_parsed("allow_paths", &wire.allow_paths)?,
+                disallow_paths: fields::all_parsed("disallow_paths", &wire.disallow_paths)?,
             },
         })
     }
@@ -143,11 +180,14 @@ impl Message for ClusterModify {
             version: op.hooks_version.map(version_to_wire),
             ..policy.into()
         };
+        let (defaults, accel, nic) = write_defaults(op.defaults);
         v1::ClusterModify {
             hooks: Some(hooks),
             on_error_default: op.on_error == Some(OnErrorChange::Default),
-            accel: op.accel.map(|accel| accel.as_str().to_owned()),
-            nic: op.nic.map(|nic| nic.to_text()),
+            defaults,
+            accel,
+            nic,
+            ganeti_compat: op.ganeti_compat,
             fence_command: op.fence_command,
             resume_limit_ms: op.resume_limit_ms,
             master_netdev: op.master_netdev,
@@ -160,6 +200,8 @@ impl Message for ClusterModify {
             disallow_commands: fields::all_texts(op.allowed.disallow_commands),
             allow_files: fields::all_texts(op.allowed.allow_files),
             disallow_files: fields::all_texts(op.allowed.disallow_files),
+            allow_paths: fields::all_texts(op.allowed.allow_paths),
+            disallow_paths: fields::all_texts(op.allowed.disallow_paths),
         }
     }
 }
@@ -195,70 +237,6 @@ impl Message for ClientCertificateSign {
     }
 }
 
-impl Message for InstanceAdd {
-    type Wire = v1::InstanceAdd;
-    fn read(wire: v1::InstanceAdd) -> Result<Self, WireError> {
-        let template = fields::present("disk_template", &wire.disk_template)?;
-        let template = fields::disk_template("disk_template", template)?;
-        let os = Some(wire.os.as_str()).filter(|os| !os.is_empty());
-        Ok(InstanceAdd {
-            name: fields::instance("name", &wire.name)?,
-            primary: fields::node("primary", &wire.primary)?,
-            secondary: Field::read("secondary", wire.secondary)?,
-            template,
-            disk_size_mib: wire.disk_size_mib,
-            swap_size_mib: wire.swap_size_mib,
-            memory_mib: wire.memory_mib,
-            vcpus: wire.vcpus,
-            ip_pool: wire.ip.as_deref() == Some("pool"),
-            ip: Field::read("ip", wire.ip.filter(|ip| ip != "pool"))?,
-            network: Field::read("network", wire.network)?,
-            os: os.map(|os| fields::os("os", os)).transpose()?,
-            no_start: wire.no_start,
-            no_wait_for_sync: wire.no_wait_for_sync,
-            tags: Field::read("tags", wire.tags)?,
-            source: wire.source.map(import_source).transpose()?,
-        })
-    }
-    fn write(self) -> v1::InstanceAdd {
-        let op = self;
-        v1::InstanceAdd {
-            name: op.name.into(),
-            primary: op.primary.into(),
-            secondary: op.secondary.map(Into::into),
-            disk_template: op.template.as_str().to_owned(),
-            disk_size_mib: op.disk_size_mib,
-            swap_size_mib: op.swap_size_mib,
-            memory_mib: op.memory_mib,
-            vcpus: op.vcpus,
-            ip: if op.ip_pool { Some("pool".to_owned()) } else { op.ip.map(|ip| ip.to_string()) },
-            network: op.network.map(Into::into),
-            os: op.os.map(Into::into).unwrap_or_default(),
-            no_start: op.no_start,
-            no_wait_for_sync: op.no_wait_for_sync,
-            tags: op.tags.to_texts(),
-            source: op.source.map(|source| v1::ImportSource {
-                node: source.node.into(),
-                export: source.export,
-                omit_network: source.omitted.network,
-                omit_ip: source.omitted.ip,
-                omit_tags: source.omitted.tags,
-            }),
-        }
-    }
-}
-
-fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
-    let node = fields::node("source.node", &wire.node)?;
-    let export = match fields::uuid("source.export", &wire.export) {
-        // One spelling, so that locks on it meet.
-        Ok(uuid) => uuid.to_string(),
-        Err(_) => fields::instance("source.export", &wire.export)?.into(),
-    };
-    let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
-    Ok(ImportSource { omitted, ..ImportSource::new(node, export) })
-}
-
 impl Message for DisksRecreate {
     type Wire = v1::DisksRecreate;
     fn read(wire: v1::DisksRecreate) -> Result<Self, WireError> {
@@ -282,14 +260,25 @@ impl Message for NetworkConnect {
     type Wire = v1::NetworkConnect;
     fn read(wire: v1::NetworkConnect) -> Result<Self, WireError> {
         let mode = fields::present("mode", &wire.mode)?;
-        if !is_interface(&wire.link) {
+        let mode = LinkMode::parse(mode)
+            .ok_or_else(|| WireError::wrong("mode", mode, "expected bridged or routed"))?;
+        let is_main_table = mode == LinkMode::Routed && wire.link.is_empty();
+        if !is_main_table && !is_interface(&wire.link) {
             return Err(WireError::wrong("link", &wire.link, INTERFACE));
+        }
+        let vlan = fields::params("vlan", NicParams::canonical("vlan", &wire.vlan))?;
+        if mode == LinkMode::Routed && !vlan.is_empty() {
+            return Err(WireError::wrong(
+                "vlan",
+                &wire.vlan,
+                "expected an empty value unless the mode is bridged",
+            ));
         }
         Ok(NetworkConnect {
             network: fields::network("network", &wire.network)?,
             group: fields::group("group", &wire.group)?,
-            mode: LinkMode::parse(mode)
-                .ok_or_else(|| WireError::wrong("mode", mode, "expected bridged or routed"))?,
+            mode,
+            vlan,
             link: wire.link,
         })
     }
@@ -300,6 +289,7 @@ impl Message for NetworkConnect {
             group: op.group.into(),
             mode: op.mode.as_str().to_owned(),
             link: op.link,
+            vlan: op.vlan,
         }
     }
 }

@@ -5,21 +5,25 @@ use v1::operation::Operation as Wire;
 
 use super::*;
 
-fn local() -> NodeName {
+pub(super) fn local() -> NodeName {
     NodeName::parse("node2").unwrap()
 }
 
 #[test]
 fn every_operation_survives_the_wire() {
-    for (_, _, op) in all_examples() {
-        let wire = v1::Operation::from(op.clone());
-        assert_eq!(operation_from_wire(wire, &local()), Ok(op));
+    for (cluster, _, mut op) in all_examples() {
+        let mut read = operation_from_wire(op.clone().into(), &local()).unwrap();
+        // The master adds what the locks need; it is not on the wire.
+        op.write_out_names(&cluster);
+        read.write_out_names(&cluster);
+        assert_eq!(read, op);
     }
 }
 
 #[test]
 fn only_a_dry_run_may_assume_a_shutdown() {
-    let reinstall = v1::InstanceReinstall { instance: "web1".to_owned(), os: None, after_shutdown: true };
+    let reinstall =
+        v1::InstanceReinstall { instance: "web1".to_owned(), after_shutdown: true, ..Default::default() };
     let operation = Some(v1::Operation { operation: Some(Wire::InstanceReinstall(reinstall)) });
     let request = v1::SubmitRequest { operation, ..v1::SubmitRequest::default() };
     assert!(submit(v1::SubmitRequest { dry_run: true, ..request.clone() }, &local()).is_ok());
@@ -27,7 +31,7 @@ fn only_a_dry_run_may_assume_a_shutdown() {
     assert!(error.to_string().contains("after_shutdown"), "{error}");
 }
 
-fn add() -> v1::InstanceAdd {
+pub(super) fn add() -> v1::InstanceAdd {
     v1::InstanceAdd {
         name: "web1".to_owned(),
         primary: "node1".to_owned(),
@@ -37,7 +41,7 @@ fn add() -> v1::InstanceAdd {
     }
 }
 
-fn check(wire: Wire, expected: &str) {
+pub(super) fn check(wire: Wire, expected: &str) {
     let error = operation_from_wire(v1::Operation { operation: Some(wire) }, &local()).unwrap_err();
     let status = tonic::Status::from(error);
     assert!(status.message().contains(expected), "{:?} does not hold {expected:?}", status.message());
@@ -72,8 +76,8 @@ fn bad_input_is_named() {
     check(Wire::InstanceAdd(v1::InstanceAdd { tags: vec!["a b".into()], ..add() }), "tags is not valid");
     let source = Some(v1::ImportSource { node: "node1".into(), export: "../x".into(), ..Default::default() });
     check(Wire::InstanceAdd(v1::InstanceAdd { source, ..add() }), "source.export is not valid");
-    let mirror = v1::MirrorAdd { instance: "a".into(), disk: "sdc".into(), node: "b".into() };
-    check(Wire::MirrorAdd(mirror), "disk is not valid: \"sdc\": expected sda or sdb");
+    let mirror = v1::MirrorAdd { instance: "a".into(), disk: "sd c".into(), node: "b".into() };
+    check(Wire::MirrorAdd(mirror), "disk is not valid: \"sd c\": expected an index, -1, a name or a UUID");
     let sign = |role: &str, csr_der: Vec<u8>| {
         Wire::ClientCertificateSign(v1::ClientCertificateSign {
             name: "ci".into(),
@@ -152,7 +156,7 @@ fn network(change: impl FnOnce(&mut v1::NetworkAdd)) -> Wire {
 fn bad_input_on_groups_and_networks_is_named() {
     let some = |text: &str| Some(text.to_owned());
     check(Wire::GroupAdd(v1::GroupAdd { name: "rack 1".into(), ..Default::default() }), "name is not valid");
-    let policy = v1::GroupAdd { name: "rack".into(), alloc_policy: "always".into() };
+    let policy = v1::GroupAdd { name: "rack".into(), alloc_policy: "always".into(), ..Default::default() };
     check(
         Wire::GroupAdd(policy),
         "alloc_policy is not valid: \"always\": expected preferred, last_resort or",
@@ -188,7 +192,7 @@ fn bad_input_on_groups_and_networks_is_named() {
     let connect = |mode: &str, link: &str| {
         let (mode, link) = (mode.to_owned(), link.to_owned());
         let (network, group) = ("lan".to_owned(), "rack".to_owned());
-        Wire::NetworkConnect(v1::NetworkConnect { network, group, mode, link })
+        Wire::NetworkConnect(v1::NetworkConnect { network, group, mode, link, vlan: String::new() })
     };
     check(connect("ovs", "br0"), "mode is not valid: \"ovs\": expected bridged or routed");
     check(connect("bridged", "an interface"), "link is not valid: \"an interface\"");

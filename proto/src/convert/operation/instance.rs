@@ -1,0 +1,249 @@
+//! Explicit conversions for the operations that take an instance's parameters and devices.
+
+use std::collections::HashMap;
+
+use muster_core::{
+    devices::{DeviceChange, DeviceRef, DiskSettings, NicSettings},
+    names::NetworkName,
+    ops::{
+        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceStart, IpChange, Omitted,
+        OsModify,
+    },
+    params::{BeParams, ParamChange},
+};
+
+use super::{
+    Field, Message, WireError, fields,
+    short_forms::{
+        merge, read_changes, read_devices, refuse_overlap, single, take, write_changes, write_devices,
+    },
+};
+use crate::v1;
+
+/// Reads the backend parameters with their two short forms.
+fn read_be(
+    wire: HashMap<String, String>,
+    memory_mib: Option<u64>,
+    vcpus: Option<u32>,
+) -> Result<ParamChange<BeParams>, WireError> {
+    let be =
+        merge(("be_params", Field::read("be_params", wire)?), single("memory_mib", "maxmem", memory_mib)?)?;
+    merge(("be_params", be), single("vcpus", "vcpus", vcpus)?)
+}
+
+/// Reads a short form of a disk's size, where 0 is none.
+fn short_size(field: &'static str, mib: u64) -> Result<Option<u64>, WireError> {
+    if mib > DISK_MIB_MAX {
+        return Err(WireError::wrong(field, &mib.to_string(), "the size of a disk must be from 1M to 1024T"));
+    }
+    Ok(Some(mib).filter(|mib| *mib > 0))
+}
+
+/// Returns the sizes of `sda` and `sdb` if they describe the disks completely.
+fn short_sizes(disks: &[DiskSettings]) -> Option<(u64, u64)> {
+    let size = |index: usize| disks.get(index)?.size_mib.filter(|mib| *mib > 0);
+    let is_short = DiskSettings::from_short_form(size(0), size(1)) == disks;
+    is_short.then(|| (size(0).unwrap_or(0), size(1).unwrap_or(0)))
+}
+
+/// Returns the settings that the fields `ip` and `network` give NIC 0, and the name of a field that is set.
+fn short_nic(
+    ip: Option<IpChange>,
+    network: Option<Change<NetworkName>>,
+) -> (&'static str, Option<NicSettings>) {
+    let field = if ip.is_some() { "ip" } else { "network" };
+    let settings = NicSettings { ip, network, ..NicSettings::default() };
+    (field, Some(settings).filter(|settings| *settings != NicSettings::default()))
+}
+
+/// Whether the fields `ip` and `network` can express the settings.
+fn is_short(nic: &NicSettings) -> bool {
+    short_nic(nic.ip, nic.network.clone()).1.as_ref() == Some(nic)
+}
+
+fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
+    let node = fields::node("source.node", &wire.node)?;
+    let export = match fields::uuid("source.export", &wire.export) {
+        // One spelling, so that locks on it meet.
+        Ok(uuid) => uuid.to_string(),
+        Err(_) => fields::instance("source.export", &wire.export)?.into(),
+    };
+    let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
+    Ok(ImportSource { omitted, ..ImportSource::new(node, export) })
+}
+
+impl Message for InstanceAdd {
+    type Wire = v1::InstanceAdd;
+    fn read(wire: v1::InstanceAdd) -> Result<Self, WireError> {
+        let template = Field::read("disk_template", wire.disk_template)?;
+        let sda = short_size("disk_size_mib", wire.disk_size_mib)?;
+        let sdb = short_size("swap_size_mib", wire.swap_size_mib)?;
+        let disk_field = if sda.is_some() { "disk_size_mib" } else { "swap_size_mib" };
+        let ip = |text: String| match text.as_str() {
+            "pool" => Ok(IpChange::Pool),
+            address => fields::ip("ip", address).map(IpChange::Set),
+        };
+        let network = Option::read("network", wire.network)?.map(Change::Set);
+        let (nic_field, nic) = short_nic(wire.ip.map(ip).transpose()?, network);
+        let (memory_mib, vcpus) = (Some(wire.memory_mib), Some(wire.vcpus));
+        Ok(InstanceAdd {
+            name: Field::read("name", wire.name)?,
+            primary: Field::read("primary", wire.primary)?,
+            secondary: Field::read("secondary", wire.secondary)?,
+            template,
+            disks: read_devices("disks", wire.disks, (disk_field, DiskSettings::from_short_form(sda, sdb)))?,
+            nics: read_devices("nics", wire.nics, (nic_field, Vec::from_iter(nic)))?,
+            no_nics: wire.no_nics,
+            os: Field::read("os", Some(wire.os).filter(|os| !os.is_empty()))?,
+            hv: Field::read("hv_params", wire.hv_params)?,
+            be: read_be(wire.be_params, memory_mib.filter(|mib| *mib > 0), vcpus.filter(|count| *count > 0))?,
+            os_params: Field::read("os_params", wire.os_params)?,
+            force_variant: wire.force_variant,
+            ignore_ipolicy: wire.ignore_ipolicy,
+            no_install: wire.no_install,
+            no_start: wire.no_start,
+            no_wait_for_sync: wire.no_wait_for_sync,
+            tags: Field::read("tags", wire.tags)?,
+            source: wire.source.map(import_source).transpose()?,
+        })
+    }
+    fn write(self) -> v1::InstanceAdd {
+        let op = self;
+        let mut be_params = op.be.write();
+        let sizes = short_sizes(&op.disks);
+        let (disk_size_mib, swap_size_mib) = sizes.unwrap_or_default();
+        // In a creation, the short forms cannot say `none`.
+        let clears =
+            |nic: &NicSettings| nic.ip == Some(IpChange::Clear) || nic.network == Some(Change::Clear);
+        let nic = op.nics.first().filter(|nic| op.nics.len() == 1 && is_short(nic) && !clears(nic));
+        v1::InstanceAdd {
+            name: op.name.write(),
+            primary: op.primary.write(),
+            secondary: op.secondary.write(),
+            disk_template: op.template.write(),
+            disk_size_mib,
+            swap_size_mib,
+            disks: if sizes.is_some() { Vec::new() } else { write_devices(&op.disks) },
+            ip: nic.and_then(|nic| nic.ip).write(),
+            network: nic.and_then(|nic| nic.network.clone()).write(),
+            nics: if nic.is_some() { Vec::new() } else { write_devices(&op.nics) },
+            no_nics: op.no_nics,
+            os: op.os.write().unwrap_or_default(),
+            hv_params: op.hv.write(),
+            memory_mib: take(&mut be_params, "maxmem").unwrap_or(0),
+            vcpus: take(&mut be_params, "vcpus").unwrap_or(0),
+            be_params,
+            os_params: op.os_params.write(),
+            force_variant: op.force_variant,
+            ignore_ipolicy: op.ignore_ipolicy,
+            no_install: op.no_install,
+            no_start: op.no_start,
+            no_wait_for_sync: op.no_wait_for_sync,
+            tags: op.tags.write(),
+            source: op.source.map(|source| v1::ImportSource {
+                node: source.node.into(),
+                export: source.export,
+                omit_network: source.omitted.network,
+                omit_ip: source.omitted.ip,
+                omit_tags: source.omitted.tags,
+            }),
+        }
+    }
+}
+
+/// Returns the settings of a change that modifies NIC 0.
+fn of_first_nic(change: &DeviceChange<NicSettings>) -> Option<&NicSettings> {
+    if let DeviceChange::Modify { device: DeviceRef::Index(0), settings } = change {
+        Some(settings)
+    } else {
+        None
+    }
+}
+
+impl Message for InstanceModify {
+    type Wire = v1::InstanceModify;
+    fn read(wire: v1::InstanceModify) -> Result<Self, WireError> {
+        let instance = Field::read("instance", wire.instance)?;
+        let mut nics = read_changes("nics", wire.nics)?;
+        let (field, nic) = short_nic(Field::read("ip", wire.ip)?, Field::read("network", wire.network)?);
+        if let Some(settings) = nic {
+            for long in nics.iter().filter_map(of_first_nic) {
+                refuse_overlap(("nics", long), (field, &settings))?;
+            }
+            nics.insert(0, DeviceChange::Modify { device: DeviceRef::Index(0), settings });
+        }
+        Ok(InstanceModify {
+            instance,
+            disks: read_changes("disks", wire.disks)?,
+            nics,
+            os: Field::read("os", wire.os)?,
+            hv: Field::read("hv_params", wire.hv_params)?,
+            be: read_be(wire.be_params, wire.memory_mib, wire.vcpus)?,
+            os_params: Field::read("os_params", wire.os_params)?,
+            force_variant: wire.force_variant,
+            ignore_ipolicy: wire.ignore_ipolicy,
+            template: Field::read("disk_template", wire.disk_template)?,
+            secondary: Field::read("secondary", wire.secondary)?,
+            no_wait_for_sync: wire.no_wait_for_sync,
+            offline: wire.offline,
+            expected_networks: Vec::new(),
+        })
+    }
+    fn write(self) -> v1::InstanceModify {
+        let op = self;
+        let mut be_params = op.be.write();
+        let nic = op.nics.first().and_then(of_first_nic).filter(|nic| op.nics.len() == 1 && is_short(nic));
+        v1::InstanceModify {
+            instance: op.instance.write(),
+            disks: write_changes(&op.disks),
+            ip: nic.and_then(|nic| nic.ip).write(),
+            network: nic.and_then(|nic| nic.network.clone()).write(),
+            nics: if nic.is_some() { Vec::new() } else { write_changes(&op.nics) },
+            os: op.os.write(),
+            hv_params: op.hv.write(),
+            memory_mib: take(&mut be_params, "maxmem"),
+            vcpus: take(&mut be_params, "vcpus"),
+            be_params,
+            os_params: op.os_params.write(),
+            force_variant: op.force_variant,
+            ignore_ipolicy: op.ignore_ipolicy,
+            disk_template: op.template.write(),
+            secondary: op.secondary.write(),
+            no_wait_for_sync: op.no_wait_for_sync,
+            offline: op.offline,
+        }
+    }
+}
+
+impl Message for InstanceStart {
+    type Wire = v1::InstanceStart;
+    fn read(
+        v1::InstanceStart { instance, force, hv_params, be_params }: Self::Wire,
+    ) -> Result<Self, WireError> {
+        Ok(InstanceStart {
+            instance: Field::read("instance", instance)?,
+            force,
+            hv: Field::read("hv_params", hv_params)?,
+            be: Field::read("be_params", be_params)?,
+        })
+    }
+    fn write(self) -> v1::InstanceStart {
+        let InstanceStart { instance, force, hv, be } = self;
+        v1::InstanceStart { instance: instance.write(), force, hv_params: hv.write(), be_params: be.write() }
+    }
+}
+
+impl Message for OsModify {
+    type Wire = v1::OsModify;
+    fn read(v1::OsModify { os, hv_params, os_params }: Self::Wire) -> Result<Self, WireError> {
+        Ok(OsModify {
+            os: Field::read("os", os)?,
+            hv: Field::read("hv_params", hv_params)?,
+            os_params: Field::read("os_params", os_params)?,
+        })
+    }
+    fn write(self) -> v1::OsModify {
+        let OsModify { os, hv, os_params } = self;
+        v1::OsModify { os: os.write(), hv_params: hv.write(), os_params: os_params.write() }
+    }
+}

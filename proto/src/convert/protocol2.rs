@@ -1,0 +1,117 @@
+//! The limits of release 8560023 (0.1.0, protocol 2). Its daemons skip fields that they do not know, so the sender must
+//! refuse what would be carried out wrongly.
+
+use muster_core::{
+    calls::{Image, MigrationCall, NodeCall},
+    model::Export,
+};
+use prost::Message;
+
+use super::guest::protocol2;
+use crate::v1;
+
+/// Describes what a node of protocol 2 cannot do of a call, to follow `does not support`; `None` if it can do all of it.
+pub fn unsupported_call(call: &NodeCall) -> Option<String> {
+    match call {
+        NodeCall::GuestStart { guest, .. } => {
+            protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
+        }
+        NodeCall::OsCreate { guest, .. } | NodeCall::OsRename { guest, .. } => {
+            let os_params = (!guest.os_params.is_empty()).then(|| "OS parameters".to_owned());
+            os_params
+                .or_else(|| protocol2::unsupported(guest))
+                .map(|what| format!("the {what} of {}", guest.name))
+        }
+        NodeCall::DiskOpen { .. } | NodeCall::DiskClose { .. } => {
+            Some("adding or removing a disk of a running instance".to_owned())
+        }
+        NodeCall::Migration(
+            MigrationCall::Machine { .. } | MigrationCall::Receive { .. } | MigrationCall::Send { .. },
+        ) => Some("live migration under this master".to_owned()),
+        // A migration that an older master began must be able to end.
+        NodeCall::Migration(MigrationCall::Finish { .. } | MigrationCall::Cancel { .. })
+        | NodeCall::DiskCreate { .. }
+        | NodeCall::DiskRemove { .. }
+        | NodeCall::DiskAbsent { .. }
+        | NodeCall::DiskPresent { .. }
+        | NodeCall::DiskResize { .. }
+        | NodeCall::DisksSnapshot { .. }
+        | NodeCall::GuestResume { .. }
+        | NodeCall::GuestStop { .. }
+        | NodeCall::GuestReboot { .. }
+        | NodeCall::ExportStage { .. }
+        | NodeCall::ExportPublish { .. }
+        | NodeCall::ExportRemove { .. }
+        | NodeCall::ExportCheck { .. }
+        | NodeCall::Mirror(_) => None,
+    }
+}
+
+/// Does the same for an image that the node is to read or write.
+pub fn unsupported_image(image: &Image) -> Option<String> {
+    match image {
+        Image::Export { name, .. } if ![0, 1].map(Export::image).contains(name) => {
+            Some("exports with more than two disks".to_owned())
+        }
+        Image::Export { .. } | Image::Disk { .. } => None,
+    }
+}
+
+/// Encodes the part of a request by which a node recognises a repeat. It leaves out a guest's fields of protocol 3, so
+/// that a call still matches after the master or the node was upgraded while it ran.
+pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
+    use v1::node_call::Call;
+    // The context differs after a restart of the master.
+    let mut request = v1::ExecuteRequest { context: None, ..request.clone() };
+    if let Some(
+        Call::GuestStart(v1::GuestStart { guest, .. })
+        | Call::OsCreate(v1::OsCreate { guest, .. })
+        | Call::OsRename(v1::OsRename { guest, .. }),
+    ) = request.call.as_mut().and_then(|call| call.call.as_mut())
+    {
+        *guest = guest.take().map(protocol2::downgrade);
+    }
+    request.encode_to_vec()
+}
+
+fn is_set<T: Default + PartialEq>(value: &T) -> bool {
+    *value != T::default()
+}
+
+/// Declares the fields that were added to the operations of that release.
+macro_rules! new_fields {
+    ($($name:ident { $($field:ident),+ })+) => {
+        /// Names the fields of an operation that are set, and that a master of release 0.1.0 would skip.
+        pub fn new_fields(op: &v1::Operation) -> Vec<&'static str> {
+            let mut fields = Vec::new();
+            $(if let Some(v1::operation::Operation::$name(op)) = &op.operation {
+                fields.extend([$(is_set(&op.$field).then_some(stringify!($field))),+].into_iter().flatten());
+            })+
+            fields
+        }
+    };
+}
+
+new_fields! {
+    BackupExport { shutdown_timeout_s }
+    ClusterInit { defaults, ganeti_compat, allow_paths }
+    ClusterModify { defaults, ganeti_compat, allow_paths, disallow_paths }
+    DiskGrow { absolute, ignore_ipolicy }
+    GroupAdd { ipolicy }
+    GroupModify { ipolicy }
+    InstanceAdd { disks, nics, no_nics, hv_params, be_params, os_params, force_variant, ignore_ipolicy, no_install }
+    InstanceFailover { shutdown_timeout_s }
+    InstanceMigrate { ignore_cpu_mismatch, allow_failover }
+    InstanceModify {
+        disks, nics, os, hv_params, be_params, os_params, force_variant, ignore_ipolicy, disk_template, secondary,
+        no_wait_for_sync, offline
+    }
+    InstanceMove { shutdown_timeout_s }
+    InstanceReboot { shutdown_timeout_s }
+    InstanceReinstall { os_params, force_variant }
+    InstanceRemove { shutdown_timeout_s }
+    InstanceShutdown { force }
+    InstanceStart { hv_params, be_params }
+    NetworkConnect { vlan }
+    NodeMigrate { ignore_cpu_mismatch }
+}
