@@ -3,7 +3,7 @@
 
 use muster_core::{
     engine::{FollowUps, Input},
-    ops::{SUBMIT_UUIDS, SubmitContext},
+    ops::SubmitContext,
 };
 
 use super::{Clock, Driver, Ids};
@@ -16,12 +16,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         let (ids, next_job) = (&mut self.ids, &mut self.next_job);
         let now_ms = self.clock.now().wall_ms;
         let submissions = asked.submissions(submission, || {
-            let context = SubmitContext {
-                uuids: (0..SUBMIT_UUIDS).map(|_| ids.uuid()).collect(),
-                mac: ids.mac(),
-                now_ms,
-                ..SubmitContext::default()
-            };
+            let context = SubmitContext { seed: ids.uuid(), now_ms, ..SubmitContext::default() };
             let id = *next_job;
             *next_job += 1;
             (id, ids.uuid(), context)

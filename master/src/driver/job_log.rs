@@ -254,8 +254,7 @@ mod tests {
 
     fn job(id: u64, outcome: Option<Outcome>) -> Arc<Job> {
         let instance = InstanceName::parse("db1").unwrap();
-        let mut job =
-            Job::new(Submission::example(id, Op::InstanceStart(InstanceStart { instance, force: false })));
+        let mut job = Job::new(Submission::example(id, Op::InstanceStart(InstanceStart::new(instance))));
         job.started_ms = Some(1_796_000_000_000);
         if let Some(outcome) = outcome {
             job.phase = JobPhase::Done { outcome, prepared: None };

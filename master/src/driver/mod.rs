@@ -52,8 +52,6 @@ pub trait Clock {
 pub trait Ids {
     /// A new uuid.
     fn uuid(&mut self) -> Uuid;
-    /// A new unicast, locally administered MAC address.
-    fn mac(&mut self) -> String;
 }
 
 /// A callback for a submission's job id once it is durable, or for its refusal.

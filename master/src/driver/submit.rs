@@ -6,7 +6,7 @@ use muster_core::{
     engine::{Dependency, Ending, Input, Job, Priority, Submission, SubmitError},
     facts::NodeFacts,
     model::Cluster,
-    ops::{JobRepair, Op, PendingNode, Repair, SUBMIT_UUIDS, SubmitContext},
+    ops::{JobRepair, Op, PendingNode, Repair, SubmitContext},
 };
 use muster_host::error_chain;
 
@@ -112,8 +112,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         };
         let id = self.next_job;
         let context = SubmitContext {
-            uuids: (0..SUBMIT_UUIDS).map(|_| self.ids.uuid()).collect(),
-            mac: self.ids.mac(),
+            seed: self.ids.uuid(),
             pending: request.pending,
             new_cluster: request.new_cluster,
             now_ms: self.clock.now().wall_ms,

@@ -71,9 +71,7 @@ impl ClusterHandle {
     /// # Errors
     /// When there is no cluster yet.
     pub(crate) fn cluster(&self) -> Result<Arc<Cluster>, Status> {
-        self.view.cluster().ok_or_else(|| {
-            Status::failed_precondition("this host has no cluster: run `gnt-cluster init NAME`")
-        })
+        self.view.cluster().ok_or_else(muster_proto::transport::no_cluster)
     }
 
     pub(crate) fn has_cluster(&self) -> bool {

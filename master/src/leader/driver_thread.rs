@@ -48,11 +48,6 @@ impl Ids for RandomIds {
     fn uuid(&mut self) -> Uuid {
         Uuid::new_v4()
     }
-
-    fn mac(&mut self) -> String {
-        let random = Uuid::new_v4().into_bytes();
-        format!("aa:00:00:{:02x}:{:02x}:{:02x}", random[0], random[1], random[2])
-    }
 }
 
 pub type MasterDriver = Driver<MasterStore, SystemClock, RandomIds>;
@@ -147,8 +142,7 @@ mod tests {
 
     fn failed(id: u64) -> Job {
         let instance = InstanceName::parse("db1").unwrap();
-        let mut job =
-            Job::new(Submission::example(id, Op::InstanceStart(InstanceStart { instance, force: false })));
+        let mut job = Job::new(Submission::example(id, Op::InstanceStart(InstanceStart::new(instance))));
         let message = format!("message of {id}");
         let error = JobError { kind: ErrorKind::Refused, message, objections: Vec::new() };
         job.phase = JobPhase::Done { outcome: Outcome::Error(error), prepared: None };

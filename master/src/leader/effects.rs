@@ -222,6 +222,8 @@ fn changes_guests(call: &NodeCall) -> bool {
         | NodeCall::GuestResume { .. }
         | NodeCall::GuestStop { .. }
         | NodeCall::GuestReboot { .. }
+        | NodeCall::DiskOpen { .. }
+        | NodeCall::DiskClose { .. }
         | NodeCall::Migration(
             MigrationCall::Receive { .. }
             | MigrationCall::Send { .. }

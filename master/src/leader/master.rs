@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use muster_core::{
     groups::Group,
     hooks::HookPolicy,
-    hypervisor::HypervisorParams,
     model::{Cluster, Node, RESUME_LIMIT_DEFAULT_MS},
     ops::Op,
 };
@@ -94,7 +93,10 @@ impl Master {
             serial: 0,
             master: name.clone(),
             hooks: HookPolicy { version: init.hooks_version, ..HookPolicy::default() },
-            hypervisor: HypervisorParams { kind: init.hypervisor, ..HypervisorParams::default() },
+            hypervisor: init.hypervisor,
+            // The operation applies its own settings, once it has checked them.
+            defaults: Default::default(),
+            ganeti_compat: false,
             fence_command: None,
             master_address: None,
             allowed: Default::default(),

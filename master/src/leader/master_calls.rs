@@ -9,7 +9,7 @@ use muster_core::{
     calls::{CallAnswer, MasterCall, Output},
     certificates::{ClientRole, Fingerprint},
     hooks::HooksVersion,
-    hypervisor::HypervisorParams,
+    hypervisor::HypervisorNeeds,
     model::Cluster,
     names::{ClientName, NodeName},
 };
@@ -243,7 +243,7 @@ async fn with_host_warnings(
     answer: Result<Output, Failure>,
     client: &NodeClient,
     node: &NodeName,
-    hypervisor: &HypervisorParams,
+    hypervisor: &HypervisorNeeds,
 ) -> Result<Output, Failure> {
     let mut output = answer?;
     let state = client.fresh_state(HOST_LIMIT).await;
@@ -272,7 +272,7 @@ async fn pending_deliver(
     term: &LeaderState,
     node: &NodeName,
     address: SocketAddr,
-    hypervisor: &HypervisorParams,
+    hypervisor: &HypervisorNeeds,
 ) -> Result<Output, Failure> {
     let signed =
         term.enrolment.list().into_iter().find(|host| host.name == *node).and_then(|host| host.signed);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_core::calls::{CallAnswer, NodeCall};
 use muster_proto::{
-    convert::WireError,
+    convert::{WireError, protocol2},
     v1::{self, execute_event::Event},
 };
 use tonic::Code;
@@ -42,17 +42,23 @@ impl NodeClient {
             job_id: job,
             call: Some(call.clone().into()),
         };
-        self.execute_tries(request, on_progress).await.unwrap_or_else(CallError::into_answer)
+        self.execute_tries(call, request, on_progress).await.unwrap_or_else(CallError::into_answer)
     }
 
     async fn execute_tries(
         &self,
+        call: &NodeCall,
         request: v1::ExecuteRequest,
         on_progress: Option<&OnProgress>,
     ) -> Result<CallAnswer, CallError> {
         let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
+            if link.info.is_protocol_2()
+                && let Some(what) = protocol2::unsupported_call(call)
+            {
+                return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), &what)));
+            }
             match self.execute_once(&link, request.clone(), on_progress).await {
                 Err(CallError::NotReached(reason)) => {
                     self.lost(&link, &reason);

@@ -16,7 +16,7 @@ use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
     transport::{
         CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, PROTOCOLS, PingError, Pins, TlsState,
-        check_protocols, connect_tls_once, connect_unix_once, describe, ping,
+        check_protocols, common_protocol, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
@@ -34,13 +34,15 @@ use super::{
     shared::Shared,
 };
 
-/// No healthy node says more of itself: that is room for 10,000 guests, each with a disk.
-const STATE_BYTES_MAX: usize = 1024 * 1024;
+/// No healthy node says more of itself: that is room for 10,000 guests, each with a disk, a NIC and its specification.
+const STATE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The information that a node reported in the handshake.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeInfo {
     pub version: String,
+    /// The newest protocol that both sides speak.
+    pub protocol: u32,
     /// How far its clock is ahead of this host's, in milliseconds.
     pub skew_ms: i64,
     /// This master's serial at that time.
@@ -60,6 +62,16 @@ pub struct NodeInfo {
 }
 
 impl NodeInfo {
+    /// Whether it skips the fields that describe devices and parameters: see [`muster_proto::convert::protocol2`].
+    pub fn is_protocol_2(&self) -> bool {
+        self.protocol == 2
+    }
+
+    /// Explains that the node is too old for something.
+    pub fn needs_upgrade(&self, node: &NodeName, what: &str) -> String {
+        format!("{node} runs Muster {:.32}, which does not support {what}: upgrade {node}", self.version)
+    }
+
     /// The serial that it has seen, if it is of a commit that this master did not have.
     pub fn newer_serial(&self) -> Option<u64> {
         // Facts are the last thing that a node hears of a commit which ran no script on it.
@@ -291,6 +303,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     let middle_ms = sent_ms + u64::try_from(sent.elapsed().as_millis() / 2).unwrap_or(0);
     Ok(NodeInfo {
         version: answer.version,
+        protocol: common_protocol(answer.protocols),
         skew_ms: difference(answer.now_ms, middle_ms),
         serial: shared.office.load().serial,
         serial_seen: answer.serial_seen,

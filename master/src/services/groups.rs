@@ -5,7 +5,7 @@ use muster_core::{
     model::Cluster,
     names::{GroupName, InstanceName, NetworkName, NodeName},
     networks::Network,
-    tags::TagObject,
+    tags::{TagObject, tag_matches},
 };
 use muster_proto::{
     convert::{
@@ -14,9 +14,17 @@ use muster_proto::{
     },
     v1,
 };
+use regex_lite::{Regex, RegexBuilder};
 use tonic::Status;
 
 use super::query::unknown;
+
+/// Longest regular expression in bytes.
+const REGEX_BYTES_MAX: usize = 1024;
+/// Largest compiled expression in bytes. Matching takes time in proportion to it, for every tag of the cluster.
+const COMPILED_BYTES_MAX: usize = 16 * 1024;
+/// Characters that no tag has, and that therefore mark a pattern as a regular expression.
+const REGEX_SIGNS: [char; 6] = ['^', '$', '\\', '[', '(', '|'];
 
 /// The groups that are named, or all.
 pub(super) fn groups(cluster: &Cluster, names: &[String]) -> Result<Vec<v1::GroupInfo>, Status> {
@@ -59,7 +67,21 @@ pub(super) fn tags(cluster: &Cluster, request: &v1::ListTagsRequest) -> Result<V
     if let Some(object) = &object {
         check_known(cluster, object)?;
     }
-    Ok(found_tags(cluster, object.as_ref(), &request.pattern))
+    let pattern = &request.pattern;
+    let regex = (request.regex || pattern.contains(REGEX_SIGNS)).then(|| compile(pattern)).transpose()?;
+    let matches =
+        |tag: &str| regex.as_ref().map_or_else(|| tag_matches(pattern, tag), |regex| regex.is_match(tag));
+    Ok(found_tags(cluster, object.as_ref(), matches))
+}
+
+fn compile(pattern: &str) -> Result<Regex, Status> {
+    if pattern.len() > REGEX_BYTES_MAX {
+        return Err(Status::invalid_argument(format!(
+            "a regular expression has at most {REGEX_BYTES_MAX} bytes"
+        )));
+    }
+    let built = RegexBuilder::new(pattern).size_limit(COMPILED_BYTES_MAX).build();
+    built.map_err(|why| Status::invalid_argument(format!("invalid regular expression {pattern}: {why}")))
 }
 
 /// Refuses an object that is not there.
@@ -95,7 +117,7 @@ mod tests {
         assert_eq!(error.message(), "there is no network lon; did you mean lan?");
         let request = |kind: &str, name: &str| v1::ListTagsRequest {
             object: Some(v1::TagObject { kind: kind.to_owned(), name: name.to_owned() }),
-            pattern: String::new(),
+            ..v1::ListTagsRequest::default()
         };
         assert_eq!(tags(&cluster, &request("group", "rack2")).unwrap().len(), 1);
         for (kind, name) in [("node", "node9"), ("instance", "web9"), ("group", "rack9"), ("network", "lam")]
@@ -105,6 +127,32 @@ mod tests {
                 error.message().starts_with(&format!("there is no {kind} {name}; did you mean")),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn a_pattern_is_a_part_a_glob_or_a_regular_expression() {
+        let mut cluster = examples::cluster();
+        cluster.tags = ["a.b", "aab", "ab", "xab"]
+            .map(|tag| muster_core::tags::Tag::parse(tag).unwrap())
+            .into_iter()
+            .collect();
+        let found = |pattern: &str, regex| {
+            let object = Some((&TagObject::Cluster).into());
+            let found = tags(&cluster, &v1::ListTagsRequest { object, pattern: pattern.to_owned(), regex });
+            found.map(|all| all.into_iter().map(|found| found.tag).collect::<Vec<_>>().join(" "))
+        };
+        for (pattern, regex, expected) in [
+            ("a.b", false, "a.b"),
+            ("a.b", true, "a.b aab"),
+            ("?ab", false, "aab xab"),
+            ("^a+b$", false, "aab ab"),
+            (r"x|\.", false, "a.b xab"),
+        ] {
+            assert_eq!(found(pattern, regex).unwrap(), expected, "{pattern}");
+        }
+        for wrong in ["(", "(a{100}){100}", &"^".repeat(2000)] {
+            assert_eq!(found(wrong, false).unwrap_err().code(), tonic::Code::InvalidArgument);
         }
     }
 }

@@ -1,19 +1,17 @@
 //! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     locks::LockMode,
     model::{Cluster, Instance, Node},
     names::{self, InstanceName, NodeName},
-    status::{ObservedGuest, ObservedInstance, instance_status},
+    spec::GuestSpec,
+    status::{ObservedGuest, ObservedInstance, status_of},
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
-    convert::{host::host_facts, query as convert},
+    convert::{decode_spec, host::host_facts, query as convert},
     transport::Peer,
     v1::{self, query_service_server::QueryService},
 };
@@ -106,6 +104,8 @@ impl QueryService for Queries {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();
             fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
+            info.running =
+                running.spec(instance).map(|spec| convert::running_guest(&cluster, instance, spec));
             info.state_age_ms = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| millis(age));
             info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
             info
@@ -216,6 +216,8 @@ impl Queries {
             let mut state = Arc::unwrap_or_clone(state);
             // Told beside it, from the record.
             state.host = None;
+            // ListInstances has them, decoded.
+            state.guests.iter_mut().for_each(|guest| guest.spec = Vec::new());
             info.state = Some(state);
             info.state_age_ms = Some(millis(age));
         }
@@ -265,12 +267,15 @@ pub(crate) fn millis(duration: std::time::Duration) -> u64 {
 #[derive(Default)]
 pub(crate) struct RunningGuests {
     guests: BTreeMap<String, Vec<GuestSaid>>,
-    known: BTreeSet<NodeName>,
+    /// The states of the nodes that are reached.
+    known: BTreeMap<NodeName, Arc<v1::NodeState>>,
 }
 
 /// What a node says of a guest.
 struct GuestSaid {
     node: NodeName,
+    /// The index of the guest in that node's state.
+    index: usize,
     seen: ObservedGuest,
     generation: u64,
     mirrors: ObservedMirrors,
@@ -288,25 +293,26 @@ impl RunningGuests {
         let mut guests = RunningGuests::default();
         for node in cluster.nodes.keys() {
             if let Some((state, _)) = handle.nodes.state(node) {
-                guests.add(node, &state, handle.nodes.not_reached(node).is_none());
+                guests.add(node, state, handle.nodes.not_reached(node).is_none());
             }
         }
         guests
     }
 
     /// Takes in a node's state; it is the last known one of a node that is not reached.
-    pub(super) fn add(&mut self, node: &NodeName, state: &v1::NodeState, reached: bool) {
-        if reached {
-            self.known.insert(node.clone());
-        }
-        for guest in &state.guests {
+    pub(super) fn add(&mut self, node: &NodeName, state: Arc<v1::NodeState>, reached: bool) {
+        for (index, guest) in state.guests.iter().enumerate() {
             let said = GuestSaid {
                 node: node.clone(),
+                index,
                 seen: guest_seen(guest.state()),
                 generation: guest.generation,
                 mirrors: mirrors_of(guest),
             };
             self.guests.entry(guest.instance_uuid.clone()).or_default().push(said);
+        }
+        if reached {
+            self.known.insert(node.clone(), state);
         }
     }
 
@@ -314,11 +320,21 @@ impl RunningGuests {
         self.guests.get(&instance.uuid.to_string()).map_or(&[][..], Vec::as_slice)
     }
 
+    /// Returns the report of the guest, if its primary node is reached and has it up.
+    fn on_primary(&self, instance: &Instance) -> Option<&GuestSaid> {
+        let up = |said: &&GuestSaid| said.node == instance.primary && said.is_up();
+        self.said(instance).iter().find(up).filter(|_| self.known.contains_key(&instance.primary))
+    }
+
     /// The mirrors of the guest on its primary, where it is up there as far as anybody knows.
     pub(crate) fn mirrors(&self, instance: &Instance) -> Option<&ObservedMirrors> {
-        let known = self.known.contains(&instance.primary);
-        let up = |said: &&GuestSaid| said.node == instance.primary && said.is_up();
-        self.said(instance).iter().find(up).filter(|_| known).map(|said| &said.mirrors)
+        self.on_primary(instance).map(|said| &said.mirrors)
+    }
+
+    /// Decodes the specification of that guest.
+    fn spec(&self, instance: &Instance) -> Option<GuestSpec> {
+        let index = self.on_primary(instance)?.index;
+        decode_spec(&self.known.get(&instance.primary)?.guests.get(index)?.spec)
     }
 
     /// Where else the guest is up, and of which generation it is there. One that is being received does not count: it is of a
@@ -337,11 +353,11 @@ impl RunningGuests {
         let on_primary = self.said(instance).iter().find(|said| said.node == instance.primary);
         let seen = ObservedInstance {
             primary_offline: offline,
-            primary_known: self.known.contains(&instance.primary),
+            primary_known: self.known.contains_key(&instance.primary),
             on_primary: on_primary.map_or(ObservedGuest::Absent, |said| said.seen),
             elsewhere: self.elsewhere(instance).next().is_some(),
         };
-        instance_status(instance.up, seen)
+        status_of(instance, seen)
     }
 }
 
@@ -419,7 +435,7 @@ mod tests {
         let cluster = examples::in_sync("mail1");
         let mail = cluster.instances.values().find(|instance| instance.name.as_str() == "mail1").unwrap();
         let mirror = v1::MirrorState {
-            copy_uuid: mail.disks[1].mirrors[0].uuid.to_string(),
+            copy_uuid: mail.disks[1].mirrors[0].volume.name.to_string(),
             status: v1::MirrorStatus::Syncing.into(),
             done_bytes: 30,
             total_bytes: 120,
@@ -433,7 +449,7 @@ mod tests {
             };
             let mut guests = RunningGuests::default();
             let state = v1::NodeState { guests: vec![guest], ..v1::NodeState::default() };
-            guests.add(&mail.primary, &state, reached);
+            guests.add(&mail.primary, state.into(), reached);
             let mut info = convert::instance_info(&cluster, mail);
             fill_mirrors(&mut info, &cluster, mail, guests.mirrors(mail));
             let mirrors = info.disks.iter().flat_map(|disk| &disk.mirrors);
@@ -445,5 +461,27 @@ mod tests {
         assert_eq!(shown(v1::RunState::Running, true), (true, vec![(broken, None), (syncing, Some(25))]));
         assert_eq!(shown(v1::RunState::Running, false), (false, unknown.clone()), "nobody knows");
         assert_eq!(shown(v1::RunState::Stopped, true), (false, unknown), "the guest is down");
+    }
+
+    #[test]
+    fn only_a_guest_that_is_known_to_be_up_has_a_specification() {
+        let cluster = examples::cluster();
+        let web = cluster.instances.get(&InstanceName::parse("web1").unwrap()).unwrap();
+        let spec = GuestSpec::of(&cluster, web);
+        let shown = |state: v1::RunState, spec, reached| {
+            let instance_uuid = web.uuid.to_string();
+            let guest =
+                v1::GuestState { instance_uuid, state: state.into(), spec, ..v1::GuestState::default() };
+            let state =
+                v1::NodeState { guests: vec![v1::GuestState::default(), guest], ..v1::NodeState::default() };
+            let mut guests = RunningGuests::default();
+            guests.add(&web.primary, state.into(), reached);
+            guests.spec(web)
+        };
+        let bytes = || muster_proto::convert::encode_spec(&spec);
+        assert_eq!(shown(v1::RunState::Running, bytes(), true).as_ref(), Some(&spec));
+        assert_eq!(shown(v1::RunState::Running, bytes(), false), None);
+        assert_eq!(shown(v1::RunState::ShutDown, bytes(), true), None);
+        assert_eq!(shown(v1::RunState::Running, Vec::new(), true), None, "a node of protocol 2");
     }
 }

@@ -134,7 +134,7 @@ mod tests {
         let mirrors: ObservedMirrors = copies
             .map(|copy| {
                 copy.state = state;
-                (copy.uuid, ObservedMirror { status: mirror, percent: None })
+                (copy.volume.name, ObservedMirror { status: mirror, percent: None })
             })
             .collect();
         decide(&mail, &mirrors)

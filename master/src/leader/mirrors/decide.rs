@@ -12,16 +12,17 @@
 use muster_core::{
     calls::MirrorStatus,
     model::{CopyState, Instance},
-    names::{DiskName, NodeName},
+    names::NodeName,
 };
 use uuid::Uuid;
 
-use super::observed::ObservedMirrors;
+use super::observed::{ObservedMirrors, disk_words};
 
 /// A replica that is not in the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
-    disk: DiskName,
+    /// For example `sda` or `disk 2`.
+    disk: String,
     node: NodeName,
     copy: Uuid,
     state: CopyState,
@@ -31,7 +32,7 @@ pub(super) struct Finding {
 impl Finding {
     /// In words, as the reason of a job.
     fn words(&self) -> String {
-        let copy = format!("the replica of {} on {}", self.disk.as_str(), self.node);
+        let copy = format!("the replica of {} on {}", self.disk, self.node);
         match (self.state, self.mirror) {
             (CopyState::Consistent, Some(MirrorStatus::Broken) | None) => format!("{copy} lost sync"),
             (_, Some(MirrorStatus::Syncing)) => format!("{copy} is being overwritten"),
@@ -70,10 +71,10 @@ pub(super) enum Verdict {
 /// there by itself.
 pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict {
     let (mut differ, mut behind, mut syncing) = (Vec::new(), Vec::new(), false);
-    let copies =
-        instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(move |copy| (disk.name, copy)));
-    for (disk, copy) in copies {
-        let mirror = mirrors.get(&copy.uuid).map(|seen| seen.status);
+    let disks = instance.disks.iter().enumerate();
+    let copies = disks.flat_map(|(index, disk)| disk.mirrors.iter().map(move |copy| (index, disk, copy)));
+    for (index, disk, copy) in copies {
+        let mirror = mirrors.get(&copy.volume.name).map(|seen| seen.status);
         let list = match (copy.state, mirror) {
             (CopyState::Consistent, Some(MirrorStatus::Ready)) => continue,
             (CopyState::Inconsistent, Some(MirrorStatus::Syncing)) => {
@@ -86,7 +87,7 @@ pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict 
             (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Broken) | None) => &mut behind,
         };
         let (node, state) = (copy.node.clone(), copy.state);
-        list.push(Finding { disk, node, copy: copy.uuid, state, mirror });
+        list.push(Finding { disk: disk_words(index, disk), node, copy: copy.volume.name, state, mirror });
     }
     if !differ.is_empty() {
         return Verdict::Settle(differ);
@@ -117,7 +118,7 @@ mod tests {
         for (disk, (state, status)) in mail.disks.iter_mut().zip(copies) {
             disk.mirrors[0].state = state;
             mirrors.extend(
-                status.map(|status| (disk.mirrors[0].uuid, ObservedMirror { status, percent: None })),
+                status.map(|status| (disk.mirrors[0].volume.name, ObservedMirror { status, percent: None })),
             );
         }
         match decide(&mail, &mirrors) {

@@ -15,6 +15,6 @@ mod observed;
 mod reconciler;
 
 pub(crate) use self::{
-    observed::{ObservedMirror, ObservedMirrors, degraded, mirror_of, mirrors_of},
+    observed::{ObservedMirror, ObservedMirrors, degraded, disk_words, mirror_of, mirrors_of},
     reconciler::keep,
 };

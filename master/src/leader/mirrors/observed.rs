@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_core::{
     calls::MirrorStatus,
-    model::{Cluster, CopyState, Instance, Mirror},
+    model::{Cluster, CopyState, Disk, Instance, Mirror},
 };
 use muster_proto::v1;
 use uuid::Uuid;
@@ -61,7 +61,7 @@ pub(crate) fn mirror_of(
 ) -> Option<ObservedMirror> {
     let mirrors = mirrors.filter(|_| cluster.copies_follow(instance))?;
     let broken = ObservedMirror { status: MirrorStatus::Broken, percent: None };
-    Some(mirrors.get(&copy.uuid).copied().unwrap_or(broken))
+    Some(mirrors.get(&copy.volume.name).copied().unwrap_or(broken))
 }
 
 /// Whether a copy does not hold what its disk holds, or does not follow it.
@@ -70,6 +70,11 @@ pub(crate) fn degraded(cluster: &Cluster, instance: &Instance, mirrors: Option<&
         let follows = mirror_of(cluster, instance, mirrors, copy).is_none_or(ObservedMirror::is_ready);
         copy.state != CopyState::Consistent || !follows
     })
+}
+
+/// Names a disk in a sentence: by its name, or as `disk 2`.
+pub(crate) fn disk_words(index: usize, disk: &Disk) -> String {
+    disk.name.as_ref().map_or_else(|| format!("disk {index}"), ToString::to_string)
 }
 
 #[cfg(test)]
@@ -108,7 +113,7 @@ mod tests {
     fn an_instance_is_degraded_by_one_copy_that_is_behind_or_does_not_follow() {
         let cluster = examples::in_sync("mail1");
         let mail = cluster.instances.values().find(|instance| instance.name.as_str() == "mail1").unwrap();
-        let copies: Vec<Uuid> = mail.disks.iter().map(|disk| disk.mirrors[0].uuid).collect();
+        let copies: Vec<Uuid> = mail.disks.iter().map(|disk| disk.mirrors[0].volume.name).collect();
         let ready = ObservedMirror { status: MirrorStatus::Ready, percent: None };
         let mut mirrors: ObservedMirrors = copies.iter().map(|copy| (*copy, ready)).collect();
         assert!(!degraded(&cluster, mail, Some(&mirrors)));
@@ -118,7 +123,7 @@ mod tests {
         mirrors.remove(&copies[1]);
         assert!(degraded(&cluster, mail, Some(&mirrors)));
         let mut fake = cluster.clone();
-        fake.hypervisor.kind = HypervisorKind::Fake;
+        fake.hypervisor = HypervisorKind::Fake;
         assert!(!degraded(&fake, mail, Some(&ObservedMirrors::new())), "nothing writes, nothing follows");
         let mut behind = mail.clone();
         behind.disks[0].mirrors[0].state = CopyState::Stale;

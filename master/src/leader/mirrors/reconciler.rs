@@ -164,7 +164,8 @@ fn needs(picture: &Picture<'_>, memory: &mut Backoff, now: Instant) -> Vec<Need>
 /// The nodes on which copies of the instance are being brought in sync.
 fn syncing_on(instance: &Instance, mirrors: &ObservedMirrors) -> BTreeSet<NodeName> {
     let copies = instance.disks.iter().flat_map(|disk| &disk.mirrors);
-    let syncing = copies.filter(|copy| mirrors.get(&copy.uuid).is_some_and(|mirror| mirror.is_syncing()));
+    let syncing =
+        copies.filter(|copy| mirrors.get(&copy.volume.name).is_some_and(|mirror| mirror.is_syncing()));
     syncing.map(|copy| copy.node.clone()).collect()
 }
 
@@ -188,7 +189,7 @@ impl Keeper {
     async fn look(&mut self, handle: &ClusterHandle) {
         let takes_jobs = handle.has_cluster() && handle.why_no_jobs().is_none();
         let cluster = handle.view.cluster().filter(|_| takes_jobs);
-        let Some(cluster) = cluster.filter(|cluster| cluster.hypervisor.kind.writes_to_disks()) else {
+        let Some(cluster) = cluster.filter(|cluster| cluster.hypervisor.writes_to_disks()) else {
             return self.memory.clear();
         };
         if self.refused.is_some_and(|end| Instant::now() < end) {
@@ -304,7 +305,7 @@ mod tests {
     fn guest(instance: &Instance, run: v1::RunState, mirror: v1::MirrorStatus) -> v1::GuestState {
         let copies = instance.disks.iter().flat_map(|disk| &disk.mirrors);
         let mirrors = copies.map(|copy| v1::MirrorState {
-            copy_uuid: copy.uuid.to_string(),
+            copy_uuid: copy.volume.name.to_string(),
             status: mirror.into(),
             ..v1::MirrorState::default()
         });
@@ -366,7 +367,7 @@ mod tests {
             down.cluster.instances.get_mut(&mail()).unwrap().up = false;
             assert!(down.needs().is_empty(), "its end has been asked for");
             let mut fake = World::new(state, RunState::Running, Broken);
-            fake.cluster.hypervisor.kind = HypervisorKind::Fake;
+            fake.cluster.hypervisor = HypervisorKind::Fake;
             assert!(fake.needs().is_empty(), "a fake guest writes nothing");
             let mut moved = World::new(state, RunState::Running, Broken);
             moved.cluster.instances.get_mut(&mail()).unwrap().primary = name("node1");

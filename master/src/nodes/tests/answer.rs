@@ -99,7 +99,7 @@ async fn a_state_with_more_guests_than_a_node_can_have_is_not_kept() {
     let _serving = node.serve(&socket);
     let registry = registry(&socket, patient());
     let many = v1::NodeState { guests: vec![v1::GuestState::default(); 40_000], ..v1::NodeState::default() };
-    let long = v1::NodeState { version: "x".repeat(2 << 20), ..v1::NodeState::default() };
+    let long = v1::NodeState { version: "x".repeat(5 << 20), ..v1::NodeState::default() };
     for (state, expected) in
         [(many, "exceeds the limit of 30000 list items"), (long, "decoded message length too large")]
     {

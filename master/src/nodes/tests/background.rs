@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use muster_core::{
     edit::ConfigPart,
     hooks::HookPolicy,
-    hypervisor::HypervisorParams,
     model::{Cluster, Node},
     names::ClusterName,
 };
@@ -43,7 +42,9 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         serial,
         master: name("node1"),
         hooks: HookPolicy::default(),
-        hypervisor: HypervisorParams::default(),
+        hypervisor: Default::default(),
+        defaults: Default::default(),
+        ganeti_compat: false,
         fence_command: None,
         master_address: None,
         allowed: Default::default(),

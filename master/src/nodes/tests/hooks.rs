@@ -186,6 +186,24 @@ async fn r3_a_node_with_another_protocol_has_failed_and_gets_no_calls() {
 }
 
 #[tokio::test]
+async fn a_node_of_protocol_2_gets_no_call_that_it_would_misread() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("node.sock");
+    // Like release 8560023, it reports no protocols.
+    let node = TestNode::new();
+    let _serving = node.serve(&socket);
+    let registry = registry(&socket, Limits::default());
+    let call = NodeCall::DiskClose {
+        instance: Uuid::nil(),
+        name: muster_core::names::InstanceName::parse("web1").unwrap(),
+        disk: Uuid::nil(),
+    };
+    let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
+    assert!(matches!(&answer, CallAnswer::Failed(why) if why.ends_with(": upgrade node1")), "{answer:?}");
+    assert!(node.calls().iter().all(|call| !call.starts_with("execute")), "{:?}", node.calls());
+}
+
+#[tokio::test]
 async fn a_refusal_of_this_masters_own_earlier_epoch_names_no_newer_master() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("node.sock");

@@ -9,6 +9,7 @@
 use std::{collections::BTreeSet, iter::once, sync::Arc};
 
 use muster_core::{
+    devices::DISKS_MAX,
     engine::{Job, Stage},
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -117,7 +118,8 @@ fn at(job: &Job) -> At {
 /// An instance's guest, disks and copies.
 fn files(instance: &Instance) -> impl Iterator<Item = String> {
     let disks = instance.disks.iter();
-    let disks = disks.flat_map(|disk| once(disk.uuid).chain(disk.mirrors.iter().map(|copy| copy.uuid)));
+    let disks =
+        disks.flat_map(|disk| once(disk.volume.name).chain(disk.mirrors.iter().map(|copy| copy.volume.name)));
     once(instance.uuid).chain(disks).map(|uuid| uuid.to_string())
 }
 
@@ -128,7 +130,9 @@ fn files_of(job: &Job) -> impl Iterator<Item = String> {
         let cleanups = plan.cleanups.iter().filter_map(|(call, _)| call.file());
         cleanups.chain(plan.steps.iter().filter_map(|step| step.call.file()))
     });
-    named.chain(job.submission.context.uuids.iter().copied()).map(|uuid| uuid.to_string())
+    // A job that has ended has no plan any more. It may have made one object, and two volumes for each disk.
+    let derived = (0..=2 * DISKS_MAX).map(|position| job.submission.context.uuid(position));
+    named.chain(derived).map(|uuid| uuid.to_string())
 }
 
 #[cfg(test)]
@@ -146,7 +150,7 @@ mod tests {
 
     fn start(id: u64, cluster: &Cluster, name: &str) -> Job {
         let instance = instance(cluster, name).name.clone();
-        Job::new(Submission::example(id, Op::InstanceStart(InstanceStart { instance, force: false })))
+        Job::new(Submission::example(id, Op::InstanceStart(InstanceStart::new(instance))))
     }
 
     #[test]
@@ -169,7 +173,7 @@ mod tests {
         assert_eq!([had("web1"), had("mail1"), had("db1")], [true, true, true], "they came and went");
         assert!(!had("null1"), "it was over before");
         let context = start(8, &cluster, "mail1").submission.context;
-        assert!(busy.has_file(&context.uuids[0].to_string()), "it may make that");
+        assert!(busy.has_file(&context.uuid(1).to_string()), "it may make that");
     }
 
     #[test]

@@ -13,6 +13,7 @@ use super::{
     busy::Busy,
     findings::{Findings, listed},
 };
+use crate::leader::mirrors::disk_words;
 
 /// Files wanted on a node against those that are there.
 pub(super) fn file_findings(
@@ -26,13 +27,14 @@ pub(super) fn file_findings(
     // What all nodes see none reports as its own.
     let is_kept = |instance: &&Instance| instance.template.reach() != Reach::AnyNode;
     for instance in cluster.instances.values().filter(is_kept) {
-        for disk in &instance.disks {
+        for (index, disk) in instance.disks.iter().enumerate() {
+            let name = || disk_words(index, disk);
             if instance.primary == node.name {
-                wanted.insert(disk.uuid.to_string(), format!("{} of {}", disk.name.as_str(), instance.name));
+                wanted.insert(disk.volume.name.to_string(), format!("{} of {}", name(), instance.name));
             }
             for mirror in disk.mirrors.iter().filter(|mirror| mirror.node == node.name) {
-                let text = format!("mirror {} of {} of {}", mirror.id, disk.name.as_str(), instance.name);
-                wanted.insert(mirror.uuid.to_string(), text);
+                let text = format!("mirror {} of {} of {}", mirror.id, name(), instance.name);
+                wanted.insert(mirror.volume.name.to_string(), text);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Checks that each instance is in its configured state, and that every guest belongs to an instance.
+//! Checks that each instance is in its configured state and within its policy, and that every guest belongs to an instance.
 
 use std::collections::BTreeSet;
 
@@ -21,12 +21,15 @@ pub(super) fn instance_findings(
     let running = RunningGuests::new(handle, cluster);
     for instance in cluster.instances.values() {
         copy_findings(cluster, instance, &running, findings);
+        if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
+            findings.warning("instance", &instance.name, "EINSTANCEPOLICY", text);
+        }
         if busy.has_instance(instance) {
             continue;
         }
         let status = running.status(cluster, instance);
         match status {
-            "running" | "ADMIN_down" => {}
+            "running" | "ADMIN_down" | "ADMIN_offline" => {}
             "ERROR_nodeoffline" if !instance.up => {}
             // Somebody in the guest did that on purpose, or it goes on by itself.
             "USER_down" | "paused" => {

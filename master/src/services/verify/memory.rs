@@ -18,12 +18,13 @@ pub(super) fn memory_of_nodes(handle: &ClusterHandle, cluster: &Cluster) -> BTre
 /// What is promised against what there is.
 pub(super) fn memory_findings(cluster: &Cluster, memory: &BTreeMap<NodeName, u64>, findings: &mut Findings) {
     let (mut up, mut all, mut moved) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    for instance in cluster.instances.values() {
-        *all.entry(&instance.primary).or_insert(0) += instance.memory_mib;
+    for instance in cluster.instances.values().filter(|instance| !instance.offline) {
+        let be = cluster.be_of(instance);
+        *all.entry(&instance.primary).or_insert(0) += be.memory_mib();
         if instance.up {
-            *up.entry(&instance.primary).or_insert(0) += instance.memory_mib;
-            for secondary in instance.secondaries() {
-                *moved.entry((secondary, &instance.primary)).or_insert(0) += instance.memory_mib;
+            *up.entry(&instance.primary).or_insert(0) += be.memory_mib();
+            for secondary in instance.secondaries().into_iter().filter(|_| be.auto_balance) {
+                *moved.entry((secondary, &instance.primary)).or_insert(0) += be.memory_mib();
             }
         }
     }
@@ -59,27 +60,42 @@ pub(super) fn memory_findings(cluster: &Cluster, memory: &BTreeMap<NodeName, u64
 
 #[cfg(test)]
 mod tests {
-    use muster_core::ops::examples;
+    use muster_core::{model::Instance, ops::examples, params::Overrides};
 
     use super::*;
 
+    /// Checks a cluster whose instances inherit 1000 MiB. Only mail1 is up: it runs on node2, with its replicas on node3.
+    fn found(change: fn(&mut Instance), node2: u64, node3: u64) -> Vec<(String, String, bool)> {
+        let mut cluster = examples::cluster();
+        cluster.defaults.be = Overrides::from_pairs([("maxmem", "1000")]).unwrap();
+        cluster.instances.update(|instance| {
+            (instance.params.be, instance.up) = (Overrides::default(), instance.name.as_str() == "mail1");
+            change(instance);
+        });
+        let memory =
+            [("node2", node2), ("node3", node3)].map(|(name, mib)| (NodeName::parse(name).unwrap(), mib));
+        let mut findings = Findings::default();
+        memory_findings(&cluster, &memory.into(), &mut findings);
+        findings.0.into_iter().map(|one| (one.object, one.code, one.error)).collect()
+    }
+
+    fn finding(node: &str, code: &str, error: bool) -> (String, String, bool) {
+        (node.to_owned(), code.to_owned(), error)
+    }
+
     #[test]
     fn memory_that_is_promised_too_often_is_found() {
-        let mut cluster = examples::cluster();
-        cluster.instances.update(|instance| {
-            (instance.memory_mib, instance.up) = (1_000, instance.name.as_str() == "mail1");
-        });
-        // mail1 runs on node2 and has its copy on node3.
-        let found = |node2, node3| {
-            let memory =
-                [("node2", node2), ("node3", node3)].map(|(name, mib)| (NodeName::parse(name).unwrap(), mib));
-            let mut findings = Findings::default();
-            memory_findings(&cluster, &memory.into(), &mut findings);
-            findings.0.into_iter().map(|one| (one.object, one.code, one.error)).collect::<Vec<_>>()
-        };
-        let finding = |node: &str, code: &str, error| (node.to_owned(), code.to_owned(), error);
-        assert_eq!(found(9_000, 9_000), []);
-        assert_eq!(found(900, 9_000), [finding("node2", "ENODEMEM", true)]);
-        assert_eq!(found(9_000, 900), [finding("node3", "ENODEN1", false)]);
+        assert_eq!(found(|_| (), 9_000, 9_000), []);
+        assert_eq!(found(|_| (), 900, 9_000), [finding("node2", "ENODEMEM", true)]);
+        assert_eq!(found(|_| (), 9_000, 900), [finding("node3", "ENODEN1", false)]);
+    }
+
+    #[test]
+    fn offline_and_unbalanced_instances_need_no_reserve() {
+        assert_eq!(found(|it| it.up = false, 900, 900), [finding("node2", "ENODEMEM", false)]);
+        assert_eq!(found(|it| (it.up, it.offline) = (false, true), 900, 900), []);
+        let unbalanced =
+            |it: &mut Instance| it.params.be = Overrides::from_pairs([("auto_balance", "no")]).unwrap();
+        assert_eq!(found(unbalanced, 900, 900), [finding("node2", "ENODEMEM", true)]);
     }
 }

@@ -13,7 +13,7 @@ use super::{
     findings::{Findings, listed},
 };
 use crate::{
-    leader::mirrors::{ObservedMirror, mirror_of},
+    leader::mirrors::{ObservedMirror, disk_words, mirror_of},
     services::query::RunningGuests,
 };
 
@@ -25,10 +25,11 @@ pub(super) fn copy_findings(
     findings: &mut Findings,
 ) {
     let mirrors = guests.mirrors(instance);
-    let copies = instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(move |copy| (disk, copy)));
-    for (disk, copy) in copies {
+    let disks = instance.disks.iter().enumerate();
+    let copies = disks.flat_map(|(index, disk)| disk.mirrors.iter().map(move |copy| (index, disk, copy)));
+    for (index, disk, copy) in copies {
         if let Some(what) = trouble(copy, mirror_of(cluster, instance, mirrors, copy)) {
-            let text = format!("mirror {} of {} on {} {what}", copy.id, disk.name.as_str(), copy.node);
+            let text = format!("mirror {} of {} on {} {what}", copy.id, disk_words(index, disk), copy.node);
             findings.warning("instance", &instance.name, "EINSTANCEMIRROR", text);
         }
     }
@@ -73,7 +74,7 @@ pub(super) fn served_findings(
             continue;
         };
         let mut copies = owner.disks.iter().flat_map(|disk| &disk.mirrors);
-        let is_copy = copies.any(|copy| copy.node == node.name && copy.uuid.to_string() == *served);
+        let is_copy = copies.any(|copy| copy.node == node.name && copy.volume.name.to_string() == *served);
         if !is_copy && !busy.has_instance(owner) {
             let what = with_names(served, None, Some(cluster));
             let text = format!("serves {what} as a replica, but should have no replica of it");
@@ -90,7 +91,9 @@ fn owner<'a>(cluster: &'a Cluster, file: &str) -> Option<&'a Instance> {
     let file: Uuid = file.parse().ok()?;
     let has = |instance: &&Instance| {
         let disks = &instance.disks;
-        disks.iter().any(|disk| disk.uuid == file || disk.mirrors.iter().any(|copy| copy.uuid == file))
+        disks
+            .iter()
+            .any(|disk| disk.volume.name == file || disk.mirrors.iter().any(|copy| copy.volume.name == file))
     };
     cluster.instances.values().find(has)
 }
@@ -140,7 +143,7 @@ mod tests {
         let mut guests = RunningGuests::default();
         for (node, guest) in said {
             let state = v1::NodeState { guests: vec![guest], ..v1::NodeState::default() };
-            guests.add(&name(node), &Arc::new(state), true);
+            guests.add(&name(node), Arc::new(state), true);
         }
         guests
     }
@@ -186,7 +189,7 @@ mod tests {
         assert_eq!(found(&cluster, v1::RunState::Running), [text(1, "sda"), text(2, "sdb")]);
         assert!(found(&cluster, v1::RunState::ShutDown).is_empty());
         let mut fake = cluster.clone();
-        fake.hypervisor.kind = muster_core::hypervisor::HypervisorKind::Fake;
+        fake.hypervisor = muster_core::hypervisor::HypervisorKind::Fake;
         assert!(found(&fake, v1::RunState::Running).is_empty());
     }
 
@@ -221,7 +224,8 @@ mod tests {
     fn what_a_node_serves_must_be_a_copy_there() {
         let cluster = examples::in_sync("mail1");
         let mail = mail(&cluster);
-        let (disk, copy) = (mail.disks[0].uuid.to_string(), mail.disks[0].mirrors[0].uuid.to_string());
+        let (disk, copy) =
+            (mail.disks[0].volume.name.to_string(), mail.disks[0].mirrors[0].volume.name.to_string());
         let found = |node: &str, served: &str, busy: &Busy| {
             let state = v1::NodeState { served_copies: vec![served.to_owned()], ..v1::NodeState::default() };
             let mut findings = Findings::default();

@@ -75,7 +75,7 @@ fn clock_findings(node: &NodeName, skew_ms: i64, findings: &mut Findings) {
 /// What the host lacks to run instances: an error as soon as it has some.
 fn host_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findings: &mut Findings) {
     let host = state.host.clone().map(node_facts);
-    let Some(lacking) = host.and_then(|host| host.lacks(&cluster.hypervisor)) else { return };
+    let Some(lacking) = host.and_then(|host| host.lacks(&cluster.hypervisor_needs())) else { return };
     let text = format!("cannot run instances: it lacks {lacking}");
     let has_instances = cluster
         .instances

@@ -1,21 +1,22 @@
 //! Checks that the nodes have what an operation needs before it becomes a job, so that no guard runs and no disk is
 //! created for an operation that cannot succeed. It does not wait for an unresponsive node: the job will report that.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+mod os;
+mod protocol;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     disk_template::DiskTemplate,
     edit::Edit,
     facts::NodeFacts,
+    hypervisor::HypervisorNeeds,
     model::{Cluster, Instance},
-    names::{InstanceName, NodeName, OsName, nearest},
-    ops::{Op, RebootKind},
+    names::{InstanceName, NodeName},
+    ops::{InstanceAdd, Op, RebootKind},
+    params::{Accel, HvParams, ParamChange, Params, resolve},
 };
 use muster_proto::convert::host::node_facts;
-use tokio::time::timeout;
 use tonic::Status;
 
 use super::explain;
@@ -24,17 +25,14 @@ use crate::{
     nodes::CallError,
 };
 
-/// A node is asked for its OS definitions no longer than this: the job will say what is wrong with it.
-const OSES_LIMIT: Duration = Duration::from_secs(3);
-
 /// What an operation needs of a node.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Needs {
     node: NodeName,
-    /// An OS definition that is to be installed.
-    os: Option<OsName>,
     /// A guest is to be started.
     starts: bool,
+    /// That guest does not start without KVM.
+    kvm: bool,
     /// Copies of a running guest's disks are to be served to its primary.
     serves: bool,
 }
@@ -67,13 +65,10 @@ async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsStore, op: &Op)
     let ops: Vec<&Op> = std::iter::once(op).chain(&children).collect();
     check_silent(handle, &cluster, &ops).await?;
     check_disks(handle, &cluster, &ops).await?;
+    protocol::check(handle, &cluster, &ops).await?;
+    os::check(handle, &cluster, op).await?;
     for needs in ops.iter().flat_map(|op| needs(op, &cluster)).collect::<BTreeSet<_>>() {
-        if let Some(os) = &needs.os {
-            check_os(handle, &needs.node, os).await?;
-        }
-        if needs.starts || needs.serves {
-            check_host(handle, host_facts, &cluster, &needs).await?;
-        }
+        check_host(handle, host_facts, &cluster, &needs).await?;
     }
     Ok(())
 }
@@ -173,7 +168,9 @@ fn needs(op: &Op, cluster: &Cluster) -> Vec<Needs> {
 fn secondary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
     let is_up = |name: &InstanceName| cluster.instances.get(name).is_some_and(|instance| instance.up);
     let node = if let Op::InstanceAdd(add) = op {
-        add.secondary.as_ref().filter(|_| !add.no_start)
+        add.secondary.as_ref().filter(|_| !add.no_start && !add.no_install)
+    } else if let Op::InstanceModify(modify) = op {
+        modify.secondary.as_ref().filter(|_| is_up(&modify.instance))
     } else if let Op::MirrorAdd(add) = op {
         Some(&add.node).filter(|_| is_up(&add.instance))
     } else if let Op::DisksReplace(replace) = op {
@@ -181,32 +178,41 @@ fn secondary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
     } else {
         None
     };
-    Some(Needs { node: node?.clone(), os: None, starts: false, serves: true })
+    Some(Needs { node: node?.clone(), starts: false, kvm: false, serves: true })
+}
+
+/// Returns the needs of a guest with these parameters, after a change for this start or instance.
+fn start_needs(node: &NodeName, mut hv: HvParams, change: &ParamChange<HvParams>) -> Needs {
+    change.iter().for_each(|(name, value)| hv.set(name, value));
+    Needs { node: node.clone(), starts: true, kvm: hv.accelerator() == Accel::Kvm, serves: false }
+}
+
+/// Returns the hypervisor parameters that a new instance inherits.
+fn inherited(cluster: &Cluster, add: &InstanceAdd) -> HvParams {
+    let oses =
+        add.os.iter().flat_map(|os| [os.base(), os.clone()]).filter_map(|os| cluster.defaults.os.get(&os));
+    resolve(&Vec::from_iter(std::iter::once(&cluster.defaults.hv).chain(oses.map(|os| &os.hv))))
 }
 
 fn primary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
     let instance = |name: &InstanceName| cluster.instances.get(name);
-    let installed = |os: &OsName| Some(os.clone()).filter(|os| !os.is_none());
-    let starts = |node: NodeName| Some(Needs { node, os: None, starts: true, serves: false });
+    let starts =
+        |it: &Instance, node: &NodeName| Some(start_needs(node, cluster.hv_of(it), &ParamChange::default()));
     if let Op::InstanceAdd(add) = op {
-        let installs = add.source.is_none() && add.template.has_disks();
-        let os = add.os.as_ref().filter(|_| installs).and_then(installed);
-        Some(Needs { node: add.primary.clone(), os, starts: !add.no_start, serves: false })
-    } else if let Op::InstanceReinstall(reinstall) = op {
-        let before = instance(&reinstall.instance).filter(|instance| !instance.disks.is_empty())?;
-        let os = installed(reinstall.os.as_ref().unwrap_or(&before.os));
-        Some(Needs { node: before.primary.clone(), os, starts: false, serves: false })
+        (!add.no_start && !add.no_install)
+            .then(|| start_needs(&add.primary, inherited(cluster, add), &add.hv))
     } else if let Op::InstanceStart(start) = op {
-        starts(instance(&start.instance)?.primary.clone())
+        instance(&start.instance).map(|it| start_needs(&it.primary, cluster.hv_of(it), &start.hv))
     } else if let Op::InstanceReboot(reboot) = op {
-        let rebooted = instance(&reboot.instance).filter(|_| reboot.kind == RebootKind::Full)?;
-        starts(rebooted.primary.clone())
+        let gets_new_guest =
+            |it: &&Instance| reboot.kind == RebootKind::Full || (cluster.ganeti_compat && !it.up);
+        instance(&reboot.instance).filter(gets_new_guest).and_then(|it| starts(it, &it.primary))
     } else if let Op::InstanceMove(relocate) = op {
-        starts(instance(&relocate.instance).filter(|moved| moved.up).map(|_| relocate.node.clone())?)
+        starts(instance(&relocate.instance).filter(|moved| moved.up)?, &relocate.node)
     } else if let Op::InstanceFailover(failover) = op {
-        starts(other_node(instance(&failover.instance)?, failover.node.as_ref())?)
+        instance(&failover.instance).and_then(|it| starts(it, &other_node(it, failover.node.as_ref())?))
     } else if let Op::InstanceMigrate(migrate) = op {
-        starts(other_node(instance(&migrate.instance)?, migrate.node.as_ref())?)
+        instance(&migrate.instance).and_then(|it| starts(it, &other_node(it, migrate.node.as_ref())?))
     } else {
         None
     }
@@ -227,23 +233,9 @@ fn lacks(needs: &Needs, cluster: &Cluster, facts: &NodeFacts) -> Option<String> 
     if missing_programs.is_empty() && !needs.starts {
         return None;
     }
-    NodeFacts { missing_programs, ..facts.clone() }.lacks(&cluster.hypervisor)
-}
-
-async fn check_os(handle: &ClusterHandle, node: &NodeName, os: &OsName) -> Result<(), Status> {
-    let Ok(client) = handle.nodes.node(node) else { return Ok(()) };
-    let Ok(Ok(listed)) = timeout(OSES_LIMIT, client.list_oses()).await else { return Ok(()) };
-    let known = listed.oses.iter().find(|known| known.name == os.as_str());
-    let why = match known.map(|known| &known.problem) {
-        Some(None) => return Ok(()),
-        Some(Some(problem)) => format!("cannot use OS definition {os} on {node}: {problem}"),
-        None => {
-            let names = listed.oses.iter().map(|known| known.name.as_str());
-            let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
-            format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default())
-        }
-    };
-    Err(Status::failed_precondition(why))
+    let accel = if needs.kvm { Accel::Kvm } else { Accel::Auto };
+    NodeFacts { missing_programs, ..facts.clone() }
+        .lacks(&HypervisorNeeds { kind: cluster.hypervisor, accel })
 }
 
 /// What is known of the host may be of before QEMU was installed: it is asked again before anything is refused.
@@ -273,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_or_installs_something_needs_a_node_for_it() {
+    fn operations_that_start_guests_or_serve_replicas_need_a_capable_node() {
         let found: Vec<(&str, Needs)> = examples_of_all()
             .iter()
             .flat_map(|(cluster, op)| {
@@ -286,9 +278,7 @@ mod tests {
                 "{op_id}: {found:?}"
             );
         };
-        some("OP_INSTANCE_ADD", &|needs| needs.os.is_some() && needs.starts);
-        some("OP_INSTANCE_REINSTALL", &|needs| needs.os.is_some() && !needs.starts);
-        for op_id in ["OP_INSTANCE_START", "OP_INSTANCE_MOVE", "OP_INSTANCE_REBOOT"] {
+        for op_id in ["OP_INSTANCE_ADD", "OP_INSTANCE_START", "OP_INSTANCE_MOVE", "OP_INSTANCE_REBOOT"] {
             some(op_id, &|needs| needs.starts);
         }
         some("OP_INSTANCE_FAILOVER", &|needs| needs.starts && needs.node.as_str() == "node3");
@@ -300,16 +290,28 @@ mod tests {
     #[test]
     fn what_serves_copies_is_missed_only_where_copies_are_to_be_served() {
         let mut cluster = muster_core::ops::examples::cluster();
-        cluster.hypervisor.kind = muster_core::hypervisor::HypervisorKind::Qemu;
+        cluster.hypervisor = muster_core::hypervisor::HypervisorKind::Qemu;
         let node = cluster.master.clone();
         let found = |missing: &str, starts, serves| {
             let facts = NodeFacts { missing_programs: vec![missing.to_owned()], ..NodeFacts::default() };
-            lacks(&Needs { node: node.clone(), os: None, starts, serves }, &cluster, &facts)
+            lacks(&Needs { node: node.clone(), starts, kvm: false, serves }, &cluster, &facts)
         };
         assert!(found("qemu-storage-daemon", false, true).unwrap().starts_with("qemu-storage-daemon ("));
         assert_eq!(found("qemu-storage-daemon", true, false), None);
         assert!(found("qemu-system-x86_64", true, false).is_some());
         assert_eq!(found("qemu-system-x86_64", false, true), None);
+    }
+
+    #[test]
+    fn kvm_is_needed_by_the_parameters_of_the_start() {
+        let mut cluster = muster_core::ops::examples::cluster();
+        cluster.defaults.hv = muster_core::params::Overrides::from_pairs([("accel", "kvm")]).unwrap();
+        let needs_kvm = |list| {
+            let start = muster_core::ops::InstanceStart::new(InstanceName::parse("web1").unwrap());
+            let start = muster_core::ops::InstanceStart { hv: ParamChange::parse(list).unwrap(), ..start };
+            primary_needs(&start.into(), &cluster).unwrap().kvm
+        };
+        assert_eq!(["", "accel=tcg", "kvm_flag=disabled"].map(needs_kvm), [true, false, false]);
     }
 
     fn examples_of_all() -> Vec<(Cluster, Op)> {

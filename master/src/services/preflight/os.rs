@@ -1,0 +1,267 @@
+//! Checks an operation's OS, variant and OS parameters against the definition on the node.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::future::join_all;
+use muster_core::{
+    edit::Edit,
+    model::{Cluster, Instance},
+    names::{NodeName, OsName, nearest},
+    ops::{InstanceAdd, Op, OsModify},
+    params::{OsParams, ParamChange, RESET},
+};
+use muster_proto::v1;
+use tokio::time::timeout;
+use tonic::Status;
+
+use super::protocol::outdated;
+use crate::{leader::cluster_handle::ClusterHandle, services::explain};
+
+/// A node is asked for its OS definitions no longer than this: the job will say what is wrong with it.
+const OSES_LIMIT: Duration = Duration::from_secs(3);
+
+/// The use that an operation makes of an OS definition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct OsUse {
+    os: OsName,
+    /// Whether the node must have a valid definition. Otherwise it is checked only if the node has it.
+    is_required: bool,
+    /// The variant that the definition must list.
+    variant: Option<String>,
+    /// The parameters that it must list.
+    params: BTreeSet<String>,
+}
+
+impl OsUse {
+    /// Describes the use of an OS that is named in the operation.
+    fn named(os: &OsName, force_variant: bool, change: &ParamChange<OsParams>) -> Self {
+        let variant = os.variant().filter(|_| !force_variant).map(str::to_owned);
+        let set = change.iter().filter(|(_, value)| *value != RESET);
+        OsUse {
+            os: os.clone(),
+            is_required: false,
+            variant,
+            params: set.map(|(name, _)| name.to_owned()).collect(),
+        }
+    }
+
+    /// Describes the use of an instance's OS, which `new_os` replaces. Its present variant may have been forced.
+    fn of(
+        instance: &Instance,
+        new_os: Option<&OsName>,
+        force_variant: bool,
+        change: &ParamChange<OsParams>,
+    ) -> Self {
+        let os = new_os.unwrap_or(&instance.os);
+        let mut used = OsUse::named(os, force_variant || *os == instance.os, change);
+        if os.base() != instance.os.base() && !os.is_none() {
+            let kept = instance.params.os.iter().filter(|(name, _)| change.get(name).is_none());
+            used.params.extend(kept.map(|(name, _)| name.to_owned()));
+        }
+        used
+    }
+
+    fn needs_lists(&self) -> bool {
+        self.variant.is_some() || !self.params.is_empty()
+    }
+
+    /// Checks the variant and the parameters against the lists of a definition. `place` is for example ` on node1`.
+    fn check_lists(&self, known: &v1::OsInfo, place: &str) -> Result<(), String> {
+        let os = self.os.base();
+        if let Some(variant) = self.variant.as_ref().filter(|variant| !known.variants.contains(variant)) {
+            let listed = expected(known.variants.iter(), "it has no variants");
+            return Err(format!(
+                "unknown variant {variant} of OS {os}{place}: {listed}; --force-variant accepts any"
+            ));
+        }
+        match self
+            .params
+            .iter()
+            .find(|name| !known.parameters.keys().any(|key| key.eq_ignore_ascii_case(name)))
+        {
+            Some(name) => {
+                let listed = expected(known.parameters.keys(), "it takes no parameters");
+                Err(format!(
+                    "unknown parameter {name} of OS {os}{place}: {listed}; -O {name}=default removes a stored one"
+                ))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check(&self, node: &NodeName, oses: &[v1::OsInfo]) -> Result<(), String> {
+        let os = self.os.base();
+        match oses.iter().find(|known| known.name == os.as_str()).map(|known| (known, &known.problem)) {
+            Some((known, None)) => self.check_lists(known, &format!(" on {node}")),
+            Some(_) | None if !self.is_required => Ok(()),
+            Some((_, Some(problem))) => Err(format!("cannot use OS definition {os} on {node}: {problem}")),
+            None => {
+                let names = oses.iter().map(|known| known.name.as_str());
+                let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
+                Err(format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default()))
+            }
+        }
+    }
+}
+
+fn expected<'a>(names: impl Iterator<Item = &'a String>, if_none: &str) -> String {
+    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    if names.is_empty() {
+        if_none.to_owned()
+    } else {
+        format!("expected one of {}", Vec::from_iter(names).join(", "))
+    }
+}
+
+/// Returns the use that a creation makes of its OS. An import takes from the export what it does not name.
+fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd) -> Option<OsUse> {
+    let imported = || {
+        let edits = explain::prepared_now(handle, cluster, op).ok()?.plan.edits.into_iter();
+        edits
+            .filter_map(
+                |edit| if let Edit::InstancePut { instance } = edit { Some(instance.os) } else { None },
+            )
+            .next()
+    };
+    let used = match &add.os {
+        Some(os) => OsUse::named(os, add.force_variant, &add.os_params),
+        None if add.os_params.is_empty() => return None,
+        None => OsUse::named(&imported()?, true, &add.os_params),
+    };
+    Some(OsUse { is_required: add.source.is_none() && add.template.has_disks() && !add.no_install, ..used })
+}
+
+/// Returns the use that an operation makes of an OS on an instance's primary node.
+fn of_instance<'a>(cluster: &'a Cluster, op: &Op) -> Option<(&'a NodeName, OsUse)> {
+    if let Op::InstanceReinstall(op) = op {
+        let before = cluster.instances.get(&op.instance).filter(|instance| !instance.disks.is_empty())?;
+        let used = OsUse::of(before, op.os.as_ref(), op.force_variant, &op.os_params);
+        Some((&before.primary, OsUse { is_required: true, ..used }))
+    } else if let Op::InstanceModify(op) = op {
+        let before = cluster.instances.get(&op.instance)?;
+        let used = OsUse::of(before, op.os.as_ref(), op.force_variant, &op.os_params);
+        Some((&before.primary, OsUse { is_required: op.os.is_some() && !op.force_variant, ..used }))
+    } else {
+        None
+    }
+}
+
+/// Returns the use that a change of defaults makes of an OS. A variant that is in use, or whose defaults are only removed,
+/// need not be listed.
+fn of_defaults(cluster: &Cluster, op: &OsModify) -> OsUse {
+    let only_removes = op.hv.iter().chain(op.os_params.iter()).all(|(_, value)| value == RESET);
+    let is_in_use = cluster.instances.values().any(|instance| instance.os == op.os);
+    OsUse::named(&op.os, only_removes || is_in_use, &op.os_params)
+}
+
+async fn check_on(handle: &ClusterHandle, node: &NodeName, used: &OsUse) -> Result<(), String> {
+    if used.os.base().is_none() {
+        return used.check_lists(&v1::OsInfo::default(), "");
+    }
+    if !used.is_required && !used.needs_lists() {
+        return Ok(());
+    }
+    let Ok(client) = handle.nodes.node(node) else { return Ok(()) };
+    let Ok(Ok(listed)) = timeout(OSES_LIMIT, client.list_oses()).await else { return Ok(()) };
+    match outdated(handle, node).filter(|_| used.needs_lists()) {
+        Some(info) => Err(info.needs_upgrade(node, "OS variants and parameters")),
+        None => used.check(node, &listed.oses),
+    }
+}
+
+/// Refuses an OS that the node lacks, and a variant or a parameter that its definition does not list.
+pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
+    let uses: Vec<(&NodeName, OsUse)> = if let Op::InstanceAdd(add) = op {
+        Vec::from_iter(of_add(handle, cluster, op, add).map(|used| (&add.primary, used)))
+    } else if let Op::OsModify(modify) = op {
+        let used = of_defaults(cluster, modify);
+        let nodes =
+            cluster.nodes.values().filter(|node| !node.offline && !node.hooks_only).map(|node| &node.name);
+        nodes.filter(|node| outdated(handle, node).is_none()).map(|node| (node, used.clone())).collect()
+    } else {
+        Vec::from_iter(of_instance(cluster, op))
+    };
+    let checked = join_all(uses.iter().map(|(node, used)| check_on(handle, node, used))).await;
+    checked.into_iter().collect::<Result<(), _>>().map_err(Status::failed_precondition)
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_core::{
+        ops::{InstanceModify, examples},
+        params::Overrides,
+    };
+
+    use super::*;
+
+    fn check(used: &OsUse) -> String {
+        let info = |name: &str, variants: &[&str], parameters: &[&str]| v1::OsInfo {
+            name: name.to_owned(),
+            variants: variants.iter().map(ToString::to_string).collect(),
+            parameters: parameters.iter().map(|name| (name.to_string(), String::new())).collect(),
+            ..v1::OsInfo::default()
+        };
+        let oses = [info("debian", &["trixie", "sid"], &["Mirror"]), info("plain", &[], &[])];
+        used.check(&NodeName::parse("node1").unwrap(), &oses).err().unwrap_or_default()
+    }
+
+    fn named(os: &str, force_variant: bool, params: &str) -> OsUse {
+        OsUse::named(&OsName::parse(os).unwrap(), force_variant, &ParamChange::parse(params).unwrap())
+    }
+
+    #[test]
+    fn variants_and_parameters_must_be_listed() {
+        for (os, force_variant, params, expected) in [
+            ("debian", false, "mirror=x,-gone", ""),
+            ("debian+sid", false, "", ""),
+            ("debian+woody", true, "", ""),
+            ("absent+any", false, "any=1", ""),
+            (
+                "debian+woody",
+                false,
+                "",
+                "unknown variant woody of OS debian on node1: expected one of sid, trixie",
+            ),
+            ("plain+any", false, "", "unknown variant any of OS plain on node1: it has no variants"),
+            (
+                "debian+sid",
+                true,
+                "fs=xfs",
+                "unknown parameter fs of OS debian on node1: expected one of Mirror",
+            ),
+            ("plain", false, "fs=xfs", "unknown parameter fs of OS plain on node1: it takes no parameters"),
+        ] {
+            assert_eq!(
+                check(&named(os, force_variant, params)).split(';').next(),
+                Some(expected),
+                "{os} {params}"
+            );
+        }
+        let missing = check(&OsUse { is_required: true, ..named("debain+sid", false, "") });
+        assert!(missing.starts_with("node1 has no OS definition debain; did you mean debian?"), "{missing}");
+    }
+
+    #[test]
+    fn a_new_os_must_take_the_parameters_that_the_instance_keeps() {
+        let (mut cluster, name) =
+            (examples::cluster(), muster_core::names::InstanceName::parse("web1").unwrap());
+        let web = cluster.instances.get_mut(&name).unwrap();
+        web.os = OsName::parse("debian+forced").unwrap();
+        web.params.os = Overrides::from_pairs([("mirror", "x")]).unwrap();
+        let modify = |os: Option<&str>, params| {
+            let os = os.map(|os| OsName::parse(os).unwrap());
+            let os_params = ParamChange::parse(params).unwrap();
+            check(
+                &of_instance(
+                    &cluster,
+                    &InstanceModify { os, os_params, ..InstanceModify::new(name.clone()) }.into(),
+                )
+                .unwrap()
+                .1,
+            )
+        };
+        assert_eq!(modify(None, "mirror=y"), "");
+        assert!(modify(Some("plain"), "").starts_with("unknown parameter mirror of OS plain"));
+        assert_eq!(modify(Some("plain"), "-mirror"), "");
+    }
+}

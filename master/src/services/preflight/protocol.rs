@@ -1,0 +1,52 @@
+//! Refuses operations that need more of a node than its older protocol offers.
+
+use muster_core::{
+    calls::{Call, MasterCall},
+    model::Cluster,
+    names::NodeName,
+    ops::Op,
+};
+use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
+use tonic::Status;
+
+use crate::{leader::cluster_handle::ClusterHandle, nodes::NodeInfo, services::explain};
+
+/// Returns what a node said in its last handshake, if that was in protocol 2.
+pub(super) fn outdated(handle: &ClusterHandle, node: &NodeName) -> Option<NodeInfo> {
+    handle.nodes.info(node).filter(NodeInfo::is_protocol_2)
+}
+
+/// Lists the nodes of a call that could not do their part in protocol 2, each with that part.
+fn unsupported(call: &Call) -> Vec<(&NodeName, String)> {
+    let parts = if let Call::Node(node, call) = call {
+        vec![(node, unsupported_call(call))]
+    } else if let Call::Master(MasterCall::CopyImage { from_node, from, to_node, to }) = call {
+        vec![(from_node, unsupported_image(from)), (to_node, unsupported_image(to))]
+    } else {
+        Vec::new()
+    };
+    parts.into_iter().filter_map(|(node, what)| Some((node, what?))).collect()
+}
+
+/// Checks the steps that the operations would have now. The node client checks each call again when it is made.
+pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) -> Result<(), Status> {
+    let is_outdated = |node: &NodeName| outdated(handle, node).is_some();
+    // Operations are planned twice only during an upgrade.
+    if !cluster.nodes.values().any(|node| !node.offline && !node.hooks_only && is_outdated(&node.name)) {
+        return Ok(());
+    }
+    let prepared: Vec<_> = ops.iter().flat_map(|op| explain::prepared_now(handle, cluster, op)).collect();
+    let steps = prepared.iter().flat_map(|prepared| &prepared.plan.steps);
+    let suspects: Vec<_> = steps.flat_map(|step| unsupported(&step.call)).collect();
+    for (node, what) in suspects {
+        if !is_outdated(node) {
+            continue;
+        }
+        // Its daemon may have been replaced a moment ago.
+        handle.nodes.refresh_live(std::slice::from_ref(node)).await;
+        if let Some(info) = outdated(handle, node) {
+            return Err(Status::failed_precondition(info.needs_upgrade(node, &what)));
+        }
+    }
+    Ok(())
+}
