@@ -37,7 +37,7 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// How long a daemon on this host is given to begin anew.
 const RESTART_LIMIT: Duration = Duration::from_millis(700);
 /// Largest answer: a listing of the largest cluster and a full job queue fit in.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// Connection settings; unset values come from the environment or the node's facts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
