@@ -118,6 +118,8 @@ def instance_add(calls, name, node):
     add.name, add.primary, add.os = name, node, "none"
     add.disk_template, add.disk_size_mib = "file", 16
     add.memory_mib, add.vcpus, add.no_start = 64, 1, True
+    add.hv_params["nic_type"] = "e1000"
+    add.nics.add().values["name"] = "wan"
     return request
 
 
