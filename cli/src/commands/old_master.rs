@@ -2,6 +2,7 @@
 //! it does not know, and report success.
 
 use muster_client::{Master, answer};
+use muster_core::params::BeParams;
 use muster_proto::v1::{self, GetClusterRequest, operation::Operation};
 
 use crate::exit::Failure;
@@ -32,13 +33,31 @@ fn has_new_fields(operation: &Operation) -> bool {
     }
 }
 
-/// Refuses operations of which the master would ignore a part. Only those with new fields cost a request.
-pub(super) async fn check(master: &Master, operations: &[v1::Operation]) -> Result<(), Failure> {
-    if !operations.iter().filter_map(|one| one.operation.as_ref()).any(has_new_fields) {
+/// Iterates over the creations that leave their memory or vCPUs to the cluster's defaults.
+fn inheriting(operations: &mut [v1::Operation]) -> impl Iterator<Item = &mut v1::InstanceAdd> {
+    operations.iter_mut().filter_map(|one| {
+        let Some(Operation::InstanceAdd(op)) = &mut one.operation else { return None };
+        (op.source.is_none() && (op.memory_mib == 0 || op.vcpus == 0)).then_some(op)
+    })
+}
+
+/// Refuses operations of which the master would ignore a part, and fills in the defaults that it lacks. Only operations with
+/// new fields or defaults cost a request.
+pub(super) async fn check(master: &Master, operations: &mut [v1::Operation]) -> Result<(), Failure> {
+    let needs_new_master = operations.iter().filter_map(|one| one.operation.as_ref()).any(has_new_fields);
+    if !needs_new_master && inheriting(operations).next().is_none() {
         return Ok(());
     }
     let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;
     if !cluster.be_params.is_empty() {
+        return Ok(());
+    }
+    if !needs_new_master {
+        let built_in = BeParams::default();
+        for op in inheriting(operations) {
+            op.memory_mib = if op.memory_mib == 0 { built_in.memory_mib() } else { op.memory_mib };
+            op.vcpus = if op.vcpus == 0 { built_in.vcpus.0 } else { op.vcpus };
+        }
         return Ok(());
     }
     Err(Failure::Refused(format!(
