@@ -67,7 +67,7 @@ fn a_seed_gives_the_same_run_every_time() {
 fn a_jobs_calls_out_of_order_leave_something_behind() {
     let options = Options { ordered_calls: false, ..Options::default() };
     // Rare since a step is ended before its job is given up: the search begins where it was found.
-    let summary = run_seeds(2_630, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(5_330, SEEDS_MUTATED, &options, 1);
     println!("seen with seed {:?}", summary.failures.first().map(|report| report.seed));
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
@@ -142,18 +142,18 @@ fn a_call_carried_out_twice_is_seen() {
 #[test]
 fn a_node_that_does_not_wait_for_its_disk_is_seen() {
     // Rare: the search begins where it was found.
-    let report = first_caught(Mutation::SyncsNothing, Checker::CallTakesEffectOnce, 2_200, SEEDS_MUTATED);
+    let report = first_caught(Mutation::SyncsNothing, Checker::CallTakesEffectOnce, 2_325, SEEDS_MUTATED);
     println!("seen with seed {}", report.expect("some seed shows it").seed);
 }
 
 #[test]
 fn a_second_run_beside_the_first_is_seen() {
-    seen_from(93, Checker::SecondRunWaitsForFirst);
+    seen_from(100, Checker::SecondRunWaitsForFirst);
 }
 
 #[test]
 fn r8_a_repeat_in_another_environment_is_seen() {
-    seen_from(101, Checker::RepeatHasSameEnvironment);
+    seen_from(120, Checker::RepeatHasSameEnvironment);
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_guest_without_its_new_disk_is_seen() {
 
 #[test]
 fn a_killed_job_that_does_not_stop_is_seen() {
-    seen_from(52, Checker::KilledJobStops);
+    seen_from(115, Checker::KilledJobStops);
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_blocked_job_without_its_locks_is_seen() {
     // It takes a job that was killed and is blocked, and then a dead master: rare, where masters die as often as else.
     let options =
         Options { deaths_permille: 100, mutation: Some(Mutation::ForgetsBlocked), ..Options::default() };
-    let summary = run_seeds(815, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(1_280, SEEDS_MUTATED, &options, 1);
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
     assert_eq!(seen, Some(Checker::BlockedJobHoldsItsLocks), "in {} seeds", summary.seeds);
@@ -230,7 +230,7 @@ fn a_blocked_job_without_its_locks_is_seen() {
 
 #[test]
 fn a_blocked_job_without_end_is_seen() {
-    seen_from(2570, Checker::BlockedJobEnds);
+    seen_from(3_475, Checker::BlockedJobEnds);
 }
 
 #[test]
@@ -265,5 +265,5 @@ fn an_archived_job_that_is_lost_is_seen() {
 
 #[test]
 fn a_repair_that_leaves_something_is_seen() {
-    seen_from(1_280, Checker::RepairLeavesNothing);
+    seen_from(1_475, Checker::RepairLeavesNothing);
 }
