@@ -21,6 +21,7 @@ use muster_host::{
     Config, FileError, MODE_PUBLIC, OpenFiles, Process, failed, find_program, make_dir, make_private_dir,
     read_text, remove_file, spawn_detached, write_whole,
 };
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use uuid::Uuid;
 
 use crate::storage::names;
@@ -50,7 +51,7 @@ pub enum GuestUserError {
     /// A directory above the daemon's own keeps guests out.
     #[error("guests do not run as root and must be able to traverse {path}: run `chmod o+x {path}`")]
     Closed { path: PathBuf },
-    /// A file of an OS definition is for root alone.
+    /// Only root can read a kernel or an initial RAM disk.
     #[error("guests do not run as root and must be able to read {path}: run `chmod o+r {path}`")]
     Unreadable { path: PathBuf },
 }
@@ -123,7 +124,16 @@ impl GuestUsers {
 
     /// Opens a file that is not the guest's own, for its program to read; gives the path under which it finds it.
     pub(crate) fn lend(&self, path: &Path, files: &mut OpenFiles) -> Result<PathBuf, GuestUserError> {
-        let file = File::open(path).map_err(failed("open", path))?;
+        self.lend_open(File::open(path).map_err(failed("open", path))?, path, files)
+    }
+
+    /// Lends a file that is open already. `path` is for errors.
+    pub(crate) fn lend_open(
+        &self,
+        file: File,
+        path: &Path,
+        files: &mut OpenFiles,
+    ) -> Result<PathBuf, GuestUserError> {
         let mode = file.metadata().map_err(failed("inspect", path))?.permissions().mode();
         if self.are_others() && mode & 0o004 == 0 {
             return Err(GuestUserError::Unreadable { path: path.to_owned() });
@@ -204,6 +214,19 @@ fn limits(file_bytes_max: u64) -> Vec<String> {
     vec!["--ignore-signal=XFSZ".to_owned(), "prlimit".to_owned(), format!("--fsize={file_bytes_max}")]
 }
 
+/// Raises the file size limit of a running program to at least `bytes`.
+pub(crate) fn raise_file_limit(pid: i32, bytes: u64) -> io::Result<()> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
+    let current =
+        limits.lines().find_map(|line| line.strip_prefix("Max file size")?.split_whitespace().next());
+    // `unlimited` is not a number.
+    if current.and_then(|limit| limit.parse::<u64>().ok()).is_some_and(|limit| limit < bytes) {
+        let pid = Pid::from_raw(pid).ok_or(io::ErrorKind::InvalidInput)?;
+        prlimit(Some(pid), Resource::Fsize, Rlimit { current: Some(bytes), maximum: Some(bytes) })?;
+    }
+    Ok(())
+}
+
 /// What makes a program run as a user without any privileges, and without a way to get some.
 fn user(uid: u32, groups: &[u32]) -> Vec<String> {
     let groups: Vec<String> = groups.iter().map(u32::to_string).collect();
@@ -278,6 +301,21 @@ mod tests {
         assert_eq!(user(7, &[]).join(" "), "setpriv --reuid=7 --regid=7 --clear-groups --no-new-privs");
         assert_eq!(user(7, &[5, 6])[3], "--groups=5,6");
         assert_eq!(limits(9).join(" "), "--ignore-signal=XFSZ prlimit --fsize=9");
+    }
+
+    #[test]
+    fn the_file_size_limit_is_raised_but_never_lowered() {
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let pid = i32::try_from(child.id()).unwrap();
+        // Only the soft limit is low, because raising the hard one needs a capability.
+        let limit = Rlimit { current: Some(1000), maximum: Some(3000) };
+        prlimit(Pid::from_raw(pid), Resource::Fsize, limit).unwrap();
+        let raised = [2000, 500].map(|bytes| raise_file_limit(pid, bytes).is_ok());
+        let found =
+            prlimit(Pid::from_raw(pid), Resource::Fsize, Rlimit { current: Some(0), maximum: Some(0) });
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!((raised, found.unwrap().current), ([true, true], Some(2000)));
     }
 
     #[test]

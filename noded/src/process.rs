@@ -25,15 +25,17 @@ pub(crate) fn find(pid_file: &Path) -> Option<ProcessId> {
     })
 }
 
+/// Returns the command line of the process that names this pid file.
+pub(crate) fn arguments(pid_file: &Path) -> Option<Vec<String>> {
+    let line = std::fs::read(format!("/proc/{}/cmdline", find(pid_file)?.pid)).ok()?;
+    Some(String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned).collect())
+}
+
 /// Whether it is the program itself that runs. What prepares its start has the same arguments, and between one program and the
 /// next a process has none for a moment: until then it may not be found.
 pub(crate) fn has_begun(pid_file: &Path) -> bool {
-    let line = find(pid_file).and_then(|found| std::fs::read(format!("/proc/{}/cmdline", found.pid)).ok());
-    let name = |line: Vec<u8>| {
-        let program = line.split(|byte| *byte == 0).next().unwrap_or_default();
-        program.rsplit(|byte| *byte == b'/').next().is_some_and(|name| name.starts_with(b"qemu-"))
-    };
-    line.is_some_and(name)
+    let is_qemu = |program: &String| program.rsplit('/').next().is_some_and(|name| name.starts_with("qemu-"));
+    arguments(pid_file).is_some_and(|arguments| arguments.first().is_some_and(is_qemu))
 }
 
 /// Kills it, if it is there.

@@ -30,7 +30,12 @@ pub(crate) fn cut(log: &Path) -> io::Result<()> {
 
 /// Formats the last whole lines of a log as the end of an error message; empty if there are none or it can't be read.
 pub(crate) fn tail(log: &Path) -> String {
-    muster_core::text::output_suffix(&read(log).unwrap_or_default())
+    muster_core::text::output_suffix(&last_lines(log))
+}
+
+/// Returns the last whole lines of a log; empty if there are none or it can't be read.
+pub(crate) fn last_lines(log: &Path) -> String {
+    read(log).unwrap_or_default()
 }
 
 fn read(log: &Path) -> io::Result<String> {

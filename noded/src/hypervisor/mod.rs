@@ -10,11 +10,11 @@ mod all;
 mod fake;
 mod qemu;
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use muster_core::{
-    calls::{Guest, MirrorLink, MirrorStatus, Sync as MirrorSync},
-    hypervisor::{self, NicMode},
+    calls::{MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
+    spec::{DiskSpec, GuestSpec},
 };
 use uuid::Uuid;
 
@@ -24,18 +24,18 @@ pub use muster_core::hypervisor::HypervisorKind;
 use crate::{
     cancel::{Cancel, ENDED},
     guest_users::GuestUserError,
+    network::NetworkError,
     progress::ProgressFn,
     storage::StorageError,
 };
 
-/// The specification of a guest to start.
+/// A request to start or receive a guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GuestSpec {
-    /// What the master says of it.
-    pub guest: Guest,
-    /// What it boots, where that is not what is on its first disk.
+pub struct StartRequest {
+    pub guest: GuestSpec,
+    /// The kernel of its OS definition, if that has one. `kernel_path` and `boot_order=network` take precedence.
     pub boot: Option<Boot>,
-    /// It does not compute until it is resumed.
+    /// Leaves the guest paused until it is resumed.
     pub paused: bool,
 }
 
@@ -67,15 +67,13 @@ pub enum RunState {
 pub struct GuestReport {
     pub instance: Uuid,
     pub state: RunState,
-    /// Memory in MiB.
+    /// As in `spec`, which a fake guest of a release before 0.2.0 lacks; 0 if its record is lost.
     pub memory_mib: u64,
     pub vcpus: u32,
-    /// With which it was started.
+    /// The generation with which it was started; 0 if its record is lost.
     pub generation: u64,
-    /// Who computes, where that is known.
-    pub accel: Option<hypervisor::Accel>,
-    /// How its network card is connected, where that is known.
-    pub nic: Option<NicMode>,
+    /// The specification with which it runs, or ran; `None` if its record is lost.
+    pub spec: Option<Arc<GuestSpec>>,
 }
 
 impl GuestReport {
@@ -120,14 +118,12 @@ pub enum HypervisorError {
     /// The guest's user can't have what it needs.
     #[error(transparent)]
     User(#[from] GuestUserError),
-    /// There is no such bridge, or the daemon may not use it.
-    #[error("cannot connect guest {instance} to bridge {bridge}")]
-    Bridge {
-        instance: Uuid,
-        bridge: String,
-        #[source]
-        source: std::io::Error,
-    },
+    /// A NIC cannot be connected on this node.
+    #[error(transparent)]
+    Network(#[from] NetworkError),
+    /// The volume cannot be closed, because the guest has a device for it.
+    #[error("cannot detach disk {volume}: the guest uses it; shut the instance down first")]
+    DiskInUse { volume: Uuid },
     /// The guest was started and is down again.
     #[error("cannot start guest {instance}: {words}")]
     Start { instance: Uuid, words: String },
@@ -150,6 +146,12 @@ pub enum HypervisorError {
     /// The guest's hypervisor has no consoles.
     #[error("a guest of the {} hypervisor has no console", .0.as_str())]
     NoConsole(HypervisorKind),
+    /// The guest was started without a serial port.
+    #[error(
+        "guest {0} has no console, because it was started with serial_console=false: change that hypervisor parameter \
+         and restart the instance"
+    )]
+    NoSerialPort(Uuid),
     /// The guest did not do what its hypervisor was asked for.
     #[error("cannot control guest {instance}: {words}")]
     Control { instance: Uuid, words: String },
@@ -185,7 +187,7 @@ pub trait Hypervisor: Send + Sync {
 
     /// Starts a guest; one that runs is left alone (a repeated call is fine). Its disks exist.
     /// On failure the guest is down; when it was cancelled it may be in either state.
-    fn start(&self, guest: &GuestSpec, cancel: &Cancel) -> Result<(), HypervisorError>;
+    fn start(&self, request: &StartRequest, cancel: &Cancel) -> Result<(), HypervisorError>;
 
     /// Makes a guest that was started paused, or has arrived from another host, compute; one that does is left alone. One
     /// whose state is still on its way is awaited for a while. On failure it is as before.
@@ -197,7 +199,19 @@ pub trait Hypervisor: Send + Sync {
 
     /// Stops a guest within the limit, by force where it does not follow; one that is down or unknown is fine.
     /// On failure it may be in either state; the call may be repeated.
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError>;
+    ///
+    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration, which is deleted
+    /// with the guest.
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError>;
+
+    /// Opens a disk's volume in a running guest without giving it a device, and adds it to the guest's specification with
+    /// no slot. Does nothing if the guest is down or unknown, or has the volume open. The call may be repeated.
+    fn open_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError>;
+
+    /// Stops the mirrors of a volume, closes it and removes it from the guest's specification. Does nothing if the guest is
+    /// down or unknown, or does not have it open. Fails with [`HypervisorError::DiskInUse`], without a change, if the guest
+    /// has a device for it. The call may be repeated.
+    fn close_disk(&self, instance: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
 
     /// Makes a guest that is up start anew within its machine: after a clean shutdown where there is time for one, by
     /// force at the limit. A repeated call makes it start anew once more. On failure it may be in any state.
@@ -253,11 +267,14 @@ pub trait LiveMigration {
     /// Makes a guest that awaits the state of another, which only the host of that name may send; gives its port. Its disks
     /// are left alone until the state has come, and may be served meanwhile. A repeated call gives the port again; one that
     /// awaits another peer, or whose sender has failed, is made anew. On failure there is none.
+    ///
+    /// A guest that mirrors a host CPU of another model than this node's is refused, unless `ignore_cpu_mismatch` is set.
     fn receive(
         &self,
-        guest: &GuestSpec,
+        request: &StartRequest,
         peer: &str,
         listen: IpAddr,
+        ignore_cpu_mismatch: bool,
         cancel: &Cancel,
     ) -> Result<u16, HypervisorError>;
 
@@ -267,6 +284,7 @@ pub trait LiveMigration {
         &self,
         instance: Uuid,
         to: &Destination,
+        limits: MigrationLimits,
         tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;

@@ -1,11 +1,11 @@
 //! Real guests: how they start, end, start anew, and outlive the daemon.
 
-use muster_proto::v1::{DiskCreate, EndJobRequest, RunState, node_call::Call};
+use muster_proto::v1::{DiskCreate, EndJobRequest, Guest, RunState, node_call::Call};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{
     program::{answer, context, uuid, wait_for},
-    qemu::{Bench, guest, reboot, start, stop},
+    qemu::{Bench, guest, reboot, start, stop, without_bridge},
 };
 
 /// Longer than any test.
@@ -131,8 +131,15 @@ async fn a_guest_that_does_not_follow_is_left_or_forced() {
 async fn a_guest_that_hangs_is_ended_and_one_without_a_record_is_found() {
     let mut bench = Bench::start().await;
     bench.call(disk_create()).await.unwrap();
-    bench.call(idle()).await.unwrap();
+    bench.call(start(Guest { generation: 3, ..guest("none") })).await.unwrap();
     let pid = bench.pid().await;
+    // A parameter of a newer release must not make the guest look stale.
+    bench.program.kill();
+    let record = std::fs::read_to_string(bench.folder().join("guest.json")).unwrap();
+    std::fs::write(bench.folder().join("guest.json"), record.replace("maxmem", "unknown")).unwrap();
+    bench.program.begin().await;
+    let state = bench.program.state().await.guests.remove(0);
+    assert_eq!((state.state(), state.generation, state.spec.len()), (RunState::Running, 3, 0));
     // Whatever the daemon has recorded: the process tells that the guest runs.
     bench.program.kill();
     std::fs::write(bench.folder().join("guest.json"), "{").unwrap();
@@ -175,10 +182,8 @@ async fn a_guest_that_can_not_start_is_told_in_qemus_words() {
     );
     let refused = bench.call(start(guest("smal"))).await.unwrap_err();
     assert!(refused.contains("did you mean small?"), "{refused}");
-    let mut wrong = guest("none");
-    wrong.nic = "bridge:nonesuch0".to_owned();
-    let refused = bench.call(start(wrong)).await.unwrap_err();
-    assert!(refused.contains("bridge"), "{refused}");
+    let refused = bench.call(start(without_bridge(guest("none")))).await.unwrap_err();
+    assert!(refused.contains("nonesuch0"), "{refused}");
     let disk = bench.program.path("storage_dir").join(format!("{}.raw", uuid(2)));
     std::fs::remove_file(&disk).unwrap();
     std::fs::create_dir(&disk).unwrap();

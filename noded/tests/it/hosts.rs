@@ -5,10 +5,11 @@ use std::{collections::HashMap, fs, net::Ipv4Addr, os::unix::fs::FileExt, path::
 use muster_proto::{
     transport::Ca,
     v1::{
-        CopiesRelease, CopiesServe, CopiesServed, DiskCreate, DiskSnapshot, DisksSnapshot, Guest,
-        GuestResume, MigrateCancel, MigrateFinish, MigrateReceive, MigrateSend, MigrationCall, MirrorCall,
-        MirrorLink, MirrorStatus, MirrorSync, MirrorsCheck, MirrorsClean, MirrorsStart, MirrorsStop,
-        MirrorsTrust, Output, ServedCopy, migration_call, mirror_call, node_call::Call,
+        CopiesRelease, CopiesServe, CopiesServed, DiskClose, DiskCreate, DiskOpen, DiskSnapshot,
+        DisksSnapshot, Guest, GuestResume, MigrateCancel, MigrateFinish, MigrateReceive, MigrateSend,
+        MigrationCall, MirrorCall, MirrorLink, MirrorStatus, MirrorSync, MirrorsCheck, MirrorsClean,
+        MirrorsStart, MirrorsStop, MirrorsTrust, Output, ServedCopy, migration_call, mirror_call,
+        node_call::Call,
     },
 };
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::{
     data_certificates::Node,
     program::{uuid, wait_for},
-    qemu::Bench,
+    qemu::{Bench, disk},
 };
 
 /// The size of all disks here, in MiB.
@@ -172,6 +173,25 @@ impl Host {
         self.bench.call(Call::DisksSnapshot(call)).await
     }
 
+    /// Opens a volume of 16 MiB in the guest, as the disk that is to be at a port from the next start.
+    pub(crate) async fn open_disk(&self, volume: u128, port: u8) -> Result<String, String> {
+        let open =
+            DiskOpen { instance_uuid: uuid(1), name: "web1".to_owned(), disk: Some(disk(volume, port)) };
+        self.bench.call(Call::DiskOpen(open)).await
+    }
+
+    pub(crate) async fn close_disk(&self, volume: u128) -> Result<String, String> {
+        let close = DiskClose { instance_uuid: uuid(1), name: "web1".to_owned(), disk_uuid: uuid(volume) };
+        self.bench.call(Call::DiskClose(close)).await
+    }
+
+    /// Creates a replica on another host, and mirrors a volume to it.
+    pub(crate) async fn add_mirror(&self, volume: u128, to: &Host, copy: u128, sync: MirrorSync) {
+        to.disk(copy).await;
+        let port = to.serve(copy, &self.name).await.expect("it is served");
+        self.mirror(volume, to, (copy, port), sync).await.expect("it is mirrored");
+    }
+
     pub(crate) async fn resume(&self) -> Result<String, String> {
         let call = GuestResume { instance_uuid: uuid(1), name: "web1".to_owned() };
         self.bench.call(Call::GuestResume(call)).await
@@ -179,20 +199,29 @@ impl Host {
 
     /// Makes it await the guest from a node of that name; the port.
     pub(crate) async fn receive(&self, guest: Guest, peer: &str) -> Result<u32, String> {
-        let receive =
-            MigrateReceive { guest: Some(guest), peer: peer.to_owned(), listen_ip: self.address.to_string() };
+        self.receive_with(MigrateReceive { guest: Some(guest), peer: peer.to_owned(), ..Default::default() })
+            .await
+    }
+
+    /// Receives the guest with the options of this call.
+    pub(crate) async fn receive_with(&self, options: MigrateReceive) -> Result<u32, String> {
+        let receive = MigrateReceive { listen_ip: self.address.to_string(), ..options };
         let call = migration(migration_call::Call::Receive(receive));
         Ok(self.bench.output(call).await?.ports[&uuid(1)])
     }
 
     pub(crate) async fn send(&self, to: &Host, port: u32) -> Result<String, String> {
+        self.send_with(to, MigrateSend { port, ..MigrateSend::default() }).await
+    }
+
+    /// Sends the guest with the port and the options of this call.
+    pub(crate) async fn send_with(&self, to: &Host, options: MigrateSend) -> Result<String, String> {
         let send = MigrateSend {
             instance_uuid: uuid(1),
             name: "web1".to_owned(),
             peer: to.name.clone(),
             ip: to.address.to_string(),
-            port,
-            sees_disks: false,
+            ..options
         };
         self.bench.call(migration(migration_call::Call::Send(send))).await
     }

@@ -2,12 +2,15 @@
 
 mod calls;
 mod data_certificates;
+mod guest_devices;
 mod guests;
 mod hosts;
 mod images;
+mod migrated_specs;
 mod mirror_ends;
 mod mirrors;
 mod moves;
+mod opened_disks;
 mod oses;
 mod process;
 mod program;

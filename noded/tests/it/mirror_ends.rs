@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::stream;
 use muster_proto::v1::{
-    Guest, GuestStart, ImageChunk, ImageRef, MirrorStatus, MirrorSync, RunState, WriteImageRequest,
-    WriteImageStart, image_ref::Image, node_call::Call, write_image_request::Part,
+    ImageChunk, ImageRef, MirrorStatus, MirrorSync, RunState, WriteImageRequest, WriteImageStart,
+    image_ref::Image, node_call::Call, write_image_request::Part,
 };
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -18,7 +18,7 @@ use crate::{
     data_certificates::new_ca,
     hosts::{Host, signal},
     program::{context, uuid, wait_for},
-    qemu::{Console, guest, start, stop},
+    qemu::{Console, guest, start, start_paused, stop, without_bridge},
 };
 
 /// The end of a mirror whose peer hangs: the peer is given up after 3 s, and the rest is quick. This is for a busy machine, and less
@@ -27,7 +27,7 @@ const END_LIMIT: Duration = Duration::from_secs(120);
 
 /// A guest that boots nothing, so that its disk is written to by nobody.
 fn idle_paused() -> Call {
-    Call::GuestStart(GuestStart { guest: Some(guest("none")), force: false, paused: true })
+    start_paused(guest("none"))
 }
 
 /// Waits until the guest has written so many more records on stable storage.
@@ -233,7 +233,7 @@ async fn a_copy_is_not_the_same_any_more_when_its_disk_is_written_to() {
 async fn a_copy_that_was_handed_over_can_be_gone_on_from_once_more_when_the_guest_could_not_be_started() {
     use MirrorStatus::{Broken, Ready};
     let (mut one, two) = two_hosts().await;
-    let without_bridge = || start(Guest { nic: "bridge:no-such".to_owned(), ..guest("none") });
+    let without_bridge = || start(without_bridge(guest("none")));
     let serves_none = async |host: &Host| host.bench.program.state().await.served_copies.is_empty();
 
     one.serve(2, "node9").await.unwrap();

@@ -2,19 +2,15 @@
 
 use std::net::TcpStream;
 
-use muster_proto::v1::{GuestStart, MirrorStatus, MirrorSync, RunState, node_call::Call};
+use muster_proto::v1::{MirrorStatus, MirrorSync, RunState};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
 use crate::{
     data_certificates::new_ca,
     hosts::{Host, signal},
     program::{uuid, wait_for},
-    qemu::{Console, guest, start, stop},
+    qemu::{Console, guest, start, start_paused, stop},
 };
-
-fn start_paused() -> Call {
-    Call::GuestStart(GuestStart { guest: Some(guest("small")), force: false, paused: true })
-}
 
 /// Waits until the guest has written so many more records on stable storage.
 async fn writes(host: &Host, console: &mut Console, more: u64) {
@@ -36,7 +32,7 @@ async fn copies_follow_a_writing_guest_and_are_the_same_after_a_good_end() {
     for (host, disk) in [(&one, 2), (&one, 3), (&two, 12), (&three, 22)] {
         host.disk(disk).await;
     }
-    one.bench.call(start_paused()).await.unwrap();
+    one.bench.call(start_paused(guest("small"))).await.unwrap();
     one.bench.is(RunState::Paused).await;
     // Only the node that is expected may write the copy, and none is taken for the same that nobody says is.
     let port = two.serve(12, "node3").await.unwrap();

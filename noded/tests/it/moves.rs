@@ -1,23 +1,16 @@
 //! Guests that begin paused, are of the past, move between nodes, and have their disks copied while they run.
 
-use std::{
-    fs,
-    io::{BufRead, BufReader, Write},
-    os::unix::net::UnixStream,
-    time::Instant,
-};
+use std::{fs, time::Instant};
 
-use muster_proto::v1::{
-    CallContext, Guest, GuestDisk, GuestStart, InstanceGeneration, MirrorStatus, MirrorSync, RunState,
-    node_call::Call,
-};
+use muster_proto::v1::{CallContext, Guest, InstanceGeneration, MirrorStatus, MirrorSync, RunState};
 use rustix::process::Signal;
+use serde_json::json;
 
 use crate::{
     data_certificates::new_ca,
     hosts::{Host, signal},
     program::{context, names, uuid, wait_for},
-    qemu::{guest, start, stop},
+    qemu::{disk, guest, start, start_paused, stop},
 };
 
 /// A guest without disks.
@@ -118,7 +111,7 @@ async fn a_guest_begins_paused_and_its_disk_is_copied_as_it_is_at_a_moment() {
     for number in [2, 3] {
         host.disk(number).await;
     }
-    let paused = || Call::GuestStart(GuestStart { guest: Some(guest("small")), force: false, paused: true });
+    let paused = || start_paused(guest("small"));
     for _ in 0..2 {
         host.bench.call(paused()).await.unwrap();
         host.bench.is(RunState::Paused).await;
@@ -188,11 +181,7 @@ async fn a_writing_guest_moves_with_its_mirrored_disk_and_no_record_is_lost() {
     let mut console = one.bench.console().await.unwrap();
     console.enter("record on");
     console.says("ACK 3").await;
-    let there = || Guest {
-        generation: 1,
-        disks: vec![GuestDisk { name: "sda".to_owned(), disk_uuid: uuid(12), size_mib: 16 }],
-        ..guest("small")
-    };
+    let there = || Guest { generation: 1, disks: vec![disk(12, 0)], ..guest("small") };
     let port = two.receive(there(), "node1").await.unwrap();
     let refused = one.send(&two, port).await.unwrap_err();
     assert!(refused.contains("0 of its 1 disks have a mirror in sync"), "{refused}");
@@ -244,16 +233,7 @@ async fn a_guest_that_a_dead_daemon_had_stopped_goes_on_where_it_can_not_be_sent
     let (mut one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
     one.bench.call(start(moving(0))).await.unwrap();
     one.bench.program.kill();
-    let operator = one.bench.program.path("run_dir").join(format!("{}.o", uuid(1)));
-    let mut qemu = BufReader::new(UnixStream::connect(operator).unwrap());
-    for command in ["qmp_capabilities", "stop"] {
-        writeln!(qemu.get_mut(), r#"{{"execute":"{command}"}}"#).unwrap();
-        let mut line = String::new();
-        while !line.starts_with(r#"{"return""#) {
-            line.clear();
-            assert!(qemu.read_line(&mut line).unwrap() > 0, "it has ended");
-        }
-    }
+    one.bench.qmp("stop", &json!({}));
     let record = r#"{"peer":"node2","address":"127.0.0.1","port":1,"ran":true,"ended":null,"gone":false}"#;
     fs::write(one.bench.folder().join("sending.json"), record).unwrap();
     one.bench.program.begin().await;

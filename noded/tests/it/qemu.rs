@@ -2,6 +2,8 @@
 
 use std::{
     fs,
+    io::{BufRead, BufReader, Write},
+    os::unix::net::UnixStream,
     path::{Path, PathBuf},
     process::Command,
     sync::OnceLock,
@@ -10,13 +12,15 @@ use std::{
 
 use futures::{StreamExt, channel::mpsc};
 use muster_proto::v1::{
-    ConsoleInput, ConsoleOutput, ConsoleStart, Guest, GuestDisk, GuestReboot, GuestStart, GuestStop, Output,
-    RunState, console_input::Input, node_call::Call,
+    ConsoleInput, ConsoleOutput, ConsoleStart, Guest, GuestDisk, GuestNic, GuestReboot, GuestStart,
+    GuestStop, Output, RunState, console_input::Input, node_call::Call,
 };
+use prost::Message;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 use tonic::{Status, Streaming};
 
-use crate::program::{Program, context, uuid, wait_for, wait_within};
+use crate::program::{LIMIT, Program, context, uuid, wait_for, wait_within};
 
 /// A boot under the translator takes seconds, and much longer on a busy machine.
 pub(crate) const BOOT_LIMIT: Duration = Duration::from_secs(120);
@@ -28,7 +32,7 @@ pub(crate) struct Bench {
 }
 
 /// The small guest's directory, an OS definition; made once.
-fn small_guest() -> &'static Path {
+pub(crate) fn small_guest() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a workspace").join("tests");
@@ -87,6 +91,26 @@ impl Bench {
     pub(crate) async fn is(&self, state: RunState) {
         let same = async || (self.program.state().await.guests.pop()?.state() == state).then_some(());
         wait_for(same).await;
+    }
+
+    /// Returns the specification that the node reports for its only guest.
+    pub(crate) async fn spec(&self) -> Guest {
+        Guest::decode(&*self.program.state().await.guests[0].spec).expect("an encoded guest")
+    }
+
+    /// Executes a command on the guest's operator socket, and returns its result.
+    pub(crate) fn qmp(&self, command: &str, arguments: &Value) -> Value {
+        let socket = self.program.path("run_dir").join(format!("{}.o", uuid(1)));
+        let mut stream = UnixStream::connect(socket).expect("QEMU listens");
+        stream.set_read_timeout(Some(LIMIT)).expect("a timeout can be set");
+        let request = json!({ "execute": command, "arguments": arguments, "id": 1 });
+        writeln!(stream, r#"{{"execute":"qmp_capabilities"}}{request}"#).expect("QEMU reads");
+        let parse = |line: std::io::Result<String>| -> Value {
+            serde_json::from_str(&line.expect("QEMU answers")).expect("QMP is JSON")
+        };
+        let answer =
+            BufReader::new(stream).lines().map(parse).find(|line| line["id"] == 1).expect("an answer");
+        answer.get("return").unwrap_or_else(|| panic!("{command}: {answer}")).clone()
     }
 
     /// QEMU's processes that belong to this bench.
@@ -185,22 +209,57 @@ impl Console {
     }
 }
 
-/// The instance: one disk, one processor.
+/// Describes the disk at a root port, which also determines its UUID and its serial number.
+pub(crate) fn disk(volume: u128, port: u8) -> GuestDisk {
+    GuestDisk {
+        id: uuid(100 + u128::from(port)),
+        disk_uuid: uuid(volume),
+        pool: "file".to_owned(),
+        size_mib: 16,
+        slot: Some(format!("port:{port}")),
+        serial: format!("serial{port}"),
+        ..GuestDisk::default()
+    }
+}
+
+/// Describes the user-mode NIC at a root port.
+pub(crate) fn nic(port: u8) -> GuestNic {
+    let (slot, mac) = (format!("port:{port}"), format!("aa:00:00:00:00:{port:02}"));
+    GuestNic { uuid: uuid(200 + u128::from(port)), slot, mac, ..GuestNic::default() }
+}
+
+/// The instance: one disk, one NIC, one processor.
 pub(crate) fn guest(os: &str) -> Guest {
     Guest {
         instance_uuid: uuid(1),
         name: "web1".to_owned(),
-        memory_mib: 96,
-        vcpus: 1,
-        disks: vec![GuestDisk { name: "sda".to_owned(), disk_uuid: uuid(2), size_mib: 16 }],
-        ip: None,
-        mac: "aa:00:00:00:00:01".to_owned(),
         os: os.to_owned(),
         hypervisor: "qemu".to_owned(),
-        accel: "tcg".to_owned(),
-        nic: "user".to_owned(),
-        generation: 0,
+        be_params: [("maxmem".to_owned(), "96".to_owned())].into(),
+        hv_params: [("accel".to_owned(), "tcg".to_owned())].into(),
+        ports: 6,
+        disks: vec![disk(2, 0)],
+        nics: vec![nic(1)],
+        ..Guest::default()
     }
+}
+
+/// Sets hypervisor parameters, given as `name=value` and separated by spaces.
+pub(crate) fn with_hv(mut guest: Guest, parameters: &str) -> Guest {
+    let pairs = parameters.split_whitespace().map(|item| item.split_once('=').expect("name=value"));
+    guest.hv_params.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    guest
+}
+
+/// Connects the first NIC to a bridge that does not exist.
+pub(crate) fn without_bridge(mut guest: Guest) -> Guest {
+    let params = [("mode", "bridged"), ("link", "nonesuch0")];
+    guest.nics[0].params = params.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    guest
+}
+
+pub(crate) fn start_paused(guest: Guest) -> Call {
+    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: true })
 }
 
 pub(crate) fn start(guest: Guest) -> Call {

@@ -1,16 +1,54 @@
 //! A guest's block graph: the node of each disk, and the nodes stacked on top of it.
 
+use std::fmt;
+
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{super::HypervisorError, argv::disk_node, ask, guest::Guest};
+use super::{super::HypervisorError, ask, guest::Guest};
 use crate::qmp::Qmp;
 
-/// A disk of a guest.
+/// The QOM path of the devices that have an id.
+const DEVICES: &str = "/machine/peripheral";
+/// The name of a block node has at most 31 characters, which leaves this many for a [`DiskKey`].
+const KEY_DIGITS: usize = 20;
+
+/// The part that the names of a disk's block nodes, device and jobs have in common: the end of its volume's UUID, or
+/// its index in a guest that a release before 0.2.0 started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct DiskKey(String);
+
+impl DiskKey {
+    pub(super) fn of(volume: Uuid) -> Self {
+        let digits = volume.simple().to_string();
+        DiskKey(digits[digits.len() - KEY_DIGITS..].to_owned())
+    }
+
+    pub(super) fn node(&self) -> String {
+        format!("disk{self}")
+    }
+
+    pub(super) fn file_node(&self) -> String {
+        format!("disk{self}-file")
+    }
+
+    pub(super) fn device(&self) -> String {
+        format!("vd-disk{self}")
+    }
+}
+
+impl fmt::Display for DiskKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A disk that QEMU has open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DiskNode {
-    /// Its place in the guest.
-    pub(super) index: usize,
+    pub(super) key: DiskKey,
+    /// False for a disk that was added while the guest runs. The guest cannot write to it.
+    pub(super) has_device: bool,
     /// What QEMU has opened.
     address: String,
 }
@@ -32,33 +70,44 @@ pub(super) async fn nodes(guest: &Guest, client: &Qmp) -> Result<Value, Hypervis
     ask(guest, client, "query-named-block-nodes", json!({ "flat": true })).await
 }
 
-/// The disks that a guest has.
+/// Lists the disks that QEMU has open.
 pub(super) async fn disks(guest: &Guest, client: &Qmp) -> Result<Vec<DiskNode>, HypervisorError> {
-    Ok(parse_disks(&nodes(guest, client).await?))
+    let devices = ask(guest, client, "qom-list", json!({ "path": DEVICES })).await?;
+    Ok(parse_disks(&nodes(guest, client).await?, &devices))
 }
 
-fn parse_disks(nodes: &Value) -> Vec<DiskNode> {
+fn parse_disks(nodes: &Value, devices: &Value) -> Vec<DiskNode> {
     let disk = |node: &Value| {
-        let name = node["node-name"].as_str()?.strip_prefix("disk")?.strip_suffix("-file")?;
-        Some(DiskNode { index: name.parse().ok()?, address: node["file"].as_str()?.to_owned() })
+        let key =
+            DiskKey(node["node-name"].as_str()?.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
+        let has_device = items(devices).any(|device| device["name"] == key.device());
+        Some(DiskNode { key, has_device, address: node["file"].as_str()?.to_owned() })
     };
-    let mut disks: Vec<DiskNode> = items(nodes).filter_map(disk).collect();
-    disks.sort_by_key(|disk| disk.index);
-    disks
+    items(nodes).filter_map(disk).collect()
 }
 
-fn drive(index: usize) -> Value {
-    json!({ "path": format!("/machine/peripheral/vd-{}", disk_node(index)), "property": "drive" })
+fn drive(disk: &DiskNode) -> Value {
+    json!({ "path": format!("{DEVICES}/{}", disk.key.device()), "property": "drive" })
 }
 
-/// The node that the guest's device uses.
-pub(super) async fn top(guest: &Guest, client: &Qmp, index: usize) -> Result<String, HypervisorError> {
-    let top = ask(guest, client, "qom-get", drive(index)).await?;
+async fn graph(guest: &Guest, client: &Qmp) -> Result<Value, HypervisorError> {
+    ask(guest, client, "x-debug-query-block-graph", Value::Null).await
+}
+
+/// Returns the node that a disk's device uses, or the topmost node if it has no device.
+pub(super) async fn top(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<String, HypervisorError> {
+    if !disk.has_device {
+        return Ok(topmost(&graph(guest, client).await?, disk.key.node()));
+    }
+    let top = ask(guest, client, "qom-get", drive(disk)).await?;
     Ok(top.as_str().unwrap_or_default().to_owned())
 }
 
-async fn set_top(guest: &Guest, client: &Qmp, index: usize, node: &str) -> Result<(), HypervisorError> {
-    let mut arguments = drive(index);
+async fn set_top(guest: &Guest, client: &Qmp, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
+    if !disk.has_device {
+        return Ok(());
+    }
+    let mut arguments = drive(disk);
     arguments["value"] = json!(node);
     ask(guest, client, "qom-set", arguments).await.map(drop)
 }
@@ -67,31 +116,30 @@ async fn set_top(guest: &Guest, client: &Qmp, index: usize, node: &str) -> Resul
 pub(super) async fn raise(
     guest: &Guest,
     client: &Qmp,
-    index: usize,
+    disk: &DiskNode,
     root: &str,
     group: &str,
 ) -> Result<(), HypervisorError> {
-    let below = top(guest, client, index).await?;
+    let below = top(guest, client, disk).await?;
     ask(guest, client, "object-add", json!({ "qom-type": "throttle-group", "id": group })).await?;
     let node = json!({ "driver": "throttle", "node-name": root, "throttle-group": group, "file": below });
     ask(guest, client, "blockdev-add", node).await?;
-    set_top(guest, client, index, root).await
+    set_top(guest, client, disk, root).await
 }
 
 /// Gives the guest's device what is below a root that is on top, and removes the root.
 pub(super) async fn lower(
     guest: &Guest,
     client: &Qmp,
-    index: usize,
+    disk: &DiskNode,
     root: &str,
 ) -> Result<(), HypervisorError> {
     // A mirror that failed meanwhile has taken its filter with it: so what is below now is asked for.
-    let graph = ask(guest, client, "x-debug-query-block-graph", Value::Null).await?;
-    let Some(below) = below(&graph, root) else {
+    let Some(below) = below(&graph(guest, client).await?, root) else {
         let words = format!("cannot remove block node {root}: the node below it is unknown");
-        return Err(HypervisorError::Control { instance: guest.record.instance, words });
+        return Err(HypervisorError::Control { instance: guest.instance, words });
     };
-    set_top(guest, client, index, &below).await?;
+    set_top(guest, client, disk, &below).await?;
     ask(guest, client, "blockdev-del", json!({ "node-name": root })).await.map(drop)
 }
 
@@ -101,6 +149,18 @@ fn below(graph: &Value, name: &str) -> Option<String> {
     let edge = items(&graph["edges"]).find(|edge| edge["parent"] == parent && edge["name"] == "file")?;
     let child = items(&graph["nodes"]).find(|node| node["id"] == edge["child"])?;
     child["name"].as_str().map(str::to_owned)
+}
+
+/// Returns the last of the nodes that are stacked on one.
+fn topmost(graph: &Value, name: String) -> String {
+    let drivers = || items(&graph["nodes"]).filter(|node| node["type"] == "block-driver");
+    let above = |name: &String| {
+        let child = &drivers().find(|node| node["name"] == *name)?["id"];
+        let mut edges = items(&graph["edges"]).filter(|edge| edge["child"] == *child);
+        let parent = edges.find_map(|edge| drivers().find(|node| node["id"] == edge["parent"]))?;
+        parent["name"].as_str().map(str::to_owned)
+    };
+    std::iter::successors(Some(name.clone()), above).take(drivers().count()).last().unwrap_or(name)
 }
 
 #[cfg(test)]
@@ -113,12 +173,31 @@ mod tests {
         let nodes = json!([
             { "node-name": "snap-file0", "file": "/s/x.raw" },
             { "node-name": "disk1", "file": format!("/s/{one}.raw") },
-            { "node-name": "disk10-file", "file": format!("/s/{other}.raw") },
+            { "node-name": DiskKey::of(other).file_node(), "file": format!("/s/{other}.raw") },
             { "node-name": "disk1-file", "file": format!("/s/{one}.raw") },
         ]);
-        let disks = parse_disks(&nodes);
-        assert_eq!(disks.iter().map(|disk| disk.index).collect::<Vec<_>>(), [1, 10]);
-        assert!(disks[0].is(one) && disks[1].is(other) && !disks[0].is(other));
+        let disks = parse_disks(&nodes, &json!([{ "name": "vd-disk1" }, { "name": "rp0" }]));
+        let found: Vec<_> = disks.iter().map(|disk| (disk.key.node(), disk.has_device)).collect();
+        assert_eq!(found, [("disk00000000000000000002".to_owned(), false), ("disk1".to_owned(), true)]);
+        assert!(disks[0].is(other) && disks[1].is(one) && !disks[1].is(other));
+    }
+
+    #[test]
+    fn the_topmost_node_is_neither_a_job_nor_a_back_end() {
+        let node = |id: u8, name: &str, kind: &str| json!({ "id": id, "name": name, "type": kind });
+        let edges = [(4, 1), (2, 1), (3, 2), (5, 3)]
+            .map(|(parent, child)| json!({ "parent": parent, "child": child }));
+        let nodes = [
+            node(1, "disk0", "block-driver"),
+            node(2, "filter", "block-driver"),
+            node(3, "root", "block-driver"),
+            node(4, "job", "block-job"),
+            node(5, "", "block-backend"),
+            node(6, "disk1", "block-driver"),
+        ];
+        let graph = json!({ "nodes": nodes, "edges": edges });
+        assert_eq!(topmost(&graph, "disk0".to_owned()), "root");
+        assert_eq!(topmost(&graph, "disk1".to_owned()), "disk1");
     }
 
     #[test]

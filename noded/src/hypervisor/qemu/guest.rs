@@ -3,8 +3,14 @@
 //! A guest that shuts itself down waits in the state `shutdown` (see `argv`). Its exit is then recorded and QEMU is
 //! requested to quit; or, if the guest is to reboot, it is reset and resumed.
 
-use std::{fs, io, sync::Arc, time::Duration};
+use std::{
+    fs, io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
+use muster_core::spec::GuestSpec;
+use muster_host::lock;
 use serde_json::Value;
 use tokio::{
     sync::{
@@ -16,11 +22,14 @@ use tokio::{
     },
     time::{MissedTickBehavior, interval, sleep},
 };
+use uuid::Uuid;
 
 use super::{
     files::GuestFiles,
     mirror::{self, GuestMirrors, Records},
+    reboot,
     record::{Ended, Record},
+    released,
 };
 use crate::{
     process, program_log,
@@ -57,7 +66,12 @@ impl State {
 /// A monitored QEMU guest.
 pub(crate) struct Guest {
     pub(crate) files: GuestFiles,
-    pub(crate) record: Record,
+    pub(crate) instance: Uuid,
+    pub(crate) generation: u64,
+    /// Never held during I/O, because reports must not wait.
+    record: Mutex<Record>,
+    /// Held from reading the record until its change is written.
+    writing: Mutex<()>,
     state: watch::Sender<State>,
     connection: watch::Sender<Option<Arc<Qmp>>>,
     /// How often it started anew.
@@ -80,7 +94,10 @@ impl Guest {
         };
         let guest = Arc::new(Guest {
             files,
-            record,
+            instance: record.instance,
+            generation: record.generation,
+            record: Mutex::new(record),
+            writing: Mutex::default(),
             state: watch::Sender::new(state),
             connection: watch::Sender::new(None),
             restarts: watch::Sender::new(0),
@@ -95,6 +112,34 @@ impl Guest {
             tokio::spawn(follow(Arc::clone(&guest), changed));
         }
         guest
+    }
+
+    /// Returns the specification with which it runs; `None` if its record was lost.
+    pub(crate) fn spec(&self) -> Option<Arc<GuestSpec>> {
+        lock(&self.record).spec.clone()
+    }
+
+    /// Changes the specification, if there is one, and saves it.
+    pub(crate) fn change_spec(&self, change: impl FnOnce(&mut GuestSpec)) -> io::Result<()> {
+        self.change_record(|record| record.spec.as_mut().map(Arc::make_mut).map_or((), change))
+    }
+
+    /// Sets the machine type without saving it: the release that wrote the record can still read it, and the next daemon
+    /// asks QEMU again.
+    pub(crate) fn pin_machine_type(&self, machine_type: &str) {
+        let mut record = lock(&self.record);
+        if let Some(machine) = record.spec.as_mut().and_then(|spec| Arc::make_mut(spec).machine.as_mut()) {
+            machine_type.clone_into(&mut machine.machine_type);
+        }
+    }
+
+    fn change_record(&self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
+        let _writing = lock(&self.writing);
+        let mut record = lock(&self.record).clone();
+        change(&mut record);
+        record.write(&self.files)?;
+        *lock(&self.record) = record;
+        Ok(())
     }
 
     pub(crate) fn state(&self) -> State {
@@ -136,7 +181,7 @@ impl Guest {
             && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!(
-                guest = %self.record.instance, %error,
+                guest = %self.instance, %error,
                 "cannot remove the reboot marker; the guest may restart when it shuts down"
             );
         }
@@ -158,9 +203,8 @@ impl Guest {
     }
 
     fn record_end(&self, ended: Ended) {
-        let record = Record { ended: Some(ended), ..self.record.clone() };
-        if let Err(error) = record.write(&self.files) {
-            tracing::warn!(guest = %self.record.instance, %error, "could not record how a guest exited");
+        if let Err(error) = self.change_record(|record| record.ended = Some(ended)) {
+            tracing::warn!(guest = %self.instance, %error, "could not record how a guest exited");
         }
     }
 
@@ -173,6 +217,7 @@ impl Guest {
     ) -> Result<Ended, QmpError> {
         let mut trim = interval(TRIM_PERIOD);
         trim.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        released::pin_machine_type(self, client).await?;
         let mut is_first = true;
         loop {
             let status = client.execute("query-status", Value::Null).await?;
@@ -181,6 +226,7 @@ impl Guest {
                     if is_first {
                         // A reboot that an earlier daemon began is carried out again by whoever wants it.
                         self.end_reboot();
+                        reboot::restore_action(self, client).await?;
                     }
                     self.set(State::Running, changed);
                 }
@@ -244,7 +290,7 @@ impl Guest {
 
     fn trim(&self) {
         if let Err(error) = self.files.trim_console_log().and(program_log::cut(&self.files.log)) {
-            tracing::warn!(guest = %self.record.instance, %error, "could not truncate a guest's logs");
+            tracing::warn!(guest = %self.instance, %error, "could not truncate a guest's logs");
         }
     }
 }
@@ -267,7 +313,7 @@ async fn follow(guest: Arc<Guest>, changed: impl Fn()) {
                         if !matches!(error, QmpError::Ended { .. }) {
                             guest.mirrors.missed_some();
                         }
-                        tracing::debug!(guest = %guest.record.instance, %error, "a guest is unresponsive");
+                        tracing::debug!(guest = %guest.instance, %error, "a guest is unresponsive");
                     }
                 }
                 // The connection ends a moment before the process.
@@ -280,7 +326,7 @@ async fn follow(guest: Arc<Guest>, changed: impl Fn()) {
                 }
             }
             Err(error) => {
-                tracing::debug!(guest = %guest.record.instance, %error, "no control connection yet");
+                tracing::debug!(guest = %guest.instance, %error, "no control connection yet");
                 sleep(CONNECT_AGAIN).await;
             }
         }

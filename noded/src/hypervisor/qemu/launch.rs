@@ -1,26 +1,28 @@
 //! Starts QEMU as the guest's own user, passing it open descriptors for everything that it may not open itself.
 
-use std::{fs, time::Duration};
+use std::{fs, os::fd::OwnedFd, path::Path, sync::Arc, time::Duration};
 
-use muster_core::{calls::Guest, hypervisor::NicMode};
+use muster_core::{
+    params::Accel,
+    spec::{GuestSpec, Machine},
+};
 use muster_host::{OpenFiles, Process};
 use tokio::time::sleep;
 
 use super::{
-    super::{Boot, GuestSpec, HypervisorError},
+    super::{Boot, HypervisorError, StartRequest},
     PROGRAM, Qemu, SOCKET_PATH_BYTES_MAX,
-    argv::{self, Machine, Nic, Sockets, StartMode},
+    argv::{self, Resources, Sockets, StartMode, nics::TapFds},
     file_error,
     files::GuestFiles,
-    probe::{self, Accel},
+    host_files, probe,
     record::Record,
-    tap,
 };
 use crate::{
     cancel::Cancel,
     guest_users::{GuestProgram, listen},
+    network::{self, Routing},
     process, program_log,
-    storage::DiskAddress,
 };
 
 /// Between two looks whether QEMU runs: what prepares its start takes some milliseconds.
@@ -30,11 +32,11 @@ impl Qemu {
     /// Starts QEMU and waits until it has told what it does.
     pub(super) async fn launch(
         &self,
-        spec: &GuestSpec,
+        request: &StartRequest,
         begin: StartMode,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
-        let instance = spec.guest.uuid;
+        let instance = request.guest.uuid;
         let files = self.files(instance);
         for socket in files.sockets() {
             if socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
@@ -42,9 +44,10 @@ impl Qemu {
                 return Err(HypervisorError::SocketPath { path, bytes_max: SOCKET_PATH_BYTES_MAX });
             }
         }
+        let machine = self.machine(&request.guest).await?;
         fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         self.records.break_off(instance, |_| true)?;
-        let (record, mut process) = self.execute(spec, begin, &files)?;
+        let (record, mut process) = self.execute(request, machine, begin, &files).await?;
         let begun = async {
             while !process::has_begun(&files.pid) {
                 sleep(BEGUN_AGAIN).await;
@@ -64,15 +67,17 @@ impl Qemu {
     }
 
     /// Hands over all that the guest needs, and executes QEMU.
-    fn execute(
+    async fn execute(
         &self,
-        spec: &GuestSpec,
+        request: &StartRequest,
+        machine: Machine,
         begin: StartMode,
         files: &GuestFiles,
     ) -> Result<(Record, Process), HypervisorError> {
-        let guest = &spec.guest;
+        let guest = &request.guest;
         let instance = guest.uuid;
-        let (disks, disk_bytes_max) = self.give_disks(guest)?;
+        let disks = guest.disks.iter().map(|disk| self.give_disk(instance, disk));
+        let (disks, sizes): (Vec<_>, Vec<u64>) = disks.collect::<Result<_, _>>()?;
         for path in [&files.pid, &files.console_log] {
             self.users.make(instance, path)?;
         }
@@ -82,53 +87,22 @@ impl Qemu {
             operator: listen(&files.operator, &mut open)?,
             console: listen(&files.console, &mut open)?,
         };
-        let nic =
-            match &guest.hypervisor.nic {
-                NicMode::None => Nic::None,
-                NicMode::User => Nic::User,
-                NicMode::Bridge(bridge) => Nic::Tap(open.add(tap::open(bridge).map_err(|source| {
-                    HypervisorError::Bridge { instance, bridge: bridge.clone(), source }
-                })?)),
-            };
-        let boot = spec.boot.as_ref().map(|boot| self.lend(boot, &mut open)).transpose()?;
-        let accel = probe::accel(guest.hypervisor.accel, &self.users);
-        let arguments = argv::arguments(&Machine {
-            uuid: instance,
-            name: guest.name.as_str(),
-            memory_mib: guest.memory_mib,
-            vcpus: guest.vcpus,
-            accel,
-            disks: &disks,
-            nic,
-            mac: &guest.mac,
-            boot: boot.as_ref(),
-            files,
-            sockets,
-            begin,
-        });
-        let record = Record {
-            instance,
-            name: guest.name.to_string(),
-            memory_mib: guest.memory_mib,
-            vcpus: guest.vcpus,
-            generation: guest.generation,
-            accel: Some(accel.into()),
-            nic: Some(guest.hypervisor.nic.clone()),
-            ended: None,
-        };
+        let kernel = self.lend_kernel(request, &mut open)?;
+        let taps = connect_nics(guest, begin, &mut open).await?;
+        let resources = Resources { files, sockets, disks, taps, kernel };
+        let arguments = argv::arguments(guest, &machine, &resources, begin);
+        let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
+        let spec = Some(Arc::new(GuestSpec { machine: Some(machine), ..guest.clone() }));
+        let record = Record { instance, generation: guest.generation, spec, ended: None };
         // Before the process: whatever dies in between, the guest is found.
         record.write(files).map_err(|source| file_error("write", &files.record, source))?;
         let log = program_log::create(&files.log);
         let log = log.map_err(|source| file_error("write", &files.log, source))?;
-        let groups = match accel {
-            Accel::Kvm => probe::kvm_groups().unwrap_or_default(),
-            Accel::Tcg => Vec::new(),
-        };
         let program = GuestProgram {
             name: PROGRAM,
             arguments: &arguments,
-            groups: &groups,
-            disk_bytes_max,
+            groups: &groups.unwrap_or_default(),
+            disk_bytes_max: sizes.into_iter().max().unwrap_or(0),
             files: open,
             log: &log,
         };
@@ -136,24 +110,46 @@ impl Qemu {
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))
     }
 
-    /// Where a guest's disks are, which are its own now, and the size of the largest.
-    fn give_disks(&self, guest: &Guest) -> Result<(Vec<DiskAddress>, u64), HypervisorError> {
-        let failed = |source| HypervisorError::Disk { instance: guest.uuid, source };
-        let (mut disks, mut bytes_max) = (Vec::new(), 0);
-        for (_, disk, _) in &guest.disks {
-            let store = self.disks.of(*disk);
-            bytes_max = bytes_max.max(store.size(*disk).map_err(failed)?);
-            let address = store.address(*disk).map_err(failed)?;
-            self.users.give(guest.uuid, address.path())?;
-            disks.push(address);
-        }
-        Ok((disks, bytes_max))
+    /// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.
+    fn lend_kernel(
+        &self,
+        request: &StartRequest,
+        open: &mut OpenFiles,
+    ) -> Result<Option<Boot>, HypervisorError> {
+        let guest = &request.guest;
+        let Some(boot) = argv::boot::kernel(&guest.hv, request.boot.as_ref()) else { return Ok(None) };
+        let mut lend = |parameter: &str, path: &Path| -> Result<_, HypervisorError> {
+            if guest.hv.kernel_path.is_none() {
+                return Ok(self.users.lend(path, open)?);
+            }
+            let file = host_files::open(path, &guest.path_roots).map_err(|why| HypervisorError::Start {
+                instance: guest.uuid,
+                words: format!("cannot use {parameter}={}: {why}", path.display()),
+            })?;
+            Ok(self.users.lend_open(file, path, open)?)
+        };
+        let kernel = lend("kernel_path", &boot.kernel)?;
+        let initrd = boot.initrd.as_ref().map(|initrd| lend("initrd_path", initrd)).transpose()?;
+        Ok(Some(Boot { kernel, initrd, append: boot.append }))
     }
+}
 
-    /// What a guest boots, as its QEMU finds it.
-    fn lend(&self, boot: &Boot, open: &mut OpenFiles) -> Result<Boot, HypervisorError> {
-        let kernel = self.users.lend(&boot.kernel, open)?;
-        let initrd = boot.initrd.as_ref().map(|initrd| self.users.lend(initrd, open)).transpose()?;
-        Ok(Boot { kernel, initrd, append: boot.append.clone() })
+/// Creates the tap devices of a guest's bridged and routed NICs.
+async fn connect_nics(
+    guest: &GuestSpec,
+    begin: StartMode,
+    open: &mut OpenFiles,
+) -> Result<Vec<Option<TapFds>>, HypervisorError> {
+    let (queues, vhost) = argv::nics::tap_options(&guest.hv);
+    let routing = if begin == StartMode::Incoming { Routing::Deferred } else { Routing::Now };
+    let mut pass = |fds: Vec<OwnedFd>| fds.into_iter().map(|fd| open.add(fd)).collect();
+    let mut taps = Vec::new();
+    for (index, nic) in guest.nics.iter().enumerate() {
+        let tap = match nic.params.mode.has_tap() {
+            true => Some(network::connect(guest, index, queues, vhost, routing).await?),
+            false => None,
+        };
+        taps.push(tap.map(|tap| TapFds { queues: pass(tap.queues), vhost: pass(tap.vhost) }));
     }
+    Ok(taps)
 }

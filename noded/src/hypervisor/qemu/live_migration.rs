@@ -12,27 +12,28 @@
 
 use std::{fs, net::IpAddr, sync::Arc, time::Duration};
 
-use muster_core::hypervisor::Accel;
+use muster_core::{calls::MigrationLimits, params::Accel};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::{
-    super::{Destination, GuestSpec, HypervisorError, LiveMigration},
+    super::{Destination, HypervisorError, LiveMigration, StartRequest},
     Qemu,
     argv::StartMode,
     ask, file_error,
     files::GuestFiles,
     graph,
     guest::Guest,
-    migration::{Migration, Stage},
+    machine,
+    migration::{self, Migration, Stage},
     record::{read_record, write_record},
     snapshot, status,
 };
 use crate::{
     cancel::Cancel,
-    program_log::tail,
+    program_log::{last_lines, tail},
     progress::{Progress, ProgressFn, copied},
     qmp::{
         Qmp,
@@ -101,7 +102,7 @@ impl Sending {
 }
 
 fn refused(guest: &Guest, why: impl Into<String>) -> HypervisorError {
-    HypervisorError::Move { instance: guest.record.instance, why: why.into() }
+    HypervisorError::Move { instance: guest.instance, why: why.into() }
 }
 
 /// Makes a guest compute that was started paused or has arrived.
@@ -131,6 +132,13 @@ pub(super) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
         .map_err(|source| file_error("remove", &guest.files.incoming, source))
 }
 
+/// Quotes the log of a guest that was to receive a migration and never resumed. Only the receiving QEMU knows why it
+/// rejected a guest; the sender just sees its connection close.
+pub(super) fn receiver_output(guest: &Guest) -> Option<String> {
+    let output = guest.files.incoming.exists().then(|| last_lines(&guest.files.log))?;
+    (!output.is_empty()).then(|| format!("the receiving QEMU said: {output}"))
+}
+
 impl Qemu {
     /// Makes credentials out of the node's certificate as it is now.
     async fn make_credentials(
@@ -140,7 +148,7 @@ impl Qemu {
         id: &str,
         end: End,
     ) -> Result<(), HypervisorError> {
-        let dir = self.users.certificates(guest.record.instance, &self.certificates, &guest.files.folder)?;
+        let dir = self.users.certificates(guest.instance, &self.certificates, &guest.files.folder)?;
         renew_object(guest, client, objects::credentials(id, &dir, end)).await
     }
 
@@ -166,29 +174,31 @@ impl Qemu {
 
     async fn receive_here(
         &self,
-        spec: &GuestSpec,
+        request: &StartRequest,
         peer: &str,
         listen: IpAddr,
         cancel: &Cancel,
     ) -> Result<u16, HypervisorError> {
-        if let Some(guest) = self.guest(spec.guest.uuid) {
+        if let Some(guest) = self.guest(request.guest.uuid) {
             if let Some(port) = Self::awaits(&guest, peer).await? {
                 return Ok(port);
             }
             self.end(&guest).await?;
         }
-        let files = self.files(spec.guest.uuid);
+        let files = self.files(request.guest.uuid);
         fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         // Before there is a process: a later daemon must not take it for a guest that computes.
         write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
             .map_err(|source| file_error("write", &files.incoming, source))?;
-        self.launch_or_none(spec, StartMode::Incoming, cancel).await?;
-        let guest = self.guest(spec.guest.uuid).ok_or(HypervisorError::NotRunning(spec.guest.uuid))?;
-        let listening = self.listen(&guest, peer, listen).await;
-        if listening.is_err() {
-            self.end(&guest).await?;
-        }
-        listening
+        self.launch_or_none(request, StartMode::Incoming, cancel).await?;
+        let guest = self.guest(request.guest.uuid).ok_or(HypervisorError::NotRunning(request.guest.uuid))?;
+        let error = match self.listen(&guest, peer, listen).await {
+            Ok(port) => return Ok(port),
+            Err(error) => muster_host::error_chain(&error),
+        };
+        let words = format!("{error}{}", tail(&guest.files.log));
+        self.end(&guest).await?;
+        Err(HypervisorError::Start { instance: guest.instance, words })
     }
 
     async fn listen(&self, guest: &Guest, peer: &str, listen: IpAddr) -> Result<u16, HypervisorError> {
@@ -221,7 +231,7 @@ impl Qemu {
         let ran = status(guest, client).await? == "running" || known.is_some_and(|known| known.ran);
         let Destination { peer, address, port, .. } = to.clone();
         Sending { peer, address, port, ran, ended: None, gone: false }.write(&guest.files)?;
-        if guest.record.accel != Some(Accel::Kvm) {
+        if guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm) {
             // It would arrive with old pages.
             ask(guest, client, "stop", Value::Null).await?;
         }
@@ -239,9 +249,11 @@ impl Qemu {
         &self,
         guest: &Guest,
         to: &Destination,
+        limits: MigrationLimits,
         tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
+        ask(guest, &client, "migrate-set-parameters", migration::parameters(limits)).await?;
         let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
         match Migration::look(guest, &client).await?.stage {
             Stage::Going | Stage::Ready if known.is_some() => {}
@@ -287,7 +299,7 @@ impl Qemu {
             Sending { gone: true, ..sending.clone() }.write(&guest.files)?;
         }
         Self::force(guest).await?;
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         self.trust_copies(instance, &sending.ended.unwrap_or_default(), &[])?;
         self.forget(instance)
     }
@@ -409,7 +421,7 @@ async fn cut(client: &Qmp) {
 
 /// Gives up sending; the guest goes on here.
 async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let instance = guest.record.instance;
+    let instance = guest.instance;
     let known = Sending::read(&guest.files)?;
     let over = async {
         loop {
@@ -468,24 +480,28 @@ fn port(migration: &Value) -> Option<u16> {
 impl LiveMigration for Qemu {
     fn receive(
         &self,
-        spec: &GuestSpec,
+        request: &StartRequest,
         peer: &str,
         listen: IpAddr,
+        ignore_cpu_mismatch: bool,
         cancel: &Cancel,
     ) -> Result<u16, HypervisorError> {
+        let mut request = request.clone();
+        machine::accept_cpu(&mut request.guest, ignore_cpu_mismatch)?;
         // Cancelled in its middle it leaves no guest: it waits for nothing but the start, which is.
-        self.runtime.block_on(self.receive_here(spec, peer, listen, cancel))
+        self.runtime.block_on(self.receive_here(&request, peer, listen, cancel))
     }
 
     fn send(
         &self,
         instance: Uuid,
         to: &Destination,
+        limits: MigrationLimits,
         tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let guest = self.guest_up(instance)?;
-        let sent = self.until_told(instance, cancel, self.send_away(&guest, to, tell));
+        let sent = self.until_told(instance, cancel, self.send_away(&guest, to, limits, tell));
         if sent.is_err() && !guest.has_ended() {
             let keeping =
                 self.runtime.block_on(async { give_up(&guest, &*Self::control(&guest).await?).await });

@@ -1,9 +1,23 @@
-//! The progress of a migration, as reported by QEMU.
+//! The limits of a migration, and its progress as reported by QEMU.
 
-use serde_json::Value;
+use muster_core::calls::MigrationLimits;
+use serde_json::{Value, json};
 
 use super::{super::HypervisorError, ask, guest::Guest, status};
 use crate::qmp::Qmp;
+
+/// QEMU's own limits.
+const DEFAULT_LIMITS: MigrationLimits = MigrationLimits { bandwidth_mib_s: 128, downtime_ms: 300 };
+
+/// Returns the arguments of `migrate-set-parameters`. They include the defaults, because QEMU keeps the limits of a
+/// failed attempt.
+pub(super) fn parameters(limits: MigrationLimits) -> Value {
+    let or = |limit: u32, default: u32| u64::from(if limit == 0 { default } else { limit });
+    json!({
+        "max-bandwidth": or(limits.bandwidth_mib_s, DEFAULT_LIMITS.bandwidth_mib_s) * 1024 * 1024,
+        "downtime-limit": or(limits.downtime_ms, DEFAULT_LIMITS.downtime_ms),
+    })
+}
 
 /// The stage of a migration, derived from QEMU's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,8 +77,6 @@ impl Migration {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -2,17 +2,21 @@
 //! line.
 
 mod argv;
+mod disks;
 mod files;
 mod graph;
 mod guest;
+mod host_files;
 mod launch;
 mod live_migration;
+mod machine;
 mod migration;
 mod mirror;
 mod probe;
+mod reboot;
 mod record;
+mod released;
 mod snapshot;
-mod tap;
 
 use std::{
     collections::BTreeMap,
@@ -22,6 +26,7 @@ use std::{
     time::Duration,
 };
 
+use muster_core::spec::DiskSpec;
 use serde_json::Value;
 use tokio::{
     runtime::Handle,
@@ -33,11 +38,12 @@ use self::{
     argv::StartMode,
     files::GuestFiles,
     guest::{Guest, State},
+    machine::MachineTypeCache,
     record::{Ended, Record},
 };
 use super::{
-    Consoles, GuestReport, GuestSpec, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors,
-    RunState, all::HypervisorPaths,
+    Consoles, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors, RunState,
+    StartRequest, all::HypervisorPaths,
 };
 use crate::{
     cancel::Cancel,
@@ -75,6 +81,7 @@ pub(super) struct Qemu {
     disks: DiskStores,
     users: GuestUsers,
     runtime: Handle,
+    machine_types: MachineTypeCache,
     guests: Mutex<BTreeMap<Uuid, Arc<Guest>>>,
     /// What is known of copies of its guests' disks.
     records: Arc<mirror::Records>,
@@ -100,8 +107,9 @@ impl Qemu {
         }
         let runtime = Handle::current();
         let records = Arc::new(mirror::Records::open(places.state.join("mirrors"), Arc::clone(&changed))?);
-        let guests = Mutex::default();
-        let qemu = Qemu { state, run, certificates, disks, users, runtime, guests, records, changed };
+        let (machine_types, guests) = Default::default();
+        let qemu =
+            Qemu { state, run, certificates, disks, users, runtime, machine_types, guests, records, changed };
         for name in names(&qemu.state).map_err(|source| file_error("list", &qemu.state, source))? {
             if let Some(instance) = file_uuid(&name) {
                 qemu.find(instance)?;
@@ -111,7 +119,7 @@ impl Qemu {
         let deadline = Instant::now() + FOUND_LIMIT;
         for guest in guests {
             if timeout_at(deadline, guest.known()).await.is_err() {
-                tracing::warn!(guest = %guest.record.instance, "a guest did not report its state in time");
+                tracing::warn!(guest = %guest.instance, "a guest did not report its state in time");
             }
         }
         Ok(qemu)
@@ -120,24 +128,14 @@ impl Qemu {
     /// Takes a guest over from an earlier daemon.
     fn find(&self, instance: Uuid) -> Result<(), HypervisorError> {
         let files = self.files(instance);
-        let record = match Record::read(&files) {
+        let record = match Record::read(&files, |old| self.upgrade_record(&files, &old)) {
             Ok(record) => record,
             // With the stand-in below, the master could have a healthy guest killed.
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) => {
                 let error = muster_host::error_chain(&error);
                 tracing::error!(guest = %instance, error, "cannot read a guest's record");
-                Some(Record {
-                    instance,
-                    name: String::new(),
-                    memory_mib: 0,
-                    vcpus: 0,
-                    // Of the past as soon as a master says which is the present: nobody knows that it is not.
-                    generation: 0,
-                    accel: None,
-                    nic: None,
-                    ended: None,
-                })
+                Some(Record::salvage(&files, instance))
             }
         };
         match record {
@@ -170,7 +168,7 @@ impl Qemu {
 
     /// Waits until a guest that was started has told what it does.
     async fn serves(&self, guest: &Guest, cancel: &Cancel) -> Result<(), HypervisorError> {
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         let failed = |words: String| HypervisorError::Start { instance, words };
         tokio::select! {
             served = timeout(SERVE_LIMIT, guest.qmp()) => match served {
@@ -178,7 +176,8 @@ impl Qemu {
                 Ok(None) => Err(failed(format!("{PROGRAM} exited{}", tail(&guest.files.log)))),
                 Err(_) => {
                     let seconds = SERVE_LIMIT.as_secs();
-                    Err(failed(format!("it did not respond on its control socket within {seconds} s")))
+                    let output = tail(&guest.files.log);
+                    Err(failed(format!("it did not respond on its control socket within {seconds} s{output}")))
                 }
             },
             () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
@@ -236,7 +235,7 @@ impl Qemu {
             }
             guest.ended().await;
         };
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         if timeout(QUIT_LIMIT, quit).await.is_err() {
             tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
         }
@@ -245,7 +244,7 @@ impl Qemu {
 
     /// Ends QEMU without asking it.
     async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         let killing = async {
             // Also one that was not known to run: it was being started when an earlier daemon died.
             while process::find(&guest.files.pid).is_some() {
@@ -260,54 +259,34 @@ impl Qemu {
         timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
     }
 
-    /// Makes a guest start anew, by a clean shutdown if it follows within the limit.
-    async fn start_anew(guest: &Guest, limit: Duration) -> Result<(), HypervisorError> {
-        let instance = guest.record.instance;
-        let client = Self::control(guest).await?;
-        if !limit.is_zero() {
-            let marked = guest.begin_reboot();
-            marked.map_err(|source| file_error("write", &guest.files.rebooting, source))?;
-            let mut restarts = guest.restarts();
-            tokio::select! {
-                _ = restarts.changed() => return Ok(()),
-                () = guest.ended() => return Err(HypervisorError::NotRunning(instance)),
-                never = Self::ask(guest) => match never {},
-                () = sleep(limit) => {}
-            }
-        }
-        ask(guest, &client, "system_reset", Value::Null).await?;
-        // One that was stopped in the middle goes on, too.
-        ask(guest, &client, "cont", Value::Null).await.map(drop)
-    }
-
     /// Ends and forgets a guest.
     async fn end(&self, guest: &Guest) -> Result<(), HypervisorError> {
         Self::force(guest).await?;
-        self.forget(guest.record.instance)
+        self.forget(guest.instance)
     }
 
     /// Launches a guest; one that does not start is forgotten.
     async fn launch_or_none(
         &self,
-        spec: &GuestSpec,
+        request: &StartRequest,
         begin: StartMode,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
-        let launched = self.launch(spec, begin, cancel).await;
+        let launched = self.launch(request, begin, cancel).await;
         if launched.is_err() {
             // The log goes with it; the error holds its words.
-            match self.guest(spec.guest.uuid) {
+            match self.guest(request.guest.uuid) {
                 Some(guest) => self.end(&guest).await?,
-                None => self.forget(spec.guest.uuid)?,
+                None => self.forget(request.guest.uuid)?,
             }
         }
         launched
     }
 
     /// Whether a guest that is up is the one that is to be: no earlier one, and none that awaits another's state.
-    async fn is_current_generation(guest: &Guest, spec: &GuestSpec) -> Result<bool, HypervisorError> {
-        if guest.record.generation < spec.guest.generation {
-            tracing::warn!(guest = %spec.guest.uuid, "killing a stale guest before starting it again");
+    async fn is_current_generation(guest: &Guest, request: &StartRequest) -> Result<bool, HypervisorError> {
+        if guest.generation < request.guest.generation {
+            tracing::warn!(guest = %request.guest.uuid, "killing a stale guest before starting it again");
             return Ok(false);
         }
         let client = Self::control(guest).await?;
@@ -322,7 +301,7 @@ impl Qemu {
 
     /// The control connection of a guest that is up.
     async fn control(guest: &Guest) -> Result<Arc<Qmp>, HypervisorError> {
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         let silent = |_| {
             let words =
                 format!("it did not respond on its control socket within {} s", SERVE_LIMIT.as_secs());
@@ -330,6 +309,17 @@ impl Qemu {
         };
         let client = timeout(SERVE_LIMIT, guest.qmp()).await.map_err(silent)?;
         client.ok_or(HypervisorError::NotRunning(instance))
+    }
+
+    /// Changes a guest that is up. Does nothing for one that is down, or that exits before the change is complete.
+    fn if_up(
+        &self,
+        instance: Uuid,
+        change: impl AsyncFnOnce(&Guest) -> Result<(), HypervisorError>,
+    ) -> Result<(), HypervisorError> {
+        let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) else { return Ok(()) };
+        let changed = self.runtime.block_on(change(&guest));
+        if guest.has_ended() { Ok(()) } else { changed }
     }
 
     /// Forgets a guest that is down.
@@ -347,7 +337,7 @@ impl Qemu {
 
 /// Executes a command; what QEMU refuses is told as the guest's.
 async fn ask(guest: &Guest, client: &Qmp, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
-    let instance = guest.record.instance;
+    let instance = guest.instance;
     let failed = |error: QmpError| HypervisorError::Control { instance, words: error.to_string() };
     client.execute(command, arguments).await.map_err(failed)
 }
@@ -374,17 +364,18 @@ impl Hypervisor for Qemu {
         self.lock().contains_key(&instance)
     }
 
-    fn start(&self, spec: &GuestSpec, cancel: &Cancel) -> Result<(), HypervisorError> {
-        let begin = if spec.paused { StartMode::Paused } else { StartMode::Running };
+    fn start(&self, request: &StartRequest, cancel: &Cancel) -> Result<(), HypervisorError> {
+        let begin = if request.paused { StartMode::Paused } else { StartMode::Running };
         self.runtime.block_on(async {
-            if let Some(guest) = self.guest(spec.guest.uuid) {
-                if self.still_runs(&guest, cancel).await? && Self::is_current_generation(&guest, spec).await?
+            if let Some(guest) = self.guest(request.guest.uuid) {
+                if self.still_runs(&guest, cancel).await?
+                    && Self::is_current_generation(&guest, request).await?
                 {
                     return Ok(());
                 }
                 self.end(&guest).await?;
             }
-            self.launch_or_none(spec, begin, cancel).await
+            self.launch_or_none(request, begin, cancel).await
         })
     }
 
@@ -406,8 +397,8 @@ impl Hypervisor for Qemu {
         self.forget(instance)
     }
 
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
-        let Some(guest) = self.guest(instance) else { return Ok(()) };
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError> {
+        let Some(guest) = self.guest(instance) else { return Ok(Vec::new()) };
         guest.end_reboot();
         self.runtime.block_on(async {
             let limit = if Self::can_follow(&guest).await { limit } else { Duration::ZERO };
@@ -422,20 +413,23 @@ impl Hypervisor for Qemu {
                 () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
             }
         })?;
-        self.forget(instance)
+        let warnings = live_migration::receiver_output(&guest).into_iter().collect();
+        self.forget(instance)?;
+        Ok(warnings)
+    }
+
+    fn open_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
+        self.if_up(instance, async |guest| self.open_volume(guest, disk).await)
+    }
+
+    fn close_disk(&self, instance: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
+        self.if_up(instance, async |guest| self.close_volume(guest, volume).await)
     }
 
     fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
         let guest = self.guest(instance).filter(|guest| !guest.has_ended());
         let guest = guest.ok_or(HypervisorError::NotRunning(instance))?;
-        let rebooted = self.runtime.block_on(async {
-            tokio::select! {
-                rebooted = Self::start_anew(&guest, limit) => rebooted,
-                () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
-            }
-        });
-        guest.end_reboot();
-        rebooted
+        self.runtime.block_on(reboot::reboot(&guest, limit, cancel))
     }
 
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError> {
@@ -446,9 +440,9 @@ impl Hypervisor for Qemu {
                 State::Ended(Ended::ShutDown) => RunState::ShutDown,
                 State::Ended(Ended::Crashed) => RunState::Crashed,
             };
-            let Record { instance, memory_mib, vcpus, generation, accel, .. } = guest.record;
-            let nic = guest.record.nic.clone();
-            GuestReport { instance, state, memory_mib, vcpus, generation, accel, nic }
+            let (instance, generation, spec) = (guest.instance, guest.generation, guest.spec());
+            let (memory_mib, vcpus) = spec.as_ref().map_or((0, 0), |it| (it.be.memory_mib(), it.be.vcpus.0));
+            GuestReport { instance, state, memory_mib, vcpus, generation, spec }
         };
         Ok(self.lock().values().map(report).collect())
     }
@@ -469,6 +463,10 @@ impl Hypervisor for Qemu {
 impl Consoles for Qemu {
     fn console(&self, instance: Uuid) -> Result<PathBuf, HypervisorError> {
         let guest = self.guest(instance).filter(|guest| !guest.has_ended());
-        guest.map(|guest| guest.files.console.clone()).ok_or(HypervisorError::NotRunning(instance))
+        let guest = guest.ok_or(HypervisorError::NotRunning(instance))?;
+        if guest.spec().is_some_and(|spec| !spec.hv.serial_console) {
+            return Err(HypervisorError::NoSerialPort(instance));
+        }
+        Ok(guest.files.console.clone())
     }
 }

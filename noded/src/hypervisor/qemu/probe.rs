@@ -2,43 +2,28 @@
 
 use std::{fs, os::unix::fs::MetadataExt};
 
-use muster_core::hypervisor;
+use muster_core::params::Accel;
 use muster_node::kvm_is_usable;
 
 use crate::guest_users::GuestUsers;
 
 const KVM: &str = "/dev/kvm";
 
-/// A QEMU accelerator.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Accel {
-    /// The processor, by KVM.
-    Kvm,
-    /// QEMU's own translator.
-    Tcg,
-}
-
-impl From<Accel> for hypervisor::Accel {
-    fn from(accel: Accel) -> Self {
-        match accel {
-            Accel::Kvm => hypervisor::Accel::Kvm,
-            Accel::Tcg => hypervisor::Accel::Tcg,
-        }
-    }
-}
-
-/// Who is asked for, or what this host can do best.
-pub(crate) fn accel(wanted: hypervisor::Accel, users: &GuestUsers) -> Accel {
+/// Resolves `auto` to the best accelerator of this host.
+pub(crate) fn accel(wanted: Accel, users: &GuestUsers) -> Accel {
     match wanted {
-        hypervisor::Accel::Kvm => Accel::Kvm,
-        hypervisor::Accel::Tcg => Accel::Tcg,
-        hypervisor::Accel::Auto if !kvm_is_usable() => Accel::Tcg,
-        hypervisor::Accel::Auto if users.are_others() && kvm_groups().is_none() => {
+        Accel::Kvm | Accel::Tcg => wanted,
+        Accel::Auto if !kvm_is_usable() => Accel::Tcg,
+        Accel::Auto if users.are_others() && kvm_groups().is_none() => {
             tracing::warn!("guests run without KVM, which is much slower: only root may open {KVM}");
             Accel::Tcg
         }
-        hypervisor::Accel::Auto => Accel::Kvm,
+        Accel::Auto => Accel::Kvm,
     }
+}
+
+pub(crate) fn has_kvm_device() -> bool {
+    fs::metadata(KVM).is_ok()
 }
 
 /// The groups that a user needs for KVM; `None` where none would help.

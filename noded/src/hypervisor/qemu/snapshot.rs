@@ -14,9 +14,7 @@ use uuid::Uuid;
 
 use super::{
     super::HypervisorError,
-    Qemu,
-    argv::disk_node,
-    ask,
+    Qemu, ask,
     graph::{self, DiskNode, items},
     guest::Guest,
 };
@@ -38,8 +36,8 @@ const TARGET: &str = "snap-raw";
 const ROOT: &str = "snap-root";
 const GROUP: &str = "snap-group";
 
-/// Which of a listing's names begin like this, by what follows.
-fn numbered(list: &Value, key: &str, prefix: &str) -> Vec<String> {
+/// Returns the rest of each name in a listing that starts with a prefix.
+fn suffixes(list: &Value, key: &str, prefix: &str) -> Vec<String> {
     let rest = |item: &Value| Some(item[key].as_str()?.strip_prefix(prefix)?.to_owned());
     items(list).filter_map(rest).collect()
 }
@@ -54,16 +52,16 @@ impl Qemu {
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         clear(guest, &client).await?;
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         let own = graph::disks(guest, &client).await?;
         let mut actions = Vec::new();
         for (disk, snapshot) in disks {
-            let Some(&DiskNode { index, .. }) = own.iter().find(|own| own.is(*disk)) else {
+            let Some(node) = own.iter().find(|own| own.is(*disk)) else {
                 let why = format!("it is running without disk {disk}");
                 return Err(HypervisorError::Move { instance, why });
             };
-            let source = raise(guest, &client, index).await?;
-            let (file, target) = (format!("{FILE}{index}"), format!("{TARGET}{index}"));
+            let (source, key) = (raise(guest, &client, node).await?, &node.key);
+            let (file, target) = (format!("{FILE}{key}"), format!("{TARGET}{key}"));
             let address = self.disks.of(*snapshot).address(*snapshot);
             let address = address.map_err(|source| HypervisorError::Disk { instance, source })?;
             self.users.give(instance, address.path())?;
@@ -72,7 +70,7 @@ impl Qemu {
             let node = json!({ "driver": "raw", "node-name": target, "file": file, "detect-zeroes": "unmap", "discard": "unmap" });
             ask(guest, &client, "blockdev-add", node).await?;
             actions.push(json!({ "type": "blockdev-backup", "data": {
-                "job-id": format!("{JOB}{index}"), "device": source, "target": target, "sync": "full",
+                "job-id": format!("{JOB}{key}"), "device": source, "target": target, "sync": "full",
                 "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false,
             }}));
         }
@@ -101,7 +99,7 @@ async fn wait(guest: &Guest, client: &Qmp, tell: ProgressFn<'_>) -> Result<(), H
         let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
         let now = CopyProgress::parse(&jobs);
         if let Some(words) = now.failed {
-            return Err(HypervisorError::Control { instance: guest.record.instance, words });
+            return Err(HypervisorError::Control { instance: guest.instance, words });
         }
         if now.is_done {
             tell(Progress { text: "copied".to_owned(), percent: Some(100) });
@@ -141,21 +139,21 @@ impl CopyProgress {
 }
 
 /// The node from which a disk can be copied; where jobs use it, a new root above them.
-async fn raise(guest: &Guest, client: &Qmp, index: usize) -> Result<String, HypervisorError> {
-    let top = graph::top(guest, client, index).await?;
-    if top == disk_node(index) {
+async fn raise(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<String, HypervisorError> {
+    let top = graph::top(guest, client, disk).await?;
+    if top == disk.key.node() {
         return Ok(top);
     }
-    let root = format!("{ROOT}{index}");
-    graph::raise(guest, client, index, &root, &format!("{GROUP}{index}")).await?;
+    let root = format!("{ROOT}{}", disk.key);
+    graph::raise(guest, client, disk, &root, &format!("{GROUP}{}", disk.key)).await?;
     Ok(root)
 }
 
 /// Takes a root away.
-async fn lower(guest: &Guest, client: &Qmp, index: usize) -> Result<(), HypervisorError> {
-    let root = format!("{ROOT}{index}");
-    if graph::top(guest, client, index).await? == root {
-        return graph::lower(guest, client, index, &root).await;
+async fn lower(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
+    let root = format!("{ROOT}{}", disk.key);
+    if graph::top(guest, client, disk).await? == root {
+        return graph::lower(guest, client, disk, &root).await;
     }
     // One that never came to the top.
     ask(guest, client, "blockdev-del", json!({ "node-name": root })).await.map(drop)
@@ -166,16 +164,19 @@ pub(super) async fn clear(guest: &Guest, client: &Qmp) -> Result<(), HypervisorE
     end_jobs(guest, client).await?;
     let nodes = graph::nodes(guest, client).await?;
     for prefix in [TARGET, FILE] {
-        for index in numbered(&nodes, "node-name", prefix) {
-            let node = json!({ "node-name": format!("{prefix}{index}") });
+        for key in suffixes(&nodes, "node-name", prefix) {
+            let node = json!({ "node-name": format!("{prefix}{key}") });
             ask(guest, client, "blockdev-del", node).await?;
         }
     }
-    for index in numbered(&nodes, "node-name", ROOT).iter().filter_map(|index| index.parse().ok()) {
-        lower(guest, client, index).await?;
+    let raised = suffixes(&nodes, "node-name", ROOT);
+    for disk in
+        graph::disks(guest, client).await?.iter().filter(|disk| raised.contains(&disk.key.to_string()))
+    {
+        lower(guest, client, disk).await?;
     }
     let objects = ask(guest, client, "qom-list", json!({ "path": "/objects" })).await?;
-    for rest in numbered(&objects, "name", GROUP) {
+    for rest in suffixes(&objects, "name", GROUP) {
         ask(guest, client, "object-del", json!({ "id": format!("{GROUP}{rest}") })).await?;
     }
     Ok(())
@@ -185,12 +186,12 @@ async fn end_jobs(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     let deadline = Instant::now() + CANCEL_LIMIT;
     loop {
         let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
-        let own = numbered(&jobs, "id", JOB);
+        let own = suffixes(&jobs, "id", JOB);
         if own.is_empty() {
             return Ok(());
         }
-        for index in own {
-            let id = format!("{JOB}{index}");
+        for key in own {
+            let id = format!("{JOB}{key}");
             let is_over = items(&jobs).any(|job| job["id"] == id.as_str() && job["status"] == "concluded");
             let command = if is_over { "job-dismiss" } else { "job-cancel" };
             // One that ends at this moment is seen in the next round.
@@ -198,7 +199,7 @@ async fn end_jobs(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
         }
         if Instant::now() > deadline {
             let words = format!("copying its disks did not stop within {} s", CANCEL_LIMIT.as_secs());
-            return Err(HypervisorError::Control { instance: guest.record.instance, words });
+            return Err(HypervisorError::Control { instance: guest.instance, words });
         }
         sleep(LOOK_PERIOD).await;
     }
@@ -211,7 +212,7 @@ mod tests {
     #[test]
     fn names_are_told_by_how_they_begin() {
         let nodes = json!([{ "node-name": "snap-file0" }, { "node-name": "disk1-file" }]);
-        assert_eq!(numbered(&nodes, "node-name", FILE), ["0"]);
+        assert_eq!(suffixes(&nodes, "node-name", FILE), ["0"]);
     }
 
     #[test]

@@ -13,9 +13,8 @@ use uuid::Uuid;
 
 use super::super::{
     super::HypervisorError,
-    argv::disk_node,
     ask,
-    graph::{self, items},
+    graph::{self, DiskNode, items},
     guest::Guest,
 };
 use crate::qmp::{
@@ -106,7 +105,7 @@ fn parse(jobs: &Value, id: &str) -> Job {
 pub(super) async fn begin(
     guest: &Guest,
     client: &Qmp,
-    index: usize,
+    disk: &DiskNode,
     copy: Uuid,
     peer: &Peer<'_>,
     full: bool,
@@ -120,11 +119,11 @@ pub(super) async fn begin(
         "tls-creds": names.credentials, "tls-hostname": peer.name,
     });
     ask(guest, client, "blockdev-add", node).await?;
-    let top = graph::top(guest, client, index).await?;
-    let device = if top == disk_node(index) {
+    let top = graph::top(guest, client, disk).await?;
+    let device = if top == disk.key.node() {
         top
     } else {
-        graph::raise(guest, client, index, &names.root, &names.group).await?;
+        graph::raise(guest, client, disk, &names.root, &names.group).await?;
         names.root.clone()
     };
     let mirror = json!({
@@ -153,7 +152,7 @@ pub(super) async fn cut(client: &Qmp, copy: Uuid) {
 pub(super) async fn end(
     guest: &Guest,
     client: &Qmp,
-    index: usize,
+    disk: &DiskNode,
     copy: Uuid,
 ) -> Result<bool, HypervisorError> {
     let names = Names::of(copy);
@@ -184,7 +183,7 @@ pub(super) async fn end(
             dismiss(guest, client, &names).await?;
         }
     }
-    remove_parts(guest, client, index, &names).await?;
+    remove_parts(guest, client, disk, &names).await?;
     Ok(complete)
 }
 
@@ -210,7 +209,7 @@ async fn dismiss(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), Hyper
             Err(_) if look(guest, client, &[names]).await?[0] == Job::None => return Ok(()),
             Err(error) if Instant::now() > deadline => {
                 let words = format!("cannot stop a mirror: {error}");
-                return Err(HypervisorError::Control { instance: guest.record.instance, words });
+                return Err(HypervisorError::Control { instance: guest.instance, words });
             }
             Err(_) => sleep(LOOK_PERIOD).await,
         }
@@ -221,7 +220,7 @@ async fn dismiss(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), Hyper
 async fn remove_parts(
     guest: &Guest,
     client: &Qmp,
-    index: usize,
+    disk: &DiskNode,
     names: &Names,
 ) -> Result<(), HypervisorError> {
     let nodes = graph::nodes(guest, client).await?;
@@ -233,7 +232,7 @@ async fn remove_parts(
     if items(&objects).any(|object| object["name"] == names.credentials.as_str()) {
         ask(guest, client, "object-del", json!({ "id": names.credentials })).await?;
     }
-    lower(guest, client, index).await?;
+    lower(guest, client, disk).await?;
     if known(&names.root) {
         // One that never came to the top is in nobody's way; one that is in the middle is refused, and stays for now.
         let _refused = client.execute("blockdev-del", json!({ "node-name": names.root })).await;
@@ -243,15 +242,15 @@ async fn remove_parts(
 }
 
 /// Takes roots away on which no mirror stands, from the top down.
-async fn lower(guest: &Guest, client: &Qmp, index: usize) -> Result<(), HypervisorError> {
+async fn lower(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
     loop {
-        let root = graph::top(guest, client, index).await?;
+        let root = graph::top(guest, client, disk).await?;
         let Some(short) = root.strip_prefix("r-") else { return Ok(()) };
         let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
         if parse(&jobs, &format!("m-{short}")) != Job::None {
             return Ok(());
         }
-        graph::lower(guest, client, index, &root).await?;
+        graph::lower(guest, client, disk, &root).await?;
         ask(guest, client, "object-del", json!({ "id": format!("g-{short}") })).await?;
     }
 }

@@ -31,7 +31,8 @@ use self::{
 pub(super) use self::{records::Records, watch::watch};
 use super::{
     super::{HypervisorError, MirrorReport, MirrorTarget, Mirrors},
-    Qemu, graph,
+    Qemu,
+    graph::{self, DiskNode},
     guest::Guest,
     status,
 };
@@ -94,9 +95,9 @@ impl GuestMirrors {
             return;
         }
         let job = event.data.get("device").and_then(serde_json::Value::as_str).unwrap_or_default();
-        let going = self.records.going(guest.record.instance);
+        let going = self.records.going(guest.instance);
         for (copy, _) in going.into_iter().filter(|(copy, _)| Names::of(*copy).job == job) {
-            tracing::warn!(guest = %guest.record.instance, %copy, "a replica missed a write");
+            tracing::warn!(guest = %guest.instance, %copy, "a replica missed a write");
             if let Err(error) = self.records.set(copy, Status::Broken) {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
@@ -109,8 +110,8 @@ impl GuestMirrors {
         if self.heard_all() {
             return;
         }
-        if let Err(error) = self.records.break_off(guest.record.instance, |_| true) {
-            tracing::error!(guest = %guest.record.instance, %error, "could not record that replicas may be out of sync");
+        if let Err(error) = self.records.break_off(guest.instance, |_| true) {
+            tracing::error!(guest = %guest.instance, %error, "could not record that replicas may be out of sync");
         }
     }
 
@@ -123,8 +124,8 @@ impl GuestMirrors {
         let _turn = self.turn.lock().await;
         for copy in left {
             if let Some(known) = self.records.get(copy).filter(|known| known.status == Status::Broken) {
-                let index = index(guest, client, known.disk).await?;
-                job::end(guest, client, index, copy).await?;
+                let node = disk_node(guest, client, known.disk).await?;
+                job::end(guest, client, &node, copy).await?;
             }
             self.left.lock().unwrap_or_else(PoisonError::into_inner).remove(&copy);
         }
@@ -133,14 +134,14 @@ impl GuestMirrors {
 
     /// Whether nothing is mirrored.
     pub(super) fn is_idle(&self, guest: &Guest) -> bool {
-        self.records.going(guest.record.instance).is_empty()
+        self.records.going(guest.instance).is_empty()
     }
 
     /// Looks what the mirrors do, and takes away those that have failed; gives those that go on.
     async fn look(&self, guest: &Guest, client: &Qmp) -> Result<Vec<ObservedMirror>, HypervisorError> {
         let _turn = self.turn.lock().await;
         let missed = self.missed.load(Ordering::SeqCst);
-        let going = self.records.going(guest.record.instance);
+        let going = self.records.going(guest.instance);
         let names: Vec<Names> = going.iter().map(|(copy, _)| Names::of(*copy)).collect();
         let mut seen = Vec::new();
         if going.is_empty() {
@@ -163,9 +164,9 @@ impl GuestMirrors {
                 Job::Ready { .. } | Job::None => {}
                 Job::Over(why) => {
                     let words = why.unwrap_or_default();
-                    tracing::warn!(guest = %guest.record.instance, %copy, words, "a mirror failed");
-                    let index = index(guest, client, known.disk).await?;
-                    job::end(guest, client, index, copy).await?;
+                    tracing::warn!(guest = %guest.instance, %copy, words, "a mirror failed");
+                    let node = disk_node(guest, client, known.disk).await?;
+                    job::end(guest, client, &node, copy).await?;
                 }
             }
             if status != Status::Broken {
@@ -181,11 +182,11 @@ impl GuestMirrors {
     pub(super) async fn end_all(&self, guest: &Guest, client: &Qmp) -> Result<Vec<Uuid>, HypervisorError> {
         let _turn = self.turn.lock().await;
         let mut complete = Vec::new();
-        for (copy, known) in self.records.going(guest.record.instance) {
+        for (copy, known) in self.records.going(guest.instance) {
             self.records.set(copy, Status::Broken)?;
             cut_if_silent(guest, client, copy, &known).await;
-            let index = index(guest, client, known.disk).await?;
-            if job::end(guest, client, index, copy).await? && known.status == Status::Ready {
+            let node = disk_node(guest, client, known.disk).await?;
+            if job::end(guest, client, &node, copy).await? && known.status == Status::Ready {
                 complete.push(copy);
             }
         }
@@ -203,7 +204,7 @@ impl GuestMirrors {
             Ok::<(), HypervisorError>(())
         };
         if let Err(error) = ended.await {
-            tracing::warn!(guest = %guest.record.instance, %error, "mirrors did not stop cleanly");
+            tracing::warn!(guest = %guest.instance, %error, "mirrors did not stop cleanly");
         }
     }
 }
@@ -222,13 +223,13 @@ enum Looked {
     Unknown,
 }
 
-/// The place of a disk in its guest.
-async fn index(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<usize, HypervisorError> {
-    let instance = guest.record.instance;
+/// Finds the block node of a volume.
+async fn disk_node(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<DiskNode, HypervisorError> {
+    let instance = guest.instance;
     let disk = disk.ok_or_else(|| refused(instance, "the disk of a replica is unknown"))?;
     let disks = graph::disks(guest, client).await?;
-    let found = disks.iter().find(|own| own.is(disk));
-    found.map(|own| own.index).ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
+    let found = disks.into_iter().find(|own| own.is(disk));
+    found.ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
 }
 
 impl Qemu {
@@ -236,6 +237,16 @@ impl Qemu {
     pub(super) async fn end_mirrors_of(&self, guest: &Guest) -> Result<Vec<Uuid>, HypervisorError> {
         let client = Self::control(guest).await?;
         guest.mirrors.end_all(guest, &client).await
+    }
+
+    /// Ends the mirrors of one volume and forgets its replicas.
+    pub(super) async fn remove_mirrors_of(&self, guest: &Guest, volume: Uuid) -> Result<(), HypervisorError> {
+        let known = self.records.report(guest.instance, false).into_iter().map(|report| report.copy);
+        let is_of_volume =
+            |copy: &Uuid| self.records.get(*copy).is_some_and(|known| known.disk == Some(volume));
+        let copies: Vec<Uuid> = known.filter(is_of_volume).collect();
+        self.end_here(guest, &copies).await?;
+        self.records.forget(|copy, _| copies.contains(copy))
     }
 
     /// Somebody vouches for copies: they are the same as their disks, and the guest is not up here.
@@ -296,7 +307,7 @@ impl Qemu {
         client: &Qmp,
         target: &MirrorTarget,
     ) -> Result<(), HypervisorError> {
-        let instance = guest.record.instance;
+        let instance = guest.instance;
         let _turn = guest.mirrors.turn.lock().await;
         let certificates = self.users.certificates(instance, &self.certificates, &guest.files.folder)?;
         if status(guest, client).await? != "running" {
@@ -316,7 +327,8 @@ impl Qemu {
             if is_going && matches!(job, Job::Ready { .. } | Job::Copying { .. }) {
                 continue;
             }
-            if target.sync == Sync::Same && status(guest, client).await? == "running" {
+            let node = disk_node(guest, client, Some(*disk)).await?;
+            if target.sync == Sync::Same && node.has_device && status(guest, client).await? == "running" {
                 return Err(refused(
                     instance,
                     "it is already running, so its replicas may no longer be identical to its disks",
@@ -327,16 +339,15 @@ impl Qemu {
                 let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
                 return Err(refused(instance, words));
             }
-            let index = index(guest, client, Some(*disk)).await?;
             // What a broken attempt left.
-            job::end(guest, client, index, *copy).await?;
+            job::end(guest, client, &node, *copy).await?;
             let at = Some((target.address, port));
             let known =
                 CopyRecord { instance, disk: Some(*disk), at, status: Status::Syncing, progress: (0, 0) };
             self.records.put(*copy, known)?;
             let peer =
                 Peer { name: &target.peer, address: target.address, port, certificates: &certificates };
-            job::begin(guest, client, index, *copy, &peer, target.sync == Sync::Full).await?;
+            job::begin(guest, client, &node, *copy, &peer, target.sync == Sync::Full).await?;
         }
         Ok(())
     }
@@ -358,13 +369,13 @@ impl Qemu {
             let is = |status| move |copy: &CopyRecord| copy.status == status;
             if copies.len() < target.links.len() || copies.iter().any(is(Status::Broken)) {
                 let words = format!("a mirror to {} failed before it was in sync", target.peer);
-                return Err(refused(guest.record.instance, words));
+                return Err(refused(guest.instance, words));
             }
             if copies.iter().all(is(Status::Ready)) {
                 return Ok(());
             }
             if guest.has_ended() {
-                return Err(HypervisorError::NotRunning(guest.record.instance));
+                return Err(HypervisorError::NotRunning(guest.instance));
             }
             if told.is_none_or(|told| told.elapsed() > TELL_PERIOD) {
                 told = Some(Instant::now());
@@ -400,8 +411,8 @@ impl Qemu {
             let Some(known) = self.records.get(*copy).filter(is_mirrored) else { continue };
             self.records.set(*copy, Status::Broken)?;
             cut_if_silent(guest, &client, *copy, &known).await;
-            let index = index(guest, &client, known.disk).await?;
-            job::end(guest, &client, index, *copy).await?;
+            let node = disk_node(guest, &client, known.disk).await?;
+            job::end(guest, &client, &node, *copy).await?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::{
     super::guest::Guest,
-    GuestMirrors, LOOK_LIMIT, index, job,
+    GuestMirrors, LOOK_LIMIT, disk_node, job,
     liveness::is_alive,
     records::{CopyRecord, Status},
 };
@@ -119,7 +119,7 @@ impl GuestMirrors {
             if !self.records.get(copy).filter(|now| now.at == known.at).is_some_and(is_going) {
                 continue;
             }
-            tracing::warn!(guest = %guest.record.instance, %copy, "{why}; disconnecting the replica");
+            tracing::warn!(guest = %guest.instance, %copy, "{why}; disconnecting the replica");
             job::cut(client, copy).await;
             if let Err(error) = self.records.set(copy, Status::Broken) {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");
@@ -132,8 +132,8 @@ impl GuestMirrors {
         let _turn = self.turn.lock().await;
         for (copy, known) in cut {
             let ended = async {
-                let index = index(guest, client, known.disk).await?;
-                job::end(guest, client, index, copy).await
+                let node = disk_node(guest, client, known.disk).await?;
+                job::end(guest, client, &node, copy).await
             };
             if let Err(error) = ended.await {
                 tracing::warn!(%copy, %error, "cannot clean up after a mirror");
@@ -143,7 +143,7 @@ impl GuestMirrors {
 
     /// Cuts off the copies whose node gives no sign of life.
     async fn look_after_peers(&self, guest: &Guest) {
-        let going = self.records.going(guest.record.instance);
+        let going = self.records.going(guest.instance);
         let probes = going.into_iter().filter_map(|(copy, known)| Some((copy, known.at?, known)));
         let silent = |(copy, at, known): (Uuid, (IpAddr, u16), CopyRecord)| async move {
             (!is_alive(guest, copy, at.into()).await).then_some((copy, known))
@@ -173,7 +173,7 @@ impl GuestMirrors {
             Ok(Ok(None)) | Err(_) => Ok(Ok(())),
         };
         if let Ok(Err(error)) = cleared {
-            tracing::debug!(guest = %guest.record.instance, %error, "could not query mirrors");
+            tracing::debug!(guest = %guest.instance, %error, "could not query mirrors");
         }
     }
 }

@@ -1,0 +1,58 @@
+//! The choice of what a guest boots: `kernel_path`, the network, the kernel of its OS definition, or its disks, in
+//! this order of precedence.
+
+use muster_core::{
+    params::{BootOrder, HostPath, HvParams},
+    spec::GuestSpec,
+};
+
+use super::{super::super::Boot, Line, text};
+
+/// Returns the kernel that QEMU loads, if any. `of_os` is the kernel of the OS definition.
+pub(in super::super) fn kernel(hv: &HvParams, of_os: Option<&Boot>) -> Option<Boot> {
+    let path = |path: &HostPath| path.0.as_str().into();
+    if let Some(kernel) = &hv.kernel_path {
+        let root = (!hv.root_path.0.is_empty()).then(|| format!("root={}", hv.root_path.0));
+        let console = hv.serial_console.then(|| format!("console=ttyS0,{}", hv.serial_speed.0));
+        let append = joined(&[&root.unwrap_or_default(), &hv.kernel_args.0, &console.unwrap_or_default()]);
+        return Some(Boot { kernel: path(kernel), initrd: hv.initrd_path.as_ref().map(path), append });
+    }
+    let mut boot = match hv.boot_order {
+        BootOrder::Disk => of_os?.clone(),
+        BootOrder::Network => return None,
+    };
+    if hv.kernel_args != HvParams::default().kernel_args {
+        boot.append = joined(&[&boot.append, &hv.kernel_args.0]);
+    }
+    Some(boot)
+}
+
+fn joined(parts: &[&str]) -> String {
+    parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the `bootindex` of a disk, by its position among those with a device. QEMU gives 0 to a kernel.
+pub(super) fn disk_index(guest: &GuestSpec, position: usize) -> usize {
+    match guest.hv.boot_order {
+        BootOrder::Disk => position + 1,
+        BootOrder::Network => guest.nics.len() + position + 1,
+    }
+}
+
+/// Returns the `bootindex` of a NIC, if the guest boots from the network.
+pub(super) fn nic_index(guest: &GuestSpec, index: usize) -> Option<usize> {
+    match guest.hv.boot_order {
+        BootOrder::Disk => None,
+        BootOrder::Network => Some(index + 1),
+    }
+}
+
+pub(super) fn add(line: &mut Line, boot: &Boot) {
+    line.option("-kernel", text(&boot.kernel));
+    if let Some(initrd) = &boot.initrd {
+        line.option("-initrd", text(initrd));
+    }
+    if !boot.append.is_empty() {
+        line.option("-append", &boot.append);
+    }
+}

@@ -1,0 +1,110 @@
+//! A pure function that builds a guest's QEMU command line from its [`GuestSpec`].
+//!
+//! To use a new hypervisor parameter, start in `machine.rs`, which destructures all of them. Devices and block nodes are
+//! JSON values, which the command line and QMP both accept.
+//!
+//! A migration needs the same devices at the same addresses on both nodes, which may run different releases. The
+//! devices that a given specification yields must therefore never change.
+
+pub(super) mod boot;
+pub(super) mod disks;
+pub(super) mod machine;
+pub(super) mod nics;
+mod pci;
+#[cfg(test)]
+mod tests;
+
+use std::{os::fd::RawFd, path::Path};
+
+use muster_core::spec::{GuestSpec, Machine};
+use serde_json::{Value, json};
+
+use self::nics::TapFds;
+use super::{super::Boot, files::GuestFiles};
+use crate::storage::DiskAddress;
+
+/// The files and descriptors that the node provides to a guest.
+#[derive(Debug, Clone)]
+pub(super) struct Resources<'a> {
+    pub(super) files: &'a GuestFiles,
+    pub(super) sockets: Sockets,
+    /// One for each disk, in the order of the specification.
+    pub(super) disks: Vec<DiskAddress>,
+    /// One for each NIC, in the order of the specification; `None` for user-mode networking.
+    pub(super) taps: Vec<Option<TapFds>>,
+    /// The result of [`boot::kernel`], with the paths under which QEMU can open the files.
+    pub(super) kernel: Option<Boot>,
+}
+
+/// The file descriptors of the sockets on which QEMU listens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Sockets {
+    /// The daemon's control socket.
+    pub(super) control: RawFd,
+    /// A second control socket, for manual use: each serves one client.
+    pub(super) operator: RawFd,
+    pub(super) console: RawFd,
+}
+
+/// The mode in which a guest starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StartMode {
+    Running,
+    Paused,
+    /// Waits for a migration, and stays paused after it.
+    Incoming,
+}
+
+/// Returns all arguments, without the program's name. `machine` is the resolved [`GuestSpec::machine`].
+pub(super) fn arguments(
+    guest: &GuestSpec,
+    machine: &Machine,
+    resources: &Resources<'_>,
+    mode: StartMode,
+) -> Vec<String> {
+    let mut line = Line::default();
+    machine::add(&mut line, guest, machine, resources);
+    for port in pci::root_ports(guest) {
+        line.json("-device", &port);
+    }
+    disks::add(&mut line, guest, &resources.disks);
+    nics::add(&mut line, guest, &resources.taps);
+    line.json("-object", &json!({ "qom-type": "rng-random", "id": "rng0", "filename": "/dev/urandom" }));
+    let rng = json!({ "driver": "virtio-rng-pci", "rng": "rng0" });
+    line.json("-device", &pci::on_root_bus(rng, guest.rng_slot().into()));
+    if let Some(kernel) = &resources.kernel {
+        boot::add(&mut line, kernel);
+    }
+    match mode {
+        StartMode::Running => {}
+        StartMode::Paused => line.flag("-S"),
+        StartMode::Incoming => {
+            line.flag("-S");
+            line.option("-incoming", "defer");
+        }
+    }
+    line.option("-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny");
+    line.0
+}
+
+/// A command line under construction.
+#[derive(Default)]
+struct Line(Vec<String>);
+
+impl Line {
+    fn flag(&mut self, name: &str) {
+        self.0.push(name.to_owned());
+    }
+
+    fn option(&mut self, name: &str, value: impl Into<String>) {
+        self.0.extend([name.to_owned(), value.into()]);
+    }
+
+    fn json(&mut self, name: &str, value: &Value) {
+        self.option(name, value.to_string());
+    }
+}
+
+fn text(path: &Path) -> String {
+    path.display().to_string()
+}

@@ -1,0 +1,173 @@
+//! The command lines of typical guests, and the effect of each hypervisor parameter.
+
+use muster_core::{
+    devices::Slot,
+    params::{Accel, Applies, HvParams, Overrides, Params, Support, ValueKind, resolve},
+};
+use uuid::Uuid;
+
+use super::*;
+
+/// Returns a guest with two disks and a user-mode NIC at these addresses.
+fn guest(slots: [Slot; 3], ports: u8) -> GuestSpec {
+    let disk = |number: u128, slot: Slot| {
+        let serial = if slot.port().is_some() { format!("serial{number}") } else { String::new() };
+        let volume = json!({ "pool": "file", "name": Uuid::from_u128(number) });
+        json!({ "id": Uuid::nil(), "slot": slot, "serial": serial, "volume": volume, "size_mib": 16 })
+    };
+    serde_json::from_value(json!({
+        "uuid": Uuid::from_u128(7), "name": "web1.example", "generation": 0, "hypervisor": "qemu", "os": "none",
+        "be": { "maxmem": "96", "vcpus": "2" }, "hv": {}, "ports": ports,
+        "disks": [disk(1, slots[0]), disk(2, slots[1])],
+        "nics": [{ "id": Uuid::nil(), "slot": slots[2], "mac": "aa:00:00:00:00:01" }],
+    }))
+    .unwrap()
+}
+
+/// Returns a new guest with these hypervisor parameters, separated by spaces.
+fn new_guest(hv: &str) -> GuestSpec {
+    let pairs = hv.split_whitespace().map(|item| item.split_once('=').unwrap());
+    GuestSpec {
+        hv: resolve(&[&Overrides::from_pairs(pairs).unwrap()]),
+        ..guest([0, 1, 2].map(Slot::Port), 7)
+    }
+}
+
+/// Formats a command line with one option on each line. Bridged and routed NICs get descriptors from 6.
+fn lines(guest: &GuestSpec, mode: StartMode) -> String {
+    let of_os =
+        Boot { kernel: "/os/vmlinuz".into(), initrd: Some("/os/initrd".into()), append: "quiet".into() };
+    let (queues, vhost) = nics::tap_options(&guest.hv);
+    let fds = |first: RawFd| (first..).take(queues.try_into().unwrap()).collect();
+    let tap = || TapFds { queues: fds(6), vhost: if vhost { fds(20) } else { Vec::new() } };
+    let resources = Resources {
+        files: &GuestFiles::of(Path::new("/state,"), Path::new("/run"), guest.uuid),
+        sockets: Sockets { control: 3, operator: 4, console: 5 },
+        disks: ["/srv/a,b.raw", "/srv/c.raw"].map(|path| DiskAddress::File(path.into())).into(),
+        taps: guest.nics.iter().map(|nic| nic.params.mode.has_tap().then(tap)).collect(),
+        kernel: boot::kernel(&guest.hv, Some(&of_os)),
+    };
+    let machine_type = guest.hv.machine_version.as_str().to_owned();
+    let machine = Machine { accel: Accel::Tcg, machine_type, cpu: "qemu64".to_owned(), host_cpu: None };
+    let separated = |word: String| format!("{}{word}", if word.starts_with('-') { '\n' } else { ' ' });
+    let text: String = arguments(guest, &machine, &resources, mode).into_iter().map(separated).collect();
+    format!("{}\n", text.trim_start())
+}
+
+/// Asserts that a guest's command line has each part, or lacks it if it starts with `!`. Parts have `'` for `"`.
+fn check(guest: &GuestSpec, parts: &[&str]) {
+    let line = lines(guest, StartMode::Running).replace('"', "'");
+    for part in parts {
+        let holds = part.strip_prefix('!').map_or_else(|| line.contains(part), |part| !line.contains(part));
+        assert!(holds, "{part} does not hold for\n{line}");
+    }
+}
+
+fn bridged(hv: &str) -> GuestSpec {
+    let mut guest = new_guest(hv);
+    guest.nics[0].params.set("mode", "bridged");
+    guest
+}
+
+#[test]
+fn whole_command_lines() {
+    let released = guest([5, 6, 7].map(Slot::Bus), 4);
+    assert_eq!(lines(&new_guest(""), StartMode::Running), include_str!("golden/q35.txt"));
+    assert_eq!(lines(&new_guest("machine_version=pc"), StartMode::Running), include_str!("golden/pc.txt"));
+    assert_eq!(lines(&released, StartMode::Running), include_str!("golden/released.txt"));
+}
+
+#[test]
+fn start_modes_have_the_same_machine() {
+    let running = lines(&new_guest(""), StartMode::Running);
+    for (mode, options) in [(StartMode::Paused, "-S\n"), (StartMode::Incoming, "-S\n-incoming defer\n")] {
+        assert_eq!(lines(&new_guest(""), mode), running.replace("-sandbox", &format!("{options}-sandbox")));
+    }
+}
+
+#[test]
+fn machine_parameters() {
+    check(&new_guest("cpu_sockets=2 cpu_threads=1"), &["-smp cpus=2,sockets=2,threads=1\n"]);
+    check(&new_guest("cpu_cores=2"), &["-smp cpus=2,cores=2\n"]);
+    check(&new_guest("reboot_behavior=exit"), &["-action shutdown=pause,reboot=shutdown\n"]);
+    check(&new_guest("serial_console=false"), &["!-serial", "!id=console"]);
+    let pc = new_guest("machine_version=pc-i440fx-7.2 kvm_pci_reservations=20");
+    check(&pc, &["'addr':'14.0'", "'addr':'16.0'", "!pcie-root-port"]);
+    let last = "{'addr':'13.3','chassis':32,'driver':'pcie-root-port','id':'rp31','io-reserve':0}";
+    check(&GuestSpec { ports: 32, ..new_guest("") }, &[last]);
+}
+
+#[test]
+fn boot_parameters() {
+    let own = ["-kernel /boot/k\n-append root=/dev/vda1 ro console=ttyS0,38400\n"];
+    check(&new_guest("kernel_path=/boot/k"), &own);
+    check(&new_guest("kernel_path=/boot/k boot_order=network"), &own);
+    let all = new_guest("kernel_path=/k initrd_path=/i root_path=/dev/vdb kernel_args=rw serial_speed=9600");
+    check(&all, &["-kernel /k\n-initrd /i\n-append root=/dev/vdb rw console=ttyS0,9600\n"]);
+    check(&new_guest("kernel_path=/k root_path= kernel_args= serial_console=false"), &["!-append"]);
+    check(&new_guest("kernel_args=debug"), &["-kernel /os/vmlinuz\n", "-append quiet debug\n"]);
+    let network =
+        ["!-kernel", "'bootindex':1,'bus':'rp2'", "'bootindex':2,'bus':'rp0'", "'bootindex':3,'bus':'rp1'"];
+    check(&new_guest("boot_order=network"), &network);
+}
+
+#[test]
+fn disk_parameters() {
+    check(
+        &new_guest("disk_type=ide"),
+        &["'bus':'ide.1'", "'driver':'ide-hd'", "'serial':'serial2','unit':0"],
+    );
+    check(&new_guest("disk_type=ide machine_version=pc"), &["!ide.1", "'serial':'serial2','unit':1"]);
+    check(
+        &new_guest("disk_type=scsi-hd"),
+        &["{'addr':'0b.0','driver':'lsi53c895a'", "'scsi-id':1,'serial':'serial2'"],
+    );
+    check(&new_guest("disk_type=scsi-hd scsi_controller_type=megasas"), &["'driver':'megasas'"]);
+    check(&new_guest("disk_cache=none disk_aio=native"), &["'cache':{'direct':true}", "'aio':'native'"]);
+    check(&new_guest("disk_cache=writethrough"), &["'write-cache':'off'", "!direct"]);
+    check(&new_guest("disk_discard=ignore"), &["'discard':'ignore'", "!unmap"]);
+}
+
+#[test]
+fn a_disk_without_a_slot_has_a_block_node_and_takes_no_position() {
+    let mut guest = new_guest("disk_type=ide");
+    guest.disks[0].slot = None;
+    check(
+        &guest,
+        &["'node-name':'disk00000000000000000001'", "!serial1", "{'bootindex':1,'bus':'ide.0'", "!ide.1"],
+    );
+}
+
+#[test]
+fn nic_parameters() {
+    check(&bridged(""), &["-netdev {'fd':'6','id':'net0','type':'tap'}", "!'mq'"]);
+    check(&bridged("vhost_net=true"), &["'type':'tap','vhost':true,'vhostfd':'20'}"]);
+    let queues = ["'fds':'6:7'", "'vhostfds':'20:21'", "'mq':true", "'vectors':6"];
+    check(&bridged("vhost_net=true virtio_net_queues=2"), &queues);
+    check(&new_guest("vhost_net=true virtio_net_queues=2"), &["!vhost", "!'mq'"]);
+    let e1000 = bridged("vhost_net=true virtio_net_queues=2 nic_type=e1000");
+    check(&e1000, &["'driver':'e1000'", "'fd':'6'", "!vhost", "!'mq'", "!io-reserve"]);
+    let mut three = bridged("");
+    three.nics.extend([new_guest("").nics, new_guest("").nics].concat());
+    check(&three, &["'id':'net1','net':'10.0.2.0/24'", "'id':'net2','net':'10.0.3.0/24'"]);
+}
+
+#[test]
+fn every_switch_and_choice_changes_the_command_line() {
+    // Both are resolved into `Machine` before.
+    let is_tested = |name: &str| !["accel", "kvm_flag"].contains(&name);
+    let base = bridged("disk_type=scsi-hd");
+    for (def, current) in base.hv.entries().filter(|(def, _)| is_tested(def.name)) {
+        let values = match def.kind {
+            ValueKind::Bool => &["True", "False"],
+            ValueKind::Choice(values) => values,
+            ValueKind::Number | ValueKind::Size | ValueKind::Path | ValueKind::Text => continue,
+        };
+        for value in values.iter().filter(|value| **value != current) {
+            let mut changed = base.clone();
+            HvParams::set(&mut changed.hv, def.name, value);
+            let differs = lines(&changed, StartMode::Running) != lines(&base, StartMode::Running);
+            assert_eq!(differs, def.support == Support::Honoured(Applies::AtStart), "{}={value}", def.name);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Opens and closes volumes in a running guest, for disks that have no device until its next start.
+//!
+//! QEMU is changed first and the record second, and each step is skipped if it is done, so a call can be repeated after
+//! a crash between them.
+
+use muster_core::spec::{DiskSpec, GuestSpec};
+use serde_json::json;
+use uuid::Uuid;
+
+use super::{super::HypervisorError, Qemu, argv, ask, file_error, graph, guest::Guest};
+use crate::{guest_users::raise_file_limit, process, storage::DiskAddress};
+
+impl Qemu {
+    /// Gives a disk's volume to the guest's user. Returns its address and its size in bytes.
+    pub(super) fn give_disk(
+        &self,
+        instance: Uuid,
+        disk: &DiskSpec,
+    ) -> Result<(DiskAddress, u64), HypervisorError> {
+        let failed = |source| HypervisorError::Disk { instance, source };
+        let store = self.disks.of_volume(&disk.volume).map_err(failed)?;
+        let bytes = store.size(disk.volume.name).map_err(failed)?;
+        let address = store.address(disk.volume.name).map_err(failed)?;
+        self.users.give(instance, address.path())?;
+        Ok((address, bytes))
+    }
+
+    pub(super) async fn open_volume(&self, guest: &Guest, disk: &DiskSpec) -> Result<(), HypervisorError> {
+        let client = Self::control(guest).await?;
+        if !graph::disks(guest, &client).await?.iter().any(|open| open.is(disk.volume.name)) {
+            let (address, bytes) = self.give_disk(guest.instance, disk)?;
+            // Raising it needs CAP_SYS_RESOURCE. The guest can do without: until it has a device for the disk, the disk
+            // holds only zeros, and a snapshot of it writes no data.
+            if let Some(Err(error)) =
+                process::find(&guest.files.pid).map(|qemu| raise_file_limit(qemu.pid, bytes))
+            {
+                tracing::debug!(guest = %guest.instance, %error, "cannot raise QEMU's file size limit");
+            }
+            let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
+            ask(guest, &client, "blockdev-add", argv::disks::block_node(&hv, disk, &address)).await?;
+        }
+        self.change_spec(guest, |spec| {
+            if spec.disks.iter().all(|open| open.volume.name != disk.volume.name) {
+                spec.disks.push(DiskSpec { slot: None, ..disk.clone() });
+            }
+        })
+    }
+
+    pub(super) async fn close_volume(&self, guest: &Guest, volume: Uuid) -> Result<(), HypervisorError> {
+        let client = Self::control(guest).await?;
+        if let Some(disk) = graph::disks(guest, &client).await?.iter().find(|open| open.is(volume)) {
+            if disk.has_device {
+                return Err(HypervisorError::DiskInUse { volume });
+            }
+            self.remove_mirrors_of(guest, volume).await?;
+            ask(guest, &client, "blockdev-del", json!({ "node-name": disk.key.node() })).await?;
+        }
+        self.change_spec(guest, |spec| spec.disks.retain(|disk| disk.volume.name != volume))
+    }
+
+    fn change_spec(&self, guest: &Guest, change: impl FnOnce(&mut GuestSpec)) -> Result<(), HypervisorError> {
+        guest.change_spec(change).map_err(|source| file_error("write", &guest.files.record, source))?;
+        (self.changed)();
+        Ok(())
+    }
+}

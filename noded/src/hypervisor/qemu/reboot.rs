@@ -1,0 +1,93 @@
+//! Reboots a guest within its QEMU process.
+//!
+//! With `reboot_behavior=exit`, QEMU turns every reset into a shutdown, including one that the daemon requests. That
+//! action is therefore suspended for the duration of a reboot.
+
+use std::time::Duration;
+
+use muster_core::params::RebootBehavior;
+use serde_json::{Value, json};
+use tokio::{
+    sync::broadcast::{Receiver, error::RecvError},
+    time::{sleep, timeout},
+};
+
+use super::{super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest};
+use crate::{
+    cancel::Cancel,
+    qmp::{Event, Qmp, QmpError},
+};
+
+/// SeaBIOS answers a reset with one of its own within milliseconds, unless it had not run yet.
+const FIRMWARE_RESET_LIMIT: Duration = Duration::from_secs(5);
+
+fn exits_on_reboot(guest: &Guest) -> bool {
+    guest.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
+}
+
+fn action(behavior: RebootBehavior) -> Value {
+    json!({ "reboot": reboot_action(behavior) })
+}
+
+/// Restores the action of `reboot_behavior=exit`, which a reboot may have left suspended.
+pub(super) async fn restore_action(guest: &Guest, client: &Qmp) -> Result<(), QmpError> {
+    if exits_on_reboot(guest) {
+        client.execute("set-action", action(RebootBehavior::Exit)).await?;
+    }
+    Ok(())
+}
+
+/// Reboots a guest: after a clean shutdown if that completes within the limit, else by a reset.
+pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+    let instance = guest.instance;
+    let client = tokio::select! {
+        client = Qemu::control(guest) => client?,
+        () = cancel.told() => return Err(HypervisorError::Cancelled(instance)),
+    };
+    let rebooting = async {
+        if !exits_on_reboot(guest) {
+            return restart(guest, &client, limit).await;
+        }
+        let events = client.events();
+        ask(guest, &client, "set-action", action(RebootBehavior::Reboot)).await?;
+        restart(guest, &client, limit).await?;
+        let _firmware_had_not_run = timeout(FIRMWARE_RESET_LIMIT, firmware_reset(events)).await;
+        Ok(())
+    };
+    let rebooted = tokio::select! {
+        rebooted = rebooting => rebooted,
+        () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
+    };
+    guest.end_reboot();
+    let restored = restore_action(guest, &client).await;
+    rebooted.and(restored.map_err(|error| HypervisorError::Control { instance, words: error.to_string() }))
+}
+
+async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), HypervisorError> {
+    if !limit.is_zero() {
+        guest.begin_reboot().map_err(|source| file_error("write", &guest.files.rebooting, source))?;
+        let mut restarts = guest.restarts();
+        tokio::select! {
+            _ = restarts.changed() => return Ok(()),
+            () = guest.ended() => return Err(HypervisorError::NotRunning(guest.instance)),
+            never = Qemu::ask(guest) => match never {},
+            () = sleep(limit) => {}
+        }
+    }
+    ask(guest, client, "system_reset", Value::Null).await?;
+    // Also resumes a guest that was paused.
+    ask(guest, client, "cont", Value::Null).await.map(drop)
+}
+
+/// Waits for the daemon's reset, and then for the firmware's.
+async fn firmware_reset(mut events: Receiver<Event>) {
+    for by_guest in [false, true] {
+        loop {
+            match events.recv().await {
+                Ok(event) if event.name == "RESET" && event.data["guest"] == by_guest => break,
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return,
+            }
+        }
+    }
+}
