@@ -39,6 +39,9 @@ pub(crate) struct FieldsFlags {
     /// Only these fields
     #[arg(value_name = "FIELD")]
     pub(crate) names: Vec<String>,
+    /// Include Muster's own fields even if the cluster has ganeti_compat on
+    #[arg(long, conflicts_with = "names")]
+    pub(crate) all: bool,
     /// Omit the header line
     #[arg(long, alias = "no-header")]
     pub(crate) no_headers: bool,
@@ -102,6 +105,17 @@ pub(crate) enum NodeQuery {
     },
     /// List the fields that `list` can print and filter by
     ListFields(FieldsFlags),
+    /// List the volumes that nodes report, with their instances
+    Volumes {
+        /// Only on these nodes
+        #[arg(value_name = "NODE", value_parser = values::node)]
+        names: Vec<NodeName>,
+        /// Query the nodes now instead of showing their last report
+        #[arg(long)]
+        live: bool,
+        #[command(flatten)]
+        list: ListFlags,
+    },
     /// Show nodes as YAML
     #[command(alias = "show")]
     Info {

@@ -11,6 +11,9 @@ pub(crate) const DEFAULT: &[&str] = &["node", "export", "size", "ctime"];
 /// The same with `ganeti_compat`.
 pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "size ctime shutdown path uuid";
+
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
     field("node", "Node", |export: &ExportInfo| Value::text(&export.node))

@@ -36,11 +36,15 @@ fn type_name(kind: Kind) -> &'static str {
     }
 }
 
-/// Describes the named fields in the order given, or else all fields by name.
-pub(crate) fn render<T>(all: &'static [Field<T>], flags: &FieldsFlags) -> Result<String, Failure> {
+/// Describes the named fields in the order given, or else all by name except those in `hidden`.
+pub(crate) fn render<T>(
+    all: &'static [Field<T>],
+    flags: &FieldsFlags,
+    hidden: &[&str],
+) -> Result<String, Failure> {
     let mut fields = flags.names.iter().map(|name| find(all, name)).collect::<Result<Vec<_>, _>>()?;
     if fields.is_empty() {
-        fields.extend(all);
+        fields.extend(all.iter().filter(|field| !hidden.contains(&field.name)));
         fields.sort_by(|left, right| natural_order(left.name, right.name));
     }
     let describe = |field: &Field<T>| Described {

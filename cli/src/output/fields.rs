@@ -207,8 +207,11 @@ fn unknown_field<T>(all: &[Field<T>], name: &str) -> Failure {
 
 /// The known name that was meant; letters that changed places count as one mistake.
 fn nearest<'a>(unknown: &str, known: &[&'a str]) -> Option<&'a str> {
-    let limit = (unknown.chars().count() / 3).max(1);
-    let distances = known.iter().map(|name| (strsim::damerau_levenshtein(unknown, name), *name));
+    let length = unknown.chars().count();
+    let limit = (length / 3).max(1);
+    // The distance is at least the difference in length, and takes long to compute for a huge name.
+    let candidates = known.iter().filter(|name| name.len().abs_diff(length) <= limit);
+    let distances = candidates.map(|name| (strsim::damerau_levenshtein(unknown, name), *name));
     distances.filter(|(distance, _)| *distance <= limit).min().map(|(_, name)| name)
 }
 

@@ -26,6 +26,9 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["name", "node_cnt", "pinst_cnt", "a
 
 const NO_DISK_PARAMETERS: &str = "Not available: groups have no disk parameters";
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "network_list";
+
 /// All fields of a group.
 pub(crate) const FIELDS: &[Field<GroupRow>] = &[
     field("name", "Group", |group: &GroupRow| Value::text(&group.name))

@@ -26,6 +26,9 @@ const MAIN: &str = "name uuid pnode snodes os status admin_state admin_up oper_s
     disk.names nic.count nic.macs nic.ips custom_beparams custom_hvparams custom_osparams";
 const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.size/1 disk.uuids nic.ip/0 nic.network.name/0 nic.mac/0";
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "memory network age blocked pending disk.ids";
+
 /// All fields of an instance.
 pub(crate) static FIELDS: LazyLock<Vec<Field<InstanceRow>>> = LazyLock::new(|| {
     let ranks = [(MAIN, Rank::Main), (ALIASES, Rank::Alias)];

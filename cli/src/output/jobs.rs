@@ -15,6 +15,10 @@ use super::{
 /// The fields of `gnt-job list` without `-o`.
 pub(crate) const DEFAULT: &[&str] = &["id", "status", "summary"];
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "op_id uuid user reason dry_run phase title doing waiting_for depends parent children killed \
+    committed blocked error";
+
 /// All fields of a job.
 pub(crate) const FIELDS: &[Field<Job>] = &[
     field("id", "ID", |job: &Job| Value::number(job.id)).about(Kind::Number, "Number of the job"),

@@ -34,6 +34,7 @@ pub(crate) mod scripts;
 pub(crate) mod tags;
 pub(crate) mod upgrade;
 mod value;
+pub(crate) mod volumes;
 pub(crate) mod yaml;
 
 use std::io::{self, Write};

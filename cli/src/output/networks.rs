@@ -18,6 +18,9 @@ pub(crate) const DEFAULT: &[&str] = &["name", "network", "gateway", "mac_prefix"
 pub(crate) const GANETI_DEFAULT: &[&str] =
     &["name", "network", "gateway", "mac_prefix", "group_list", "tags"];
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "pool_count";
+
 /// All fields of a network.
 pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
     field("name", "Network", |network: &NetworkInfo| Value::text(&network.name))

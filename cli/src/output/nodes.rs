@@ -36,6 +36,10 @@ const NOT_REPORTED: &str = "Not available: nodes do not report it";
 /// A copy that is further behind has not just missed the last moment.
 const COPY_BEHIND_MAX: u64 = 100;
 
+/// The fields that Ganeti does not have.
+pub(crate) const OWN: &str = "state port copy age version hooks_only cert_days not_reached hook_set blocked cpus cpu_model \
+    host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address";
+
 /// All fields of a node.
 pub(crate) const FIELDS: &[Field<NodeRow>] = &[
     field("name", "Node", |node: &NodeRow| Value::text(&node.name)).about(Kind::Host, "Name of the node"),

@@ -20,6 +20,7 @@ fn web1() -> InstanceInfo {
         disk_template: "mirror".into(),
         hypervisor: "qemu".into(),
         memory_mib: 512,
+        vcpus: 1,
         be_params: vec![param("maxmem", "512", "instance")],
         hv_params: vec![param("serial_console", "False", "os"), param("cpu_cores", "2", "instance")],
         os_params: vec![param("a", "1", "os"), param("b", "2", "instance")],

@@ -12,8 +12,12 @@ use crate::{
 };
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: BackupQuery) -> Result<(), Failure> {
-    let table =
-        Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    let table = Listing {
+        fields: render::FIELDS,
+        default: render::DEFAULT,
+        ganeti_default: render::GANETI_DEFAULT,
+        own: render::OWN,
+    };
     match query {
         BackupQuery::List { nodes, list } => {
             let (master, selection) = table.open(connection, &list, &[]).await?;

@@ -12,8 +12,12 @@ use crate::{
 };
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: GroupQuery) -> Result<(), Failure> {
-    let table =
-        Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    let table = Listing {
+        fields: render::FIELDS,
+        default: render::DEFAULT,
+        ganeti_default: render::GANETI_DEFAULT,
+        own: render::OWN,
+    };
     match query {
         GroupQuery::List { names, list } => {
             let (master, selection) = table.open(connection, &list, &names).await?;

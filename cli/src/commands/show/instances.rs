@@ -16,8 +16,12 @@ use crate::{
 };
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: InstanceQuery) -> Result<(), Failure> {
-    let table =
-        Listing { fields: &render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    let table = Listing {
+        fields: &render::FIELDS,
+        default: render::DEFAULT,
+        ganeti_default: render::GANETI_DEFAULT,
+        own: render::OWN,
+    };
     match query {
         InstanceQuery::List { names, live, list } => {
             let (master, selection) = table.open(connection, &list, &names).await?;

@@ -11,7 +11,12 @@ use crate::{
 };
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: JobQuery) -> Result<(), Failure> {
-    let table = Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::DEFAULT };
+    let table = Listing {
+        fields: render::FIELDS,
+        default: render::DEFAULT,
+        ganeti_default: render::DEFAULT,
+        own: render::OWN,
+    };
     match query {
         JobQuery::List { ids, states, list } => {
             let (master, selection) = table.open(connection, &list, &[]).await?;

@@ -15,8 +15,8 @@ use crate::{
     },
 };
 
-/// Longest wait for the master when it only decides the exit code of a usage error.
-const EXIT_CODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait for `ganeti_compat` in a command that also works without a master.
+const COMPAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The fields of one kind of object.
 pub(super) struct Listing<T: 'static> {
@@ -24,6 +24,8 @@ pub(super) struct Listing<T: 'static> {
     pub(super) default: &'static [&'static str],
     /// The default columns with `ganeti_compat`.
     pub(super) ganeti_default: &'static [&'static str],
+    /// The fields that Ganeti does not have, separated by blanks.
+    pub(super) own: &'static str,
 }
 
 impl<T> Listing<T> {
@@ -53,7 +55,9 @@ impl<T> Listing<T> {
         connection: &ConnectionFlags,
         flags: &FieldsFlags,
     ) -> Result<(), Failure> {
-        match field_list::render(self.fields, flags) {
+        let hides_own = flags.names.is_empty() && !flags.all && is_compatible(connection).await;
+        let hidden: Vec<&str> = self.own.split(' ').filter(|_| hides_own).collect();
+        match field_list::render(self.fields, flags, &hidden) {
             Ok(text) => print(&text),
             Err(failure) => Err(with_cluster_exit_code(connection, failure).await),
         }
@@ -63,11 +67,17 @@ impl<T> Listing<T> {
 /// Gives an unknown field Ganeti's exit code if the cluster asks for that.
 async fn with_cluster_exit_code(connection: &ConnectionFlags, failure: Failure) -> Failure {
     let Failure::UnknownField(why) = failure else { return failure };
-    let ask = async { cluster(&Master::connect(connection).await?).await };
-    match tokio::time::timeout(EXIT_CODE_TIMEOUT, ask).await {
-        Ok(Ok(cluster)) if cluster.ganeti_compat => Failure::GanetiUnknownField(why),
-        Ok(_) | Err(_) => Failure::UnknownField(why),
+    if is_compatible(connection).await {
+        Failure::GanetiUnknownField(why)
+    } else {
+        Failure::UnknownField(why)
     }
+}
+
+/// Whether a master answers, and has `ganeti_compat` on.
+async fn is_compatible(connection: &ConnectionFlags) -> bool {
+    let ask = async { cluster(&Master::connect(connection).await?).await };
+    matches!(tokio::time::timeout(COMPAT_TIMEOUT, ask).await, Ok(Ok(cluster)) if cluster.ganeti_compat)
 }
 
 fn has_glob(selectors: &[Selector]) -> bool {

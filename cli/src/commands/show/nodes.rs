@@ -1,4 +1,4 @@
-//! `gnt-node list`, `list-fields` and `info`.
+//! `gnt-node list`, `list-fields`, `volumes` and `info`.
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{ListExportsRequest, ListInstancesRequest, ListNodesRequest, NodeInfo};
@@ -8,12 +8,19 @@ use crate::{
     args::{ConnectionFlags, NodeQuery},
     commands::texts,
     exit::Failure,
-    output::{node_info, nodes as render, note, one_or_array, print, print_json, upgrade, yaml::Yaml},
+    output::{
+        fields::select, node_info, nodes as render, note, one_or_array, print, print_json, upgrade, volumes,
+        yaml::Yaml,
+    },
 };
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Result<(), Failure> {
-    let table =
-        Listing { fields: render::FIELDS, default: render::DEFAULT, ganeti_default: render::GANETI_DEFAULT };
+    let table = Listing {
+        fields: render::FIELDS,
+        default: render::DEFAULT,
+        ganeti_default: render::GANETI_DEFAULT,
+        own: render::OWN,
+    };
     match query {
         NodeQuery::List { names, live, list } => {
             let (master, selection) = table.open(connection, &list, &names).await?;
@@ -26,6 +33,20 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Resul
             Ok(())
         }
         NodeQuery::ListFields(flags) => table.list_fields(connection, &flags).await,
+        NodeQuery::Volumes { names, live, list } => {
+            let selection = select(volumes::FIELDS, volumes::DEFAULT, &list)?;
+            let master = Master::connect(connection).await?;
+            let nodes = fetch(&master, texts(names), live).await?;
+            let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?;
+            let (rows, unreported) = volumes::rows(&nodes, &instances.instances);
+            if !unreported.is_empty() {
+                note(&format!(
+                    "warning: the volumes of offline or unreachable nodes are missing: {}",
+                    unreported.join(", ")
+                ));
+            }
+            print(&selection.render(&rows)?)
+        }
         NodeQuery::Info { names, live, json } => {
             let (master, named) = (Master::connect(connection).await?, names.len());
             let rows = listing::rows(&master, fetch(&master, texts(names), live).await?, false).await?;
