@@ -33,7 +33,7 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 5] = ["humantime", "rpds", "serde", "thiserror", "uuid"];
+const CORE_DEPENDENCIES: [&str; 6] = ["humantime", "rpds", "serde", "serde_json", "thiserror", "uuid"];
 
 fn manifest(name: &str) -> toml::Table {
     read(&format!("{name}/Cargo.toml")).parse().unwrap()
