@@ -173,9 +173,6 @@ impl World {
                 }
             }
             NodeCall::DiskRemove { disk } => {
-                if self.open.iter().any(|((at, _), open)| at == node && open.contains(disk)) {
-                    return Err(format!("disk {disk} is in use"));
-                }
                 self.disks.remove(&self.at(node, *disk));
                 self.shared.remove(disk);
             }
