@@ -8,8 +8,8 @@ use std::time::Duration;
 use muster_core::params::RebootBehavior;
 use serde_json::{Value, json};
 use tokio::{
-    sync::broadcast::{Receiver, error::RecvError},
-    time::{sleep, timeout},
+    sync::broadcast::Receiver,
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest};
@@ -18,8 +18,11 @@ use crate::{
     qmp::{Event, Qmp, QmpError},
 };
 
-/// SeaBIOS answers a reset with one of its own within milliseconds, unless it had not run yet.
-const FIRMWARE_RESET_LIMIT: Duration = Duration::from_secs(5);
+/// SeaBIOS answers a reset with a varying number of its own, some tenths of a second apart on a busy node. It is taken to
+/// be done after this long without one.
+const FIRMWARE_QUIET: Duration = Duration::from_secs(5);
+/// Bounds that wait for a guest that keeps resetting.
+const FIRMWARE_LIMIT: Duration = Duration::from_secs(20);
 
 fn exits_on_reboot(guest: &Guest) -> bool {
     guest.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
@@ -48,10 +51,9 @@ pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
         if !exits_on_reboot(guest) {
             return restart(guest, &client, limit).await;
         }
-        let events = client.events();
         ask(guest, &client, "set-action", action(RebootBehavior::Reboot)).await?;
         restart(guest, &client, limit).await?;
-        let _firmware_had_not_run = timeout(FIRMWARE_RESET_LIMIT, firmware_reset(events)).await;
+        let _keeps_resetting = timeout(FIRMWARE_LIMIT, firmware_resets(client.events())).await;
         Ok(())
     };
     let rebooted = tokio::select! {
@@ -79,15 +81,12 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
     ask(guest, client, "cont", Value::Null).await.map(drop)
 }
 
-/// Waits for the daemon's reset, and then for the firmware's.
-async fn firmware_reset(mut events: Receiver<Event>) {
-    for by_guest in [false, true] {
-        loop {
-            match events.recv().await {
-                Ok(event) if event.name == "RESET" && event.data["guest"] == by_guest => break,
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return,
-            }
+/// Waits until the firmware has stopped resetting the machine.
+async fn firmware_resets(mut events: Receiver<Event>) {
+    let mut deadline = Instant::now() + FIRMWARE_QUIET;
+    while let Ok(Ok(event)) = timeout_at(deadline, events.recv()).await {
+        if event.name == "RESET" {
+            deadline = Instant::now() + FIRMWARE_QUIET;
         }
     }
 }
