@@ -46,6 +46,11 @@ pub(crate) fn host(root: &Path) -> NodeFacts {
     }
 }
 
+/// Reads the model name of this host's CPU, as its facts report it; empty if it is unknown. Blocks.
+pub fn cpu_model() -> String {
+    processors(&text(Path::new("/proc/cpuinfo"))).1
+}
+
 /// A file's beginning as text; empty where there is none.
 fn text(path: &Path) -> String {
     let mut bytes = Vec::new();

@@ -63,6 +63,7 @@ pub use enrolment::{Enrolment, EnrolmentError};
 pub use facts::{FactStore, Facts};
 pub use forward::{Events, GOING_INTERVAL, call_status, forward, only};
 pub use host_qemu::kvm_is_usable;
+pub use host_read::cpu_model;
 pub use job_calls::{Ended, JobCalls};
 pub use join::{JoinError, MemberError, join, leave, trust_master};
 pub use journal::{BeginOutcome, Call, CallState, Journal, JournalError, LostCall, OnLost};
