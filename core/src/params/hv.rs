@@ -49,7 +49,7 @@ params! {
     disk_cache: DiskCache = "writeback", AtStart;
     /// Asynchronous I/O interface. `native` needs `disk_cache=none`.
     disk_aio: DiskAio = "threads", AtStart;
-    /// Handling of the guest's TRIM requests. `unmap` frees the space.
+    /// Handling of the guest's TRIM requests. `unmap` frees the space, except while the disk is mirrored.
     disk_discard: DiskDiscard = "unmap", AtStart;
     /// Device model of all NICs.
     nic_type: NicType = "paravirtual", AtStart;
@@ -95,6 +95,7 @@ const OTHERS: &[ParamDef] = &[
     fixed::<Line>("soundhw", "", "guests have no sound card"),
     fixed::<Line>("usb_devices", "", "USB devices are not supported"),
     fixed::<Line>("floppy_image_path", "", "guests have no floppy drive"),
+    fixed::<bool>("use_localtime", "False", "the real-time clock always shows UTC"),
     fixed::<bool>("use_guest_agent", "False", "the guest agent is not supported yet"),
     fixed::<Line>("cdrom_image_path", "", NO_CDROM),
     fixed::<Line>("cdrom2_image_path", "", NO_CDROM),

@@ -138,6 +138,10 @@ impl GuestSpec {
     pub fn continue_from(&mut self, running: &GuestSpec) {
         let planned = std::mem::replace(self, running.clone());
         self.generation = planned.generation;
+        // Releases before 0.2.0 did not record the OS, whose kernel the guest needs at its next reset.
+        if self.os.is_none() {
+            self.os = planned.os;
+        }
         for disk in &mut self.disks {
             if let Some(there) = planned.disks.iter().find(|there| there.id == disk.id) {
                 disk.volume = there.volume.clone();

@@ -28,8 +28,9 @@ fn of_nic(index: usize, running: &NicSpec, configured: &NicSpec) -> Vec<PendingC
     let ip = |nic: &NicSpec| nic.ip.map(|ip| ip.to_string()).unwrap_or_default();
     let mut changes = of_params(&running.params, &configured.params, field);
     changes.extend(change(field("mac"), &running.mac.to_string(), &configured.mac.to_string()));
-    // The node uses the address only when it sets up a tap device.
-    if running.params.mode.has_tap() {
+    // The node uses the address only when it sets up a tap device. Releases before 0.2.0 did not record it.
+    let is_unknown = running.slot.port().is_none() && running.ip.is_none();
+    if running.params.mode.has_tap() && !is_unknown {
         changes.extend(change(field("ip"), &ip(running), &ip(configured)));
     }
     changes
@@ -40,6 +41,10 @@ impl GuestSpec {
     pub fn pending(&self, configured: &GuestSpec) -> Vec<PendingChange> {
         let mut changes = of_params(&self.be, &configured.be, |name| format!("be/{name}"));
         changes.extend(of_params(&self.hv, &configured.hv, |name| format!("hv/{name}")));
+        // Naming the accelerator that `auto` has chosen changes nothing.
+        if self.machine.as_ref().is_some_and(|machine| machine.accel == configured.hv.accel) {
+            changes.retain(|change| change.field != "hv/accel");
+        }
         for (index, disk) in configured.disks.iter().enumerate() {
             match self.disks.iter().find(|running| running.id == disk.id && running.slot.is_some()) {
                 Some(running) => {

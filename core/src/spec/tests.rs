@@ -161,3 +161,21 @@ fn nics_in_networks_keep_the_connection_that_earlier_releases_gave_them() {
         assert_eq!(connected.as_deref(), right, "{default} {mode:?} {slot}");
     }
 }
+
+#[test]
+fn what_an_earlier_release_did_not_record_is_neither_pending_nor_lost_in_a_migration() {
+    let mut configured = spec_in(&examples::cluster(), "web1");
+    configured.os = OsName::parse("debian").unwrap();
+    configured.hv.accel = Accel::Tcg;
+    configured.nics[0].params.mode = crate::params::NicMode::Bridged;
+    configured.nics[0].ip = Some([192, 0, 2, 1].into());
+    let mut running = configured.clone();
+    (running.os, running.hv.accel, running.nics[0].ip) = (OsName::parse("none").unwrap(), Accel::Auto, None);
+    let (machine_type, cpu) = ("pc-q35-7.2".to_owned(), "qemu64".to_owned());
+    running.machine = Some(Machine { accel: Accel::Tcg, machine_type, cpu, host_cpu: None });
+    assert_eq!(running.pending(&configured), []);
+    configured.hv.accel = Accel::Kvm;
+    assert_eq!(running.pending(&configured)[0].field, "hv/accel");
+    configured.continue_from(&running);
+    assert_eq!(configured.os.as_str(), "debian");
+}

@@ -1,11 +1,11 @@
 //! What a job's undo could not do is made good before another job builds on it.
 
 use muster_core::{
-    calls::{Call, CallAnswer, NodeCall, Output},
+    calls::{Call, CallAnswer, MigrationCall, MirrorCall, MirrorStatus, NodeCall, Output},
     engine::{Effect, Engine, Input, JobPhase, Now, Outcome, Submission},
     hooks::{HookResult, NodeAnswer, NodeReport},
     names::InstanceName,
-    ops::{InstanceFailover, InstanceStart, Op, examples},
+    ops::{InstanceFailover, InstanceMigrate, InstanceStart, Op, examples},
 };
 
 /// Runs an operation to its end; hooks allow all, `answer` answers the calls. Returns the calls in order.
@@ -94,4 +94,28 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
 
     let calls = run(&mut engine, 4, start(), |_| done());
     assert_eq!(calls.len(), 1, "nothing is left to make good: {calls:?}");
+}
+
+#[test]
+fn the_error_of_a_failed_migration_quotes_its_receiver() {
+    let cluster = examples::in_sync("mail1");
+    let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
+    let instance = InstanceName::parse("mail1").unwrap();
+    let migrate = InstanceMigrate { instance, node: None, ignore_cpu_mismatch: false, allow_failover: false };
+    let answer = |call: &Call| {
+        if let Call::Node(_, NodeCall::Migration(MigrationCall::Finish { .. })) = call {
+            return CallAnswer::Failed("broken pipe".to_owned());
+        }
+        let mut output = Output::default();
+        if let Call::Node(_, NodeCall::GuestStop { .. }) = call {
+            output.warnings.push("the receiving QEMU said: no".to_owned());
+        }
+        if let Call::Node(_, NodeCall::Mirror(MirrorCall::Check { copies, .. })) = call {
+            output.mirrors = copies.iter().map(|copy| (*copy, MirrorStatus::Ready)).collect();
+        }
+        CallAnswer::Done(output)
+    };
+    run(&mut engine, 1, Op::InstanceMigrate(migrate), answer);
+    let Outcome::Error(error) = outcome(&engine, 1) else { panic!("the migration succeeded") };
+    assert!(error.message.ends_with("broken pipe; the receiving QEMU said: no"), "{}", error.message);
 }
