@@ -136,6 +136,10 @@ pub(crate) struct InstanceChanges {
     /// The same, because hotplug is not supported yet
     #[arg(long, conflicts_with = "no_hotplug", help_heading = ganeti::HEADING)]
     hotplug_if_possible: bool,
+    // It is declared so that it is not taken for an abbreviation of the flag above.
+    /// Refused, because hotplug is not supported yet
+    #[arg(long, help_heading = ganeti::HEADING)]
+    pub(crate) hotplug: bool,
     #[command(flatten)]
     prompt: NoPrompt,
 }

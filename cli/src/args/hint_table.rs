@@ -2,7 +2,7 @@
 //!
 //! A text quotes flags and whole command lines in backquotes; a test in `hints` parses them.
 
-/// The commands (a group, optionally with a verb), the refused words (none for the verb itself), and the hint.
+/// The commands (each a group and a verb), the refused words (none for the verb itself), and the hint.
 pub(super) type Hint = (&'static [&'static str], &'static [&'static str], &'static str);
 
 const NEW_INSTANCE: &[&str] = &["instance add", "backup import"];
@@ -61,12 +61,6 @@ pub(super) const HINTS: &[Hint] = &[
         &["instance add", "instance modify"],
         &["-c", "--communication"],
         "instance communication is not supported",
-    ),
-    (
-        &["instance modify"],
-        &["--hotplug"],
-        "hotplug is not supported yet; without this flag, the change takes effect at the next start: \
-         `gnt-instance reboot -t full web1`",
     ),
     (
         &["instance modify"],
@@ -174,7 +168,7 @@ pub(super) const HINTS: &[Hint] = &[
         "omit this flag; `gnt-instance migrate -n node3 web1` chooses the target of one instance",
     ),
     (
-        &["node list-storage", "node modify-storage", "node repair-storage", "node volumes"],
+        &["node list-storage", "node modify-storage", "node repair-storage"],
         &[],
         "disks are files on the nodes; `gnt-node list -o name,dtotal,dfree` shows the space for them",
     ),

@@ -132,9 +132,6 @@ mod tests {
     fn what_is_hinted_at_is_refused_and_what_the_hint_names_works() {
         for (commands, typed, text) in HINTS {
             for command in *commands {
-                let command = if command.is_empty() { "instance start web1" } else { command };
-                let command =
-                    if command.contains(' ') { command.to_owned() } else { format!("{command} modify") };
                 for typed in if typed.is_empty() { &[""] } else { *typed } {
                     for line in [format!("gnt-{command} {typed}"), format!("gnt {command} {typed}")] {
                         assert!(
@@ -151,6 +148,21 @@ mod tests {
                     };
                     assert!(is_understood(&line), "{line}");
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn no_refused_flag_is_an_abbreviation_of_another() {
+        let gnt = super::super::program(&[]);
+        for (commands, typed, _) in HINTS {
+            let flags = typed.iter().filter_map(|word| word.strip_prefix("--"));
+            for (flag, command) in flags.flat_map(|flag| commands.iter().map(move |command| (flag, command)))
+            {
+                let verb =
+                    command.split(' ').fold(&gnt, |parent, name| parent.find_subcommand(name).unwrap());
+                let mut known = verb.get_arguments().filter_map(clap::Arg::get_long);
+                assert_eq!(known.find(|long| long.starts_with(flag)), None, "{command} --{flag}");
             }
         }
     }

@@ -118,6 +118,13 @@ fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>
 
 /// Builds the operation of `gnt-instance modify`.
 pub(super) fn modify(given: InstanceChanges) -> Result<InstanceModify, ParamError> {
+    if given.hotplug {
+        return Err(ParamError(format!(
+            "--hotplug: hotplug is not supported yet; without this flag, the change takes effect at the next start \
+             (gnt-instance reboot -t full {})",
+            given.name
+        )));
+    }
     warn_of_conflicts_check(given.parameters.conflicts);
     Ok(InstanceModify {
         nics: nic_changes(&given)?,
