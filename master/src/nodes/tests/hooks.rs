@@ -79,7 +79,10 @@ async fn a_run_that_takes_longer_than_its_scripts_may_is_ended() {
     let report = within(registry.run_hooks(&name("node1"), &run, None)).await;
     let failure = answered(&report).failure.as_deref().unwrap();
     assert!(failure.contains("which exceeds the sum of their timeouts"), "{failure}");
-    assert_eq!(node.calls(), ["hello", "run_hooks 17/pre/1", "list_hooks", "end_job 17"]);
+    let mut calls = node.calls();
+    // The listing follows a timer, so it comes first if connecting takes longer than that.
+    calls[1..3].sort();
+    assert_eq!(calls, ["hello", "list_hooks", "run_hooks 17/pre/1", "end_job 17"]);
 }
 
 /// What it said was kept in memory until the master had none left.
