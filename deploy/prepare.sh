@@ -118,7 +118,7 @@ fi
 
 if [ "$purpose" = tests ]; then
     venv=tests/.cache/venv
-    if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff' 2>/dev/null; then
+    if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff, yaml' 2>/dev/null; then
         echo "Creating $venv for the Python client ..."
         rm -rf "$venv"
         mkdir -p tests/.cache

@@ -243,7 +243,7 @@ pub(crate) fn in_sync(cluster: &Cluster, instance: &str) {
     let mut last = String::new();
     let so = wait_until(SYNC_LIMIT, || {
         last = cluster.ok(&format!("instance info {instance}")).stdout;
-        let copies: Vec<&str> = last.lines().filter(|line| line.contains("replica, DISK_ID")).collect();
+        let copies: Vec<&str> = last.lines().filter(|line| line.contains("  state: ")).collect();
         !copies.is_empty() && copies.iter().all(|line| line.contains(" consistent (in sync)"))
     });
     assert!(so, "{instance} is not in sync: {last}");

@@ -33,7 +33,7 @@ fn commands_run_on_nodes_that_the_parameters_list() {
     }
     let allow = ["--allow-command", "/bin/echo *", "--allow-command", "/bin/sleep *"];
     gnt(&cluster, &[&["cluster", "modify"][..], &allow].concat()).exits(0);
-    cluster.ok("cluster info").says(&["allowed command:", "/bin/echo *"]);
+    cluster.ok("cluster info").says(&["allowed commands:", "/bin/echo *"]);
 
     let all = cluster.ok("cluster command /bin/echo hello").stdout;
     for node in 1..=3 {

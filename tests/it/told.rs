@@ -188,11 +188,7 @@ fn what_stays_on_a_silent_node_is_said() {
     cluster.ok("backup export -n node3 web1");
     cluster.devcluster(&["kill", "node3"]).exits(0);
     wait_for("the master knows", || cluster.ok("node list -o name,state").stdout.contains("silent"));
-    cluster.ok("node info node3").says(&[
-        "  last report, ",
-        " ago:\n",
-        "  disk:        replica of sda of web1 1M\n",
-    ]);
+    cluster.ok("node info node3").says(&["  last report:\n    age: ", "- replica of sda of web1 1M\n"]);
     let again = "the master will retry until it succeeds";
     cluster
         .ok("instance remove -f web1")
