@@ -1,6 +1,7 @@
-//! What the black-box suites stand on: the hook reference, the simulator, and calls to daemons.
+//! What the black-box suites stand on: the generated references, the simulator, and calls to daemons.
 
 pub mod hook_reference;
+pub mod parameter_reference;
 
 pub use muster_devcluster::rpc;
 pub use muster_sim as sim;

@@ -94,3 +94,13 @@ pub(crate) fn read(path: &str) -> String {
 pub(crate) fn nothing_found(findings: &[String]) {
     assert!(findings.is_empty(), "{} found:\n{}", findings.len(), findings.join("\n"));
 }
+
+/// Compares a generated page with its current text. With `MUSTER_UPDATE_DOCS` set, it writes the page first.
+pub(crate) fn check_generated(page: &str, text: &str) {
+    let path = top().join(page);
+    if std::env::var_os("MUSTER_UPDATE_DOCS").is_some() {
+        fs::write(&path, text).unwrap();
+    }
+    let is_current = fs::read_to_string(&path).is_ok_and(|written| written == text);
+    assert!(is_current, "{page} is out of date: run this test once with MUSTER_UPDATE_DOCS=1");
+}

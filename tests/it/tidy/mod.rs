@@ -7,5 +7,6 @@ pub(crate) mod files;
 pub(crate) mod hook_reference;
 mod layout;
 mod operations;
+mod parameters;
 mod rules_shown;
 mod sources;
