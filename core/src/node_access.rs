@@ -106,11 +106,6 @@ impl From<CommandPattern> for String {
 pub struct FilePath(String);
 
 impl FilePath {
-    /// Parses the path of a directory, which may end with a slash.
-    pub fn parse_directory(text: &str) -> Result<Self, NodeAccessError> {
-        text.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(text).parse()
-    }
-
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::set;
 use crate::{
-    edit::Edit,
     locks::Locks,
     model::Cluster,
     names::nearest,
@@ -57,9 +56,8 @@ impl Operation for TagsDel {
         Err(Refusal(format!("{} has no tag {missing}{near}", set::words(&self.object))))
     }
 
-    fn plan(&self, _given: CheckInput<'_>, tagged: &Tagged) -> Plan {
-        let (object, remove) = (tagged.clone(), self.tags.clone());
-        Plan::new().edit(Edit::TagsChange { object, add: Tags::default(), remove })
+    fn plan(&self, given: CheckInput<'_>, tagged: &Tagged) -> Plan {
+        set::plan(given.cluster, tagged, Tags::default(), self.tags.clone())
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

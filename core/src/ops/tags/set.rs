@@ -50,6 +50,16 @@ pub(crate) fn object<'a>(cluster: &'a Cluster, object: &TagObject) -> Result<(Ta
     })
 }
 
+/// Plans a change of tags. An instance is replaced whole, which advances its serial number and modification time.
+pub(super) fn plan(cluster: &Cluster, tagged: &Tagged, add: Tags, remove: Tags) -> Plan {
+    let Tagged::Instance(name) = tagged else {
+        return Plan::new().edit(Edit::TagsChange { object: tagged.clone(), add, remove });
+    };
+    let mut instance = Box::new(cluster.instances[name].clone());
+    instance.tags.change(&add, &remove);
+    Plan::new().edit(Edit::InstancePut { instance })
+}
+
 /// `node node1`, or `the cluster`.
 pub(crate) fn words(object: &TagObject) -> String {
     match object {
@@ -96,9 +106,8 @@ impl Operation for TagsSet {
         }
     }
 
-    fn plan(&self, _given: CheckInput<'_>, tagged: &Tagged) -> Plan {
-        let (object, add) = (tagged.clone(), self.tags.clone());
-        Plan::new().edit(Edit::TagsChange { object, add, remove: Tags::default() })
+    fn plan(&self, given: CheckInput<'_>, tagged: &Tagged) -> Plan {
+        plan(given.cluster, tagged, self.tags.clone(), Tags::default())
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
@@ -113,6 +122,16 @@ impl Operation for TagsSet {
 mod tests {
     use super::*;
     use crate::tags::{TAGS_MAX, Tag};
+
+    #[test]
+    fn tagging_an_instance_advances_its_serial_number() {
+        let (cluster, context) = (examples::cluster(), examples::context());
+        let object = TagObject::Instance(examples::instance_name("web1"));
+        let op = TagsSet { object, tags: examples::tags(&["prod"]) };
+        let edits = examples::prepared(&op, &cluster, &context, &cluster.master).plan.edits;
+        let [Edit::InstancePut { instance }] = &edits[..] else { panic!("{edits:?}") };
+        assert_eq!((&instance.tags, instance.serial, instance.modified_ms), (&op.tags, 2, context.now_ms));
+    }
 
     #[test]
     fn refusals() {
