@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{ApiRequest, cluster, groups};
 use crate::answer::{Answer, Refusal};
 
-/// The fields of an instance's resource. None of them needs a context.
+/// The fields of an instance's resource. None of them needs the node groups.
 const FIELDS: &str = "name uuid os tags pnode snodes admin_state status oper_state oper_ram oper_vcpus disk_template \
     disk_usage disk.sizes disk.uuids disk.names disk.spindles nic.ips nic.macs nic.networks nic.networks.names nic.modes \
     nic.links nic.bridges nic.vlans nic.names nic.uuids beparams hvparams osparams custom_beparams custom_hvparams \
@@ -40,15 +40,24 @@ pub(super) async fn one(ask: &ApiRequest, name: &str) -> Result<InstanceInfo, Re
 /// Returns an object with those of `names` that are fields.
 fn object(instance: &InstanceInfo, names: &[&str], context: &Context) -> Value {
     let member = |name: &&str| {
-        let value = fields::instance_field(name)?.value(instance, context);
-        let value = if *name == "disk_template" && value == "mirror" { json!("drbd") } else { value };
+        let mut value = fields::instance_field(name)?.value(instance, context);
+        if *name == "disk_template" && value == "mirror" {
+            value = json!("drbd");
+        }
+        // Earlier releases always had these members; in Ganeti they are there only if the instance sets them.
+        if *name == "custom_beparams" && !context.cluster().ganeti_compat {
+            for member in ["maxmem", "minmem", "vcpus"] {
+                value[member] = fields::instance_field(&format!("be/{member}"))?.value(instance, context);
+            }
+        }
         Some(((*name).to_owned(), value))
     };
     names.iter().filter_map(member).collect()
 }
 
 pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
-    let (fields, context): (Vec<&str>, _) = (FIELDS.split_whitespace().collect(), Context::default());
+    let fields: Vec<&str> = FIELDS.split_whitespace().collect();
+    let context = Context::new(cluster::get(ask).await?, Vec::new());
     Ok(list(ask, names).await?.iter().map(|instance| object(instance, &fields, &context)).collect())
 }
 

@@ -5,6 +5,7 @@
 
 mod changes;
 mod cluster;
+mod ganeti_fields;
 mod groups;
 mod instances;
 mod jobs;

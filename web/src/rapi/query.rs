@@ -7,7 +7,7 @@ use muster_client::{
 use muster_proto::v1::ListExportsRequest;
 use serde_json::{Value, json};
 
-use super::{ApiRequest, groups, instances, jobs, networks, nodes, params::Params};
+use super::{ApiRequest, ganeti_fields, groups, instances, jobs, networks, nodes, params::Params};
 use crate::answer::{Answer, Refusal};
 
 /// More than any kind of object has; each costs memory for each object.
@@ -21,36 +21,12 @@ const NORMAL: u8 = 0;
 const UNKNOWN_FIELD: u8 = 1;
 const NO_DATA: u8 = 2;
 
-/// The names of all fields of a kind: what Muster has no word for has no data.
+/// Returns the fields that can be queried: Ganeti's, and for instances Muster's own too.
 fn names(what: &str) -> Result<Vec<String>, Refusal> {
-    let names = match what {
-        "instance" => fields::instance_fields().iter().map(|field| field.name.clone()).collect(),
-        "node" => owned(NODE),
-        "group" => owned(GROUP),
-        "network" => owned(NETWORK),
-        "job" => owned(JOB),
-        "export" => owned("export node"),
-        "lock" => owned("name mode owner pending"),
-        "filter" => owned("uuid watermark priority predicates action reason_trail"),
-        _ => return Err(Refusal::not_found()),
-    };
-    Ok(names)
-}
-
-const NODE: &str = "bootid cnodes cnos csockets ctime ctotal custom_ndparams dfree disk_state drained dtotal group group.uuid hv_state \
-    master master_candidate master_capable mfree mnode mtime mtotal name ndp/cpu_speed ndp/exclusive_storage ndp/oob_program ndp/ovs \
-    ndp/ovs_link ndp/ovs_name ndp/spindle_count ndp/ssh_port ndparams offline pinst_cnt pinst_list pip powered role serial_no \
-    sinst_cnt sinst_list sip spfree sptotal tags uuid vm_capable";
-const GROUP: &str = "alloc_policy ctime custom_diskparams custom_ipolicy custom_ndparams diskparams ipolicy mtime name ndp/cpu_speed \
-    ndp/exclusive_storage ndp/oob_program ndp/ovs ndp/ovs_link ndp/ovs_name ndp/spindle_count ndp/ssh_port ndparams node_cnt node_list \
-    pinst_cnt pinst_list serial_no tags uuid";
-const NETWORK: &str = "ctime external_reservations free_count gateway gateway6 group_cnt group_list inst_cnt inst_list mac_prefix map \
-    mtime name network network6 reserved_count serial_no tags uuid";
-const JOB: &str = "archived end_ts id opend opexec oplog oppriority opresult ops opstart opstatus priority received_ts start_ts status \
-    summary";
-
-fn owned(names: &str) -> Vec<String> {
-    names.split_whitespace().map(str::to_owned).collect()
+    match what {
+        "instance" => Ok(fields::instance_fields().iter().map(|field| field.name.clone()).collect()),
+        _ => ganeti_fields::of(what),
+    }
 }
 
 fn definition(name: &str, known: &[String]) -> Value {
@@ -69,7 +45,8 @@ pub(super) fn take_fields(params: &mut Params) -> Result<Option<Vec<String>>, Re
 
 pub(super) fn definitions(what: &str, mut params: Params) -> Answer {
     let known = names(what)?;
-    let wanted = take_fields(&mut params)?.unwrap_or_else(|| known.clone());
+    // Clients compare the full list with Ganeti's, so Muster's own fields are described only on request.
+    let wanted = take_fields(&mut params)?.map_or_else(|| ganeti_fields::of(what), Ok)?;
     params.finish()?;
     Ok(json!({ "fields": wanted.iter().map(|name| definition(name, &known)).collect::<Vec<_>>() }))
 }
