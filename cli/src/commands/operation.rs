@@ -124,7 +124,7 @@ pub(super) async fn carry_out(
     if let Some((question, flag)) = asked.resolve(&master).await?.zip(asked.missing_flag) {
         confirm_unless(flag, &question, false, &asked.flags)?;
     }
-    old_master::check(&master, &mut asked.operations).await?;
+    old_master::fill_defaults(&master, &mut asked.operations).await?;
     run_all(&master, asked.operations, &asked.flags).await
 }
 
