@@ -2,9 +2,11 @@
 
 mod defaults;
 mod export;
+mod guest;
 mod instance;
 mod instances;
 mod lookup;
+mod policy;
 
 use std::{collections::BTreeMap, net::IpAddr};
 

@@ -6,12 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    certificates::Fingerprint,
-    hooks::HooksVersion,
-    hypervisor::HypervisorNeeds,
-    master_address::MasterAddress,
-    names::NodeName,
-    spec::GuestSpec,
+    certificates::Fingerprint, hooks::HooksVersion, hypervisor::HypervisorNeeds,
+    master_address::MasterAddress, names::NodeName, spec::GuestSpec,
 };
 
 mod mirror;

@@ -4,7 +4,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{MigrationCall, MirrorCall, Output, Sync};
-use crate::{devices::PoolName, names::InstanceName, spec::{DiskSpec, GuestSpec}, text::size};
+use crate::{
+    devices::PoolName,
+    names::InstanceName,
+    spec::{DiskSpec, GuestSpec},
+    text::size,
+};
 
 /// A call that a node carries out; each may come twice and then gives the same answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

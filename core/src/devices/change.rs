@@ -15,9 +15,17 @@ use crate::{
 #[serde(rename_all = "snake_case")]
 pub enum DeviceChange<S> {
     /// Inserts a device at an index, or at the end.
-    Add { index: Option<usize>, settings: S },
-    Modify { device: DeviceRef, settings: S },
-    Remove { device: DeviceRef },
+    Add {
+        index: Option<usize>,
+        settings: S,
+    },
+    Modify {
+        device: DeviceRef,
+        settings: S,
+    },
+    Remove {
+        device: DeviceRef,
+    },
 }
 
 fn settings<S: DeviceSettings>(list: &str) -> Result<S, ParamError> {
@@ -29,7 +37,9 @@ impl<S: DeviceSettings> DeviceChange<S> {
     pub fn new(action: &str, device: DeviceRef, settings: S) -> Result<Self, ParamError> {
         let (kind, is_empty) = (S::Params::KIND, settings == S::default());
         let why = match (action, device) {
-            ("add", DeviceRef::Index(index)) => return Ok(DeviceChange::Add { index: Some(index), settings }),
+            ("add", DeviceRef::Index(index)) => {
+                return Ok(DeviceChange::Add { index: Some(index), settings });
+            }
             ("add", DeviceRef::Last) => return Ok(DeviceChange::Add { index: None, settings }),
             ("modify", device) if !is_empty => return Ok(DeviceChange::Modify { device, settings }),
             ("remove", device) if is_empty => return Ok(DeviceChange::Remove { device }),
@@ -49,7 +59,11 @@ impl<S: DeviceSettings> DeviceChange<S> {
             (None, word) if !word.contains('=') => (word, ""),
             (None, _) => {
                 let accepted = "add:LIST, remove, or an index, name or UUID followed by :LIST or :remove";
-                return Err(ParamError(format!("{} names no {}: expected {accepted}", shown(text), S::Params::KIND)));
+                return Err(ParamError(format!(
+                    "{} names no {}: expected {accepted}",
+                    shown(text),
+                    S::Params::KIND
+                )));
             }
         };
         let (device, mut actions) = match ACTIONS.contains(&prefix) {
@@ -63,7 +77,9 @@ impl<S: DeviceSettings> DeviceChange<S> {
         let action = match &actions[..] {
             [] => "modify",
             [action] => action,
-            [first, second, ..] => return Err(ParamError(format!("cannot {first} and {second} in one change"))),
+            [first, second, ..] => {
+                return Err(ParamError(format!("cannot {first} and {second} in one change")));
+            }
         };
         let pairs = items.into_iter().map(|(key, item)| (key, item.into_value()));
         Self::new(action, device, S::from_pairs(pairs.collect())?)
@@ -96,10 +112,14 @@ pub fn parse_indexed<S: DeviceSettings>(texts: &[impl AsRef<str>]) -> Result<Vec
     let (kind, mut all) = (S::Params::KIND, Vec::<Option<S>>::new());
     for text in texts.iter().map(AsRef::as_ref) {
         let (index, list) = text.split_once(':').unwrap_or((text, ""));
-        let index = amounts::whole::<usize>(index).filter(|index| *index < S::COUNT_MAX).ok_or_else(|| {
-            let last = S::COUNT_MAX - 1;
-            ParamError(format!("invalid {kind} {}: expected an index from 0 to {last}, then :LIST", shown(text)))
-        })?;
+        let index =
+            amounts::whole::<usize>(index).filter(|index| *index < S::COUNT_MAX).ok_or_else(|| {
+                let last = S::COUNT_MAX - 1;
+                ParamError(format!(
+                    "invalid {kind} {}: expected an index from 0 to {last}, then :LIST",
+                    shown(text)
+                ))
+            })?;
         all.resize_with(all.len().max(index + 1), || None);
         if all[index].replace(settings(list)?).is_some() {
             return Err(ParamError(format!("{kind} {index} is given twice")));

@@ -95,12 +95,15 @@ impl DeviceRef {
             DeviceRef::Index(index) => Some(*index).filter(|index| *index < devices.len()),
             DeviceRef::Last => devices.len().checked_sub(1),
             DeviceRef::Id(id) => devices.iter().position(|device| device.id() == *id),
-            DeviceRef::Name(name) => devices.iter().position(|device| device.name() == Some(name)).or_else(|| {
-                let positional = |name: &DeviceName| ["sda", "sdb"].iter().position(|it| *it == name.as_str());
-                let index = positional(name).filter(|_| D::KIND == "disk")?;
-                // Disk 0 may be the former sdb, which `sda` must not select.
-                devices.get(index)?.name().and_then(positional).is_none().then_some(index)
-            }),
+            DeviceRef::Name(name) => {
+                devices.iter().position(|device| device.name() == Some(name)).or_else(|| {
+                    let positional =
+                        |name: &DeviceName| ["sda", "sdb"].iter().position(|it| *it == name.as_str());
+                    let index = positional(name).filter(|_| D::KIND == "disk")?;
+                    // Disk 0 may be the former sdb, which `sda` must not select.
+                    devices.get(index)?.name().and_then(positional).is_none().then_some(index)
+                })
+            }
         }
     }
 }

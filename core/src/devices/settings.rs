@@ -55,11 +55,17 @@ fn rest<S: DeviceSettings>(pairs: Pairs) -> Result<ParamChange<S::Params>, Param
     for (key, value) in &pairs {
         match S::Params::def(key) {
             Some(def) if def.is_cluster_only => {
-                return Err(ParamError::value(kind, key, value, &format!("no {key} on a {kind}: {}", def.doc)));
+                return Err(ParamError::value(
+                    kind,
+                    key,
+                    value,
+                    &format!("no {key} on a {kind}: {}", def.doc),
+                ));
             }
             Some(_) => {}
             None => {
-                let known = S::KEYS.iter().map(|(key, _)| *key).chain(S::Params::TABLE.iter().map(|def| def.name));
+                let known =
+                    S::KEYS.iter().map(|(key, _)| *key).chain(S::Params::TABLE.iter().map(|def| def.name));
                 return Err(ParamError::unknown(kind, key, &known.collect::<Vec<_>>()));
             }
         }
@@ -69,7 +75,11 @@ fn rest<S: DeviceSettings>(pairs: Pairs) -> Result<ParamChange<S::Params>, Param
 
 /// Parses a value, or one of the words that remove it.
 fn change<T>(text: &str, parse: impl Fn(&str) -> Option<T>) -> Option<Change<T>> {
-    if is_none(text) || text == RESET || text.is_empty() { Some(Change::Clear) } else { parse(text).map(Change::Set) }
+    if is_none(text) || text == RESET || text.is_empty() {
+        Some(Change::Clear)
+    } else {
+        parse(text).map(Change::Set)
+    }
 }
 
 fn change_text<T: ToString>(change: &Change<T>) -> String {
@@ -124,7 +134,9 @@ impl DeviceSettings for DiskSettings {
         let sizes = "a size from 1M to 1024T, such as 512M or 1.5G (without a unit: MiB)";
         Ok(DiskSettings {
             size_mib: take::<Self, _>(&mut pairs, "size", sizes, |text| amounts::size(text).ok())?,
-            name: take::<Self, _>(&mut pairs, "name", DeviceName::ACCEPTED, |text| change(text, DeviceName::parse))?,
+            name: take::<Self, _>(&mut pairs, "name", DeviceName::ACCEPTED, |text| {
+                change(text, DeviceName::parse)
+            })?,
             params: rest::<Self>(pairs)?,
         })
     }
@@ -176,7 +188,10 @@ impl DeviceSettings for NicSettings {
     const KEYS: &'static [(&'static str, &'static str)] = &[
         ("mac", "MAC address, or `auto` or `generate` for a new one."),
         ("ip", "IP address, `none`, or `pool` for the first free address of the network."),
-        ("network", "Network, or `none`. Its connection to the node group supplies `mode`, `link` and `vlan`."),
+        (
+            "network",
+            "Network, or `none`. Its connection to the node group supplies `mode`, `link` and `vlan`.",
+        ),
         ("name", "Name that is unique among the instance's NICs, or `none`."),
     ];
 
@@ -191,7 +206,9 @@ impl DeviceSettings for NicSettings {
             mac: take::<Self, _>(&mut pairs, "mac", macs, parse_mac)?,
             ip: take::<Self, _>(&mut pairs, "ip", "an IP address, none or pool", parse_ip)?,
             network: take::<Self, _>(&mut pairs, "network", "the name of a network, or none", network)?,
-            name: take::<Self, _>(&mut pairs, "name", DeviceName::ACCEPTED, |text| change(text, DeviceName::parse))?,
+            name: take::<Self, _>(&mut pairs, "name", DeviceName::ACCEPTED, |text| {
+                change(text, DeviceName::parse)
+            })?,
             params: rest::<Self>(pairs)?,
         })
     }

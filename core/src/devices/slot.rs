@@ -22,7 +22,8 @@ impl Slot {
     /// Chooses the port of a new device. Guests number their disks, and their NICs, in the order of the ports, so the
     /// port follows those of its `peers` of the same kind if it can. `None` if all ports are taken.
     pub fn free(peers: &[Slot], others: &[Slot]) -> Option<Slot> {
-        let free = || (0..PORTS_MAX).map(Slot::Port).filter(|port| !peers.contains(port) && !others.contains(port));
+        let free =
+            || (0..PORTS_MAX).map(Slot::Port).filter(|port| !peers.contains(port) && !others.contains(port));
         free().find(|port| peers.iter().all(|peer| peer < port)).or_else(|| free().next())
     }
 

@@ -1,10 +1,6 @@
 //! Disk parameters (`--disk` and `-D`). A disk's size and name are not parameters: see [`crate::devices::DiskSettings`].
 
-use super::{
-    Line, ParamDef, Support,
-    table::params,
-    value::choice,
-};
+use super::{Line, ParamDef, Support, table::params, value::choice};
 
 choice! {
     /// A guest's access to a disk.
@@ -28,7 +24,8 @@ const fn lvm(name: &'static str) -> ParamDef {
 }
 
 const fn drbd(name: &'static str) -> ParamDef {
-    ParamDef::new::<Line>(name, "", Support::Ignored, "disks are mirrored by QEMU, not by DRBD").cluster_only()
+    ParamDef::new::<Line>(name, "", Support::Ignored, "disks are mirrored by QEMU, not by DRBD")
+        .cluster_only()
 }
 
 const OTHERS: &[ParamDef] = &[

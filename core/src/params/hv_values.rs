@@ -143,7 +143,8 @@ impl ParamValue for MachineVersion {
         // Ganeti's default is the empty value.
         let text = if text.is_empty() { "q35" } else { text };
         let version = text.strip_prefix("pc-q35-").or_else(|| text.strip_prefix("pc-i440fx-"));
-        (text == "q35" || text == "pc" || version.is_some_and(is_version)).then(|| MachineVersion(text.to_owned()))
+        (text == "q35" || text == "pc" || version.is_some_and(is_version))
+            .then(|| MachineVersion(text.to_owned()))
     }
 
     fn show(&self) -> String {
@@ -158,7 +159,8 @@ impl ParamValue for KvmExtra {
     const KIND: ValueKind = ValueKind::Text;
 
     fn accepted() -> String {
-        "an empty value or `-device virtio-rng-pci`, because other QEMU arguments could undo the sandbox".to_owned()
+        "an empty value or `-device virtio-rng-pci`, because other QEMU arguments could undo the sandbox"
+            .to_owned()
     }
 
     fn parse(text: &str) -> Option<Self> {

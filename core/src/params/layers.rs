@@ -42,9 +42,9 @@ pub fn settings<T: Params>(layers: &[(Layer, &Overrides<T>)]) -> Vec<Setting> {
         let layer = last(def.name).map_or(Layer::BuiltIn, |(layer, _)| layer);
         Setting { def, value, layer }
     });
-    let others = T::OTHERS
-        .iter()
-        .filter_map(|def| last(def.name).map(|(layer, value)| Setting { def, value: value.to_owned(), layer }));
+    let others = T::OTHERS.iter().filter_map(|def| {
+        last(def.name).map(|(layer, value)| Setting { def, value: value.to_owned(), layer })
+    });
     let mut all: Vec<Setting> = honoured.chain(others).collect();
     all.sort_by_key(|setting| setting.def.name);
     all

@@ -76,10 +76,15 @@ impl ParamChange<NicParams> {
     ) -> Result<Overrides<NicParams>, ParamError> {
         let changed = own.changed(self)?;
         let (before, after) = (resolve(&[inherited, own]), resolve(&[inherited, &changed]));
-        let sets_link = self.get("link").is_some() && changed.get("link").is_some_and(|link| !link.is_empty());
+        let sets_link =
+            self.get("link").is_some() && changed.get("link").is_some_and(|link| !link.is_empty());
         let implied = if sets_link && self.get("mode").is_none() && !after.mode.has_tap() {
             ("mode", "bridged")
-        } else if !sets_link && after.link.is_some() && after.mode == NicMode::Routed && before.mode != after.mode {
+        } else if !sets_link
+            && after.link.is_some()
+            && after.mode == NicMode::Routed
+            && before.mode != after.mode
+        {
             ("link", "")
         } else {
             return Ok(changed);
@@ -91,7 +96,8 @@ impl ParamChange<NicParams> {
 impl NicParams {
     /// Checks the parameters against each other.
     pub fn check(&self) -> Result<(), ParamError> {
-        let wrong = |name, value: String, accepted| Err(ParamError::value(Self::NAME, name, &value, accepted));
+        let wrong =
+            |name, value: String, accepted| Err(ParamError::value(Self::NAME, name, &value, accepted));
         match self.mode {
             NicMode::Bridged if self.link.is_none() => {
                 wrong("mode", self.mode.show(), "link=BRIDGE with it, as no default link is set")
@@ -154,7 +160,8 @@ impl ParamValue for Vlan {
             first => Some(id(first.strip_prefix('.').unwrap_or(first))?),
         };
         let tagged: BTreeSet<u16> = parts.map(id).collect::<Option<_>>()?;
-        let is_valid = tagged.len() <= VLANS_MAX && untagged.map_or(!tagged.is_empty(), |id| !tagged.contains(&id));
+        let is_valid =
+            tagged.len() <= VLANS_MAX && untagged.map_or(!tagged.is_empty(), |id| !tagged.contains(&id));
         is_valid.then_some(Vlan { untagged, tagged })
     }
 

@@ -70,7 +70,8 @@ pub fn pairs(list: &str) -> Result<Vec<(String, String)>, ParamError> {
 
 /// Writes a list that [`pairs`] reads back.
 pub fn join<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let item = |(key, value): (&str, &str)| format!("{key}={}", value.replace('\\', "\\\\").replace(',', "\\,"));
+    let item =
+        |(key, value): (&str, &str)| format!("{key}={}", value.replace('\\', "\\\\").replace(',', "\\,"));
     pairs.map(item).collect::<Vec<_>>().join(",")
 }
 

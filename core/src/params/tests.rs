@@ -40,7 +40,8 @@ fn rows_are_unique_documented_and_have_canonical_defaults() {
 fn later_layers_win_and_settings_name_the_layer() {
     let (cluster, own) = (layer("memory=1G,vcpus=2"), layer("maxmem=512M"));
     let all = settings::<BeParams>(&[(Layer::Cluster, &cluster), (Layer::Instance, &own)]);
-    let found = |name| all.iter().find(|it| it.def.name == name).map(|it| (it.value.as_str(), it.layer)).unwrap();
+    let found =
+        |name| all.iter().find(|it| it.def.name == name).map(|it| (it.value.as_str(), it.layer)).unwrap();
     assert_eq!(found("maxmem"), ("512", Layer::Instance));
     assert_eq!(found("minmem"), ("512", Layer::Cluster), "minmem never exceeds maxmem");
     assert_eq!(found("vcpus"), ("2", Layer::Cluster));
@@ -49,11 +50,17 @@ fn later_layers_win_and_settings_name_the_layer() {
 
 #[test]
 fn lists_follow_ganetis_syntax() {
-    let hv = change::<HvParams>(r"cpu_type=IvyBridge\,+pcid,vhost_net,no_serial_console,-root_path,no_initrd_path");
-    let typed = r"cpu_type=IvyBridge\,+pcid,initrd_path=,root_path=default,serial_console=False,vhost_net=True";
+    let hv = change::<HvParams>(
+        r"cpu_type=IvyBridge\,+pcid,vhost_net,no_serial_console,-root_path,no_initrd_path",
+    );
+    let typed =
+        r"cpu_type=IvyBridge\,+pcid,initrd_path=,root_path=default,serial_console=False,vhost_net=True";
     assert_eq!(hv.to_string(), typed);
     assert_eq!(change::<HvParams>(typed), hv);
-    assert_eq!(layer::<HvParams>("root_path=/dev/sda,accel=tcg").changed(&hv).unwrap().get("root_path"), None);
+    assert_eq!(
+        layer::<HvParams>("root_path=/dev/sda,accel=tcg").changed(&hv).unwrap().get("root_path"),
+        None
+    );
     assert_eq!(syntax::hypervisor_list("kvm:a=b:c"), Ok("a=b:c"));
     assert_eq!(syntax::hypervisor_list("a=b:c"), Ok("a=b:c"));
     assert!(syntax::hypervisor_list("xen-pvm:a=b").unwrap_err().0.contains("xen-pvm"));
@@ -62,10 +69,19 @@ fn lists_follow_ganetis_syntax() {
 #[test]
 fn errors_name_the_parameter_the_value_and_the_accepted_values() {
     for (list, expected) in [
-        ("disk_cache=fast", "invalid hypervisor parameter disk_cache=fast: expected writeback, none or writethrough"),
+        (
+            "disk_cache=fast",
+            "invalid hypervisor parameter disk_cache=fast: expected writeback, none or writethrough",
+        ),
         ("disk_cach=none", "unknown hypervisor parameter disk_cach: did you mean disk_cache?"),
-        ("acpi=false", "unsupported hypervisor parameter acpi=false: a clean shutdown needs ACPI; only True is"),
-        ("kvm_extra=-sandbox off", "kvm_extra=-sandbox off: expected an empty value or `-device virtio-rng-pci`"),
+        (
+            "acpi=false",
+            "unsupported hypervisor parameter acpi=false: a clean shutdown needs ACPI; only True is",
+        ),
+        (
+            "kvm_extra=-sandbox off",
+            "kvm_extra=-sandbox off: expected an empty value or `-device virtio-rng-pci`",
+        ),
         ("kernel_path=/boot/../etc/shadow", "kernel_path=/boot/../etc/shadow: expected an absolute path"),
         ("cpu_type=host -x", "cpu_type=host -x: expected auto, host or a QEMU CPU model"),
         ("accel=tcg,accel=kvm", "parameter accel is given twice"),
@@ -89,7 +105,8 @@ fn resolved_values_are_stored_sparsely_and_unknown_ones_are_refused() {
 
 #[test]
 fn a_link_implies_a_bridge_and_a_routed_nic_drops_it() {
-    let apply = |inherited, list| change::<NicParams>(list).apply(&layer(inherited), &layer("")).unwrap().to_string();
+    let apply =
+        |inherited, list| change::<NicParams>(list).apply(&layer(inherited), &layer("")).unwrap().to_string();
     assert_eq!(apply("", "link=br1"), "link=br1,mode=bridged");
     assert_eq!(apply("mode=routed", "link=100"), "link=100");
     assert_eq!(apply("mode=bridged,link=br0", "mode=routed"), "link=,mode=routed");

@@ -5,7 +5,8 @@ use crate::{
     devices::Slot,
     node_access::FilePath,
     params::{
-        Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params, ScsiController, ValueKind,
+        Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params, ScsiController,
+        ValueKind,
     },
 };
 
@@ -33,7 +34,11 @@ impl HvParams {
                 let listed: Vec<&str> = roots.map(FilePath::as_str).collect();
                 let listed = if listed.is_empty() { "there are none".to_owned() } else { listed.join(", ") };
                 let advice = "an admin can add one with gnt-cluster modify --allow-path DIRECTORY";
-                return wrong(name, &path, &format!("a path below an allowed directory ({listed}); {advice}"));
+                return wrong(
+                    name,
+                    &path,
+                    &format!("a path below an allowed directory ({listed}); {advice}"),
+                );
             }
         }
         Ok(())
@@ -86,13 +91,18 @@ impl GuestSpec {
             (DiskType::ScsiHd | DiskType::Paravirtual, _, _) => ("", "", count),
         };
         if count > count_max {
-            return wrong(name, value, &format!("another type for {count} disks: this one takes {count_max}"));
+            return wrong(
+                name,
+                value,
+                &format!("another type for {count} disks: this one takes {count_max}"),
+            );
         }
         let first = hv.kvm_pci_reservations.0;
         let last_port = self.slots().filter_map(Slot::port).max().map_or(0, u32::from);
         if chipset == Chipset::Pc && first + last_port > PCI_SLOT_LAST {
-            let accepted =
-                format!("q35, because the disks and NICs do not fit between kvm_pci_reservations={first} and slot 31");
+            let accepted = format!(
+                "q35, because the disks and NICs do not fit between kvm_pci_reservations={first} and slot 31"
+            );
             return wrong("machine_version", hv.machine_version.as_str(), &accepted);
         }
         Ok(())

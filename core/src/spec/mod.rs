@@ -1,10 +1,9 @@
 //! The complete description of a guest.
 //!
-//! The master builds a [`GuestSpec`] for each start. The node saves it with the running guest, and derives QEMU's
+//! The master builds a [`GuestSpec`] for each start ([`GuestSpec::for_start`]). The node saves it with the running guest, and derives QEMU's
 //! command line from it alone. A migration sends the saved one, so the target builds the same machine whatever the
 //! configuration says by then. Its differences from the configuration are the pending changes.
 
-mod build;
 mod check;
 mod pending;
 #[cfg(test)]

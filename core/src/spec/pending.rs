@@ -14,7 +14,11 @@ pub struct PendingChange {
 }
 
 fn change(field: String, running: &str, configured: &str) -> Option<PendingChange> {
-    (running != configured).then(|| PendingChange { field, running: running.into(), configured: configured.into() })
+    (running != configured).then(|| PendingChange {
+        field,
+        running: running.into(),
+        configured: configured.into(),
+    })
 }
 
 fn of_params<T: Params>(running: &T, configured: &T, field: impl Fn(&str) -> String) -> Vec<PendingChange> {
@@ -48,7 +52,9 @@ impl GuestSpec {
         for (index, disk) in configured.disks.iter().enumerate() {
             match self.disks.iter().find(|running| running.id == disk.id && running.slot.is_some()) {
                 Some(running) => {
-                    changes.extend(of_params(&running.params, &disk.params, |name| format!("disk.{name}/{index}")));
+                    changes.extend(of_params(&running.params, &disk.params, |name| {
+                        format!("disk.{name}/{index}")
+                    }));
                 }
                 None => changes.extend(change(format!("disk/{index}"), "absent", "present")),
             }
@@ -59,7 +65,8 @@ impl GuestSpec {
                 None => changes.extend(change(format!("nic/{index}"), "absent", "present")),
             }
         }
-        let removed = self.nics.iter().filter(|running| configured.nics.iter().all(|nic| nic.id != running.id));
+        let removed =
+            self.nics.iter().filter(|running| configured.nics.iter().all(|nic| nic.id != running.id));
         changes.extend(removed.filter_map(|nic| change(format!("nic/{}", nic.mac), "present", "absent")));
         changes
     }

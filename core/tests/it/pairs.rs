@@ -96,9 +96,31 @@ fn node_add(name: &str, ip: IpAddr, into: &str) -> Op {
     Op::NodeAdd(NodeAdd { name: node(name), primary_ip: Some(ip), secondary_ip: None, readd: false, group })
 }
 
+/// Returns operations on instances that compete for addresses and networks.
+fn instance_operations() -> Vec<Op> {
+    let instance = |name: &str| InstanceName::parse(name).unwrap();
+    vec![
+        add("new1", &["0:network=lan,ip=pool"]),
+        add("new2", &["0:network=lab", "1:network=lan,ip=pool"]),
+        add("new3", &["0:network=lan,ip=198.51.100.3"]),
+        add("new4", &["0:network=lab,ip=pool"]),
+        add("new5", &["0:ip=203.0.114.5"]),
+        add("new6", &["1:mac=aa:00:00:00:06:06"]),
+        add("new7", &["0:mac=aa:00:00:00:06:06"]),
+        modify("null1", "lab", IpChange::Pool),
+        modify("db1", "lan", IpChange::Pool),
+        modify("db1", "lab", IpChange::Set(IpAddr::from([203, 0, 113, 1]))),
+        Op::InstanceRemove(InstanceRemove { instance: instance("web1"), shutdown_timeout_s: None }),
+        Op::MirrorAdd(MirrorAdd {
+            instance: instance("web1"),
+            disk: DeviceRef::Index(0),
+            node: node("node3"),
+        }),
+    ]
+}
+
 /// Those that share something, and the examples of all that are about groups or networks.
 fn operations() -> Vec<Op> {
-    let instance = |name: &str| InstanceName::parse(name).unwrap();
     let range = |text: &str| {
         Op::NetworkAdd(NetworkAdd {
             name: network("new"),
@@ -126,22 +148,6 @@ fn operations() -> Vec<Op> {
         Op::NetworkDisconnect(NetworkDisconnect { network: network(name), group: group(from) })
     };
     let mut operations = vec![
-        add("new1", &["0:network=lan,ip=pool"]),
-        add("new2", &["0:network=lab", "1:network=lan,ip=pool"]),
-        add("new3", &["0:network=lan,ip=198.51.100.3"]),
-        add("new4", &["0:network=lab,ip=pool"]),
-        add("new5", &["0:ip=203.0.114.5"]),
-        add("new6", &["1:mac=aa:00:00:00:06:06"]),
-        add("new7", &["0:mac=aa:00:00:00:06:06"]),
-        modify("null1", "lab", IpChange::Pool),
-        modify("db1", "lan", IpChange::Pool),
-        modify("db1", "lab", IpChange::Set(IpAddr::from([203, 0, 113, 1]))),
-        Op::InstanceRemove(InstanceRemove { instance: instance("web1"), shutdown_timeout_s: None }),
-        Op::MirrorAdd(MirrorAdd {
-            instance: instance("web1"),
-            disk: DeviceRef::Index(0),
-            node: node("node3"),
-        }),
         reserve("lan", Ipv4Addr::from([198, 51, 100, 3])),
         reserve("lab", Ipv4Addr::from([203, 0, 113, 1])),
         range("203.0.114.0/24"),
@@ -175,6 +181,7 @@ fn operations() -> Vec<Op> {
         Op::NodeRemove(NodeRemove { name: node("node3") }),
         address,
     ];
+    operations.extend(instance_operations());
     let of_table = all_examples().into_iter().map(|(_, _, op)| op);
     operations.extend(of_table.filter(|op| match op.row().object {
         ObjectKind::Group | ObjectKind::Network => true,

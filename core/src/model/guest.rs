@@ -1,10 +1,10 @@
 //! Builds the specification of a guest from the configuration.
 
-use super::{DiskSpec, GuestSpec, NicSpec, SPARE_PORTS, StartParams};
+use super::{Cluster, Disk, Instance, Nic};
 use crate::{
     devices::{PORTS_MAX, Slot},
-    model::{Cluster, Disk, Instance, Nic},
     params::{NicMode, NicParams, resolve},
+    spec::{DiskSpec, GuestSpec, NicSpec, SPARE_PORTS, StartParams},
 };
 
 impl DiskSpec {
@@ -53,7 +53,8 @@ impl GuestSpec {
     pub fn for_start(cluster: &Cluster, instance: &Instance, once: &StartParams) -> Self {
         let hv_layers = cluster.defaults.hv_layers(instance);
         let hv_layers: Vec<_> = hv_layers.iter().map(|(_, layer)| *layer).chain([&once.hv]).collect();
-        let slots = instance.disks.iter().map(|disk| disk.slot).chain(instance.nics.iter().map(|nic| nic.slot));
+        let slots =
+            instance.disks.iter().map(|disk| disk.slot).chain(instance.nics.iter().map(|nic| nic.slot));
         let ports_used = slots.filter_map(Slot::port).max().map_or(0, |last| last + 1);
         let mut spec = GuestSpec {
             uuid: instance.uuid,
