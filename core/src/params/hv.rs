@@ -57,6 +57,8 @@ params! {
     vhost_net: bool = "False", AtStart;
     /// Queue pairs of each bridged or routed paravirtual NIC.
     virtio_net_queues: Count<1, 16> = "1", AtStart;
+    /// Starts the real-time clock at the node's local time instead of UTC, as Windows expects.
+    use_localtime: bool = "False", AtStart;
     /// Effect of a reboot from within the guest. `exit` leaves it shut down.
     reboot_behavior: RebootBehavior = "reboot", AtStart;
     /// Bandwidth limit of a live migration in MiB/s; 0 keeps QEMU's limit.
@@ -95,7 +97,6 @@ const OTHERS: &[ParamDef] = &[
     fixed::<Line>("soundhw", "", "guests have no sound card"),
     fixed::<Line>("usb_devices", "", "USB devices are not supported"),
     fixed::<Line>("floppy_image_path", "", "guests have no floppy drive"),
-    fixed::<bool>("use_localtime", "False", "the real-time clock always shows UTC"),
     fixed::<bool>("use_guest_agent", "False", "the guest agent is not supported yet"),
     fixed::<Line>("cdrom_image_path", "", NO_CDROM),
     fixed::<Line>("cdrom2_image_path", "", NO_CDROM),

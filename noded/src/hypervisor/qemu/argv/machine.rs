@@ -14,6 +14,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         cpu_cores,
         cpu_threads,
         serial_console,
+        use_localtime,
         reboot_behavior,
         // Resolved into `machine`.
         accel: _,
@@ -55,7 +56,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     line.flag("-nodefaults");
     line.flag("-no-user-config");
     line.option("-display", "none");
-    line.option("-rtc", "base=utc");
+    line.option("-rtc", if *use_localtime { "base=localtime" } else { "base=utc" });
     line.option("-msg", "timestamp=on");
     // QEMU stays after a shutdown until the daemon has seen it, so a shutdown is never mistaken for a crash.
     line.option("-action", format!("shutdown=pause,reboot={}", reboot_action(*reboot_behavior)));

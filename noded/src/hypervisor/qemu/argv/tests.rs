@@ -90,6 +90,7 @@ fn machine_parameters() {
     check(&new_guest("cpu_sockets=2 cpu_threads=1"), &["-smp cpus=2,sockets=2,threads=1\n"]);
     check(&new_guest("cpu_cores=2"), &["-smp cpus=2,cores=2\n"]);
     check(&new_guest("reboot_behavior=exit"), &["-action shutdown=pause,reboot=shutdown\n"]);
+    check(&new_guest("use_localtime=true"), &["-rtc base=localtime\n"]);
     check(&new_guest("serial_console=false"), &["!-serial", "!id=console"]);
     let pc = new_guest("machine_version=pc-i440fx-7.2 kvm_pci_reservations=20");
     check(&pc, &["'addr':'14.0'", "'addr':'16.0'", "!pcie-root-port"]);
