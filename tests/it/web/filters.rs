@@ -62,7 +62,7 @@ fn the_command_line_and_the_api_choose_the_same_rows() {
     let refused = [
         (deep, "the limit is 16 levels"),
         (json!(["?", "nmae"]), "\"nmae\""),
-        (json!(["?", "hv/acpi"]), "\"hv/acpi\""),
+        (json!(["?", "hv/acpy"]), "\"hv/acpy\""),
         (json!([">", "vcpus", "many"]), "it is a number"),
     ];
     for ((filter, cause), answer) in

@@ -220,26 +220,24 @@ impl Params {
         self.prefix.trim_end_matches('.')
     }
 
-    /// Takes all remaining members as texts, each of which `check` must accept with its name.
+    /// Takes all remaining members as texts, each of which `check` must accept with its name. Those for which `is_flag` holds
+    /// may also be 0 or 1.
     pub(super) fn into_texts<E: Display>(
         self,
+        is_flag: impl Fn(&str) -> bool,
         check: impl Fn(&str, &str) -> Result<(), E>,
     ) -> Result<BTreeMap<String, String>, Refusal> {
         let mut texts = BTreeMap::new();
         for given in &self.given {
-            let mut text = match &given.value {
-                Value::String(text) => text.clone(),
-                Value::Bool(_) | Value::Number(_) => given.value.to_string(),
-                Value::Null | Value::Array(_) | Value::Object(_) => {
+            let text = match (given.as_flag().filter(|_| is_flag(&given.key)), &given.value) {
+                (Some(flag), _) => flag.to_string(),
+                (None, Value::String(text)) => text.clone(),
+                (None, Value::Bool(_) | Value::Number(_)) => given.value.to_string(),
+                (None, Value::Null | Value::Array(_) | Value::Object(_)) => {
                     return Err(given.refused("it must be a string, a number or a boolean"));
                 }
             };
-            if let Err(why) = check(&given.key, &text) {
-                // Booleans may be sent as 0 and 1.
-                let flag = given.as_flag().map(|flag| flag.to_string());
-                text =
-                    flag.filter(|flag| check(&given.key, flag).is_ok()).ok_or_else(|| given.refused(why))?;
-            }
+            check(&given.key, &text).map_err(|why| given.refused(why))?;
             if texts.insert(given.key.clone(), text.clone()).is_some_and(|earlier| earlier != text) {
                 return Err(given.refused(format_args!("it conflicts with {}{}", self.prefix, given.key)));
             }

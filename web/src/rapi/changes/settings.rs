@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings},
-    params::{ParamChange, ParamError, ParamSet, RESET},
+    params::{ParamChange, ParamError, ParamSet, RESET, ValueKind},
 };
 use muster_proto::v1::{self, ClusterInfo};
 use serde_json::Value;
@@ -16,11 +16,15 @@ use crate::{
 
 pub(super) type Texts = HashMap<String, String>;
 
+fn is_flag<T: ParamSet>(name: &str) -> bool {
+    T::def(name).is_some_and(|def| def.kind == ValueKind::Bool)
+}
+
 /// Validates the members of an object as parameters.
 pub(super) fn parameters<T: ParamSet>(members: Params) -> Result<ParamChange<T>, Refusal> {
     let path = members.path().to_owned();
-    let mut pairs =
-        members.into_texts(|name, value| ParamChange::<T>::from_pairs([(name, value)]).map(drop))?;
+    let mut pairs = members
+        .into_texts(is_flag::<T>, |name, value| ParamChange::<T>::from_pairs([(name, value)]).map(drop))?;
     // Clients send back what they have read, where `memory` is another name of `maxmem`.
     if T::def("maxmem").is_some() && pairs.get("memory") == pairs.get("maxmem") {
         pairs.remove("memory");
@@ -36,7 +40,7 @@ pub(super) fn take<T: ParamSet>(params: &mut Params, key: &str) -> Result<Texts,
 }
 
 fn device<S: DeviceSettings>(members: Params) -> Result<BTreeMap<String, String>, Refusal> {
-    members.into_texts(|key, value| match (key, value) {
+    members.into_texts(is_flag::<S::Params>, |key, value| match (key, value) {
         ("mode", "auto") => Ok(()),
         _ => S::from_pairs([(key.to_owned(), value.to_owned())].into()).map(drop),
     })
