@@ -57,7 +57,7 @@ fn a_running_guest_opens_and_mirrors_a_new_disk_without_a_device() {
     let steps = [
         "node2: create disk data of mail1 (8M)",
         "node3: create disk data of mail1 (8M)",
-        "node2: open disk data of mail1 in mail1",
+        "node2: open disk data of mail1",
         "node3: serve replicas to node2",
         "node2: copy the disks of mail1 to node3 and mirror them",
     ];
@@ -86,7 +86,7 @@ fn the_replica_of_a_stopped_instances_new_disk_is_in_sync() {
 fn a_removed_disk_is_closed_first_and_deleted_after_the_commit() {
     let (op, cluster) = (disks("mail1", &["add:size=8", "sdb:remove"]), examples::in_sync("mail1"));
     let (steps, cleanups) = calls(&op, &cluster);
-    assert_eq!(steps[0], "node2: close disk sdb of mail1 in mail1");
+    assert_eq!(steps[0], "node2: close disk sdb of mail1");
     assert_eq!(cleanups, ["node2: remove disk sdb of mail1", "node3: remove disk sdb of mail1"]);
     assert!(matches!(plan(&op, &cluster).steps[0].undo(), Some(Call::Node(_, NodeCall::DiskOpen { .. }))));
 }
