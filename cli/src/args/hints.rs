@@ -65,7 +65,10 @@ fn name_alternatives(error: &mut clap::Error) {
     let in_words = |group: &String| match group.strip_prefix('<').and_then(|flags| flags.strip_suffix('>')) {
         Some(flags) if group.starts_with("<-") => match flags.split("|-").count() {
             ..=ALTERNATIVES_MAX => format!("at least one of {}", flags.replace("|-", ", -")),
-            _ => "at least one of the flags that --help lists".to_owned(),
+            _ => {
+                let first = flags.split("|-").next().unwrap_or_default();
+                format!("at least one of the flags that --help lists, such as {first}")
+            }
         },
         Some(_) | None => group.clone(),
     };
