@@ -29,7 +29,8 @@ if [ ! -d "$cache" ]; then
     for program in qemu-system-x86_64 qemu-storage-daemon qemu-img; do
         cat >"$work/bin/$program" <<'END'
 #!/bin/sh
-root=${0%/bin/*}
+root=$(readlink -f "$0")
+root=${root%/bin/*}
 [ "${0##*/}" != qemu-system-x86_64 ] || set -- -L "$root/usr/share/qemu" "$@"
 LD_LIBRARY_PATH=$root/usr/lib/x86_64-linux-gnu exec "$root/usr/bin/${0##*/}" "$@"
 END

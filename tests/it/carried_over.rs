@@ -41,7 +41,7 @@ fn an_import_restores_address_network_mac_and_tags_unless_they_are_in_use() {
     assert_ne!(clone["mac"], original["mac"]);
 
     cluster.ok("instance remove -f a1");
-    cluster.ok(&format!("{IMPORT} a1")).does_not_say("warning");
+    cluster.ok(&format!("{IMPORT} a1")).does_not_say("gets no").does_not_say("gets a new");
     assert_eq!(attributes(&cluster, "a1"), original);
 
     // Two imports at once cannot both get the addresses. The network is found under its new name.

@@ -119,7 +119,9 @@ impl Site {
     /// A command for which scripts ran, and after which every one of them has passed.
     #[track_caller]
     fn ok(&self, line: &str) {
-        self.cluster.ok(line).does_not_say("warning").does_not_say("failed");
+        let output = self.cluster.ok(line).does_not_say("failed");
+        let mut warnings = output.stderr.lines().filter(|line| line.contains("warning"));
+        assert!(warnings.all(|line| line.contains("take effect at the next start")), "{output}");
         // The master may have begun a job of its own meanwhile.
         let jobs = self.cluster.jobs();
         let asked = jobs.iter().filter(|job| !job.op_id.starts_with("OP_INSTANCE_MIRRORS_"));

@@ -144,11 +144,7 @@ fn instances_have_addresses(cluster: &Cluster) {
             ),
             (&format!("{add} -n node2 --network lan a4"), 1, "network lan is not connected to group room7"),
             (&format!("{add} -n node1 --network lam a4"), 1, "there is no network lam; did you mean lan?"),
-            (
-                "instance modify --ip 198.51.100.7 a1",
-                1,
-                "specify the network with the address (--network lan)",
-            ),
+            ("instance modify --ip 192.0.2.9 a1", 1, "192.0.2.9 is not in network lan"),
             ("instance modify --ip somewhere a1", 2, "or none or pool"),
             (
                 "network modify --add-reserved-ips 198.51.100.6 lan",
@@ -174,7 +170,7 @@ fn instances_have_addresses(cluster: &Cluster) {
     // Three instances, two reserved addresses, the gateway, and the range's own two.
     let network = value(cluster, "network info --json lan");
     assert_eq!((&network["free_count"], &network["pool_count"]), (&json!(8), &json!(11)));
-    assert_eq!(network["instances"][0], json!({ "name": "a1", "ip": "198.51.100.3" }));
+    assert_eq!(network["instances"][0], json!({ "name": "a1", "nic": 0, "ip": "198.51.100.3" }));
     assert_eq!(network["groups"][0]["link"], json!("br0"));
     cluster.ok("instance modify --network none a3");
     let third = value(cluster, "instance list --json -o ip,network a3");

@@ -308,8 +308,7 @@ fn explain_asks_and_submits_nothing() {
 #[test]
 fn options_that_an_older_master_would_ignore_are_refused() {
     let folder = tempfile::tempdir().unwrap();
-    // Like a master of an earlier release, it reports no parameters.
-    let master = Master::start(folder.path(), Script::default());
+    let master = Master::start(folder.path(), Script { version: "0.1.0", ..Script::default() });
     let code = |line: &str| gnt(master.socket(), &format!("{line} --submit")).output().unwrap().status.code();
     for line in [
         "instance grow-disk --absolute web1 sda 1G",

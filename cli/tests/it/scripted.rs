@@ -25,6 +25,8 @@ use tonic::{Request, Response, Status, Streaming, transport::Server};
 /// What the master knows and does; survives its restarts.
 #[derive(Default)]
 pub(crate) struct Script {
+    /// The release that the master reports.
+    pub(crate) version: &'static str,
     /// The submissions that arrived, repeats included.
     pub(crate) submissions: Vec<SubmitRequest>,
     /// How many answers to submissions get lost.
@@ -223,10 +225,12 @@ impl query_service_server::QueryService for Service {
         &self,
         _: Request<v1::GetClusterRequest>,
     ) -> Result<Response<v1::ClusterInfo>, Status> {
-        match &self.0.lock().unwrap().successor {
+        let script = self.0.lock().unwrap();
+        match &script.successor {
             Some(node) => Err(not_the_master(node)),
             None => Ok(Response::new(v1::ClusterInfo {
                 master: "node1".to_owned(),
+                version: script.version.to_owned(),
                 ..v1::ClusterInfo::default()
             })),
         }

@@ -1,6 +1,6 @@
 //! Migrations between nodes that differ: in their CPU, or in their QEMU.
 
-use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command, time::Duration};
 
 use super::guests::{disks_have_their_own_data, label_disks, nics, shell};
 use crate::{
@@ -10,35 +10,45 @@ use crate::{
     tools::not_run,
 };
 
-/// Restarts node2's daemon after shell commands, which run under `wrapper`.
-fn restart_node2(cluster: &Cluster, wrapper: &[&str], setup: &str) {
+/// Creates a cluster; `None` without root, which is needed to make node2 differ.
+fn two_nodes() -> Option<Cluster> {
+    if !rustix::process::geteuid().is_root() {
+        not_run("migrations between different nodes: these need root");
+        return None;
+    }
+    Some(cluster(2))
+}
+
+/// Makes node2 prefer the programs in a directory: the daemon searches a fixed `PATH`.
+fn give_programs_to_node2(cluster: &Cluster, bin: &Path) {
+    restart_node2(
+        cluster,
+        &format!("mount -t tmpfs none /usr/local/sbin; ln -s {}/* /usr/local/sbin", bin.display()),
+    );
+}
+
+/// Restarts node2's daemon in a mount namespace of its own, which shell commands set up.
+fn restart_node2(cluster: &Cluster, setup: &str) {
     cluster.devcluster(&["kill", "node2"]).exits(0);
     let inner = cluster.devcluster_command(&["start", "node2"]);
-    let mut command = Command::new(wrapper[0]);
-    command.args(&wrapper[1..]).args(["sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
     command.arg(inner.get_program()).args(inner.get_args());
     run(command).exits(0);
     wait_for("node2 is reachable", || {
-        cluster.ok("node list --live --no-headers -o state node2").stdout.trim() == "ok"
+        cluster.ok("node list --live --no-headers -o state node2").stdout.trim() == "online"
     });
 }
 
 #[test]
 fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
-    if !rustix::process::geteuid().is_root() {
-        return not_run("a node with another CPU model: this needs root");
-    }
-    let cluster = cluster(2);
+    let Some(cluster) = two_nodes() else { return };
     let cpuinfo = cluster.dir().join("cpuinfo");
     let other =
         |line| if str::starts_with(line, "model name") { "model name\t: Other CPU 3000" } else { line };
     let text = fs::read_to_string("/proc/cpuinfo").unwrap();
     fs::write(&cpuinfo, text.lines().map(other).collect::<Vec<_>>().join("\n")).unwrap();
-    restart_node2(
-        &cluster,
-        &["unshare", "--mount"],
-        &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()),
-    );
+    restart_node2(&cluster, &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()));
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=host host1");
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=Nehalem named1");
 
@@ -56,20 +66,20 @@ fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
 
 #[test]
 fn a_failed_migration_reports_what_the_receiving_qemu_said() {
-    let cluster = cluster(2);
+    let Some(cluster) = two_nodes() else { return };
     // This QEMU gives every guest less memory than it should, which only the receiver can notice.
     let bin = cluster.dir().join("odd");
     fs::create_dir(&bin).unwrap();
     let program = bin.join("qemu-system-x86_64");
     fs::write(&program, "#!/bin/sh\nexec /usr/bin/qemu-system-x86_64 \"$@\" -m size=48M\n").unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    restart_node2(&cluster, &["env"], &format!("PATH={}:$PATH", bin.display()));
+    give_programs_to_node2(&cluster, &bin);
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none web1");
     let before = pid(&cluster, 1, "web1");
 
-    let failed =
-        cluster.gnt("instance migrate -f -n node2 web1").exits(1).says(&["node2", "mismatch: pc.ram"]);
-    cluster.ok(&format!("job info {}", failed.job())).says(&["mismatch: pc.ram"]);
+    cluster.gnt("instance migrate -f -n node2 web1").exits(1).says(&["node2", "mismatch: pc.ram"]);
+    let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
+    cluster.ok(&format!("job info {job}")).says(&["mismatch: pc.ram"]);
     has_status(&cluster, "web1", "running");
     assert_eq!(pid(&cluster, 1, "web1"), before);
 }
@@ -84,16 +94,15 @@ fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
     }
     let fetch = Command::new(tests_dir().join("guest/qemu10.sh"));
     let unpacked = start(fetch, "").finish_within(Duration::from_secs(600)).exits(0).stdout;
-    let cluster = cluster(2);
+    let Some(cluster) = two_nodes() else { return };
     // Guests run as users of their own, which may not be able to enter the checkout.
     let newer = cluster.dir().join("qemu10");
     let mut copy = Command::new("cp");
     copy.args(["-a", unpacked.trim()]).arg(&newer);
     run(copy).exits(0);
-    restart_node2(&cluster, &["env"], &format!("PATH={}/bin:$PATH", newer.display()));
-    cluster.ok(
-        "instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M --net 1 -m 112M -o tiny web1",
-    );
+    give_programs_to_node2(&cluster, &newer.join("bin"));
+    // One NIC: QEMU 7.2 cannot take the state of a second user-mode NIC from a newer release.
+    cluster.ok("instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M -m 112M -o tiny web1");
     booted(&cluster, 1, "web1", 1);
     label_disks(&cluster);
     let identity = || (nics(&cluster), shell(&cluster, "echo =$(cat /proc/sys/kernel/random/boot_id)"));

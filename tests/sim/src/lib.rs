@@ -23,7 +23,6 @@ mod edges;
 mod event;
 mod faults;
 mod holdings;
-mod modifications;
 mod mutation;
 mod node;
 mod office;

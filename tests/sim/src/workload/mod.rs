@@ -1,5 +1,7 @@
 //! What clients ask for: operations on few names and addresses, so that they meet.
 
+mod modifications;
+
 use std::net::IpAddr;
 
 use muster_core::{
@@ -18,7 +20,8 @@ use muster_core::{
     tags::Tags,
 };
 
-use super::{modifications::change, process::node_id, random::Random, world::Simulation};
+use self::modifications::change;
+use super::{process::node_id, random::Random, world::Simulation};
 
 /// Names that new instances have.
 const NAMES: [&str; 5] = ["a1", "a2", "a3", "a4", "a5"];

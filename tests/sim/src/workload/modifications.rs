@@ -8,7 +8,8 @@ use muster_core::{
     params::{ParamChange, ParamSet},
 };
 
-use super::{random::Random, workload::address, world::Simulation};
+use super::address;
+use crate::{random::Random, world::Simulation};
 
 /// Parses a list of parameters.
 pub(crate) fn change<T: ParamSet>(list: &str) -> ParamChange<T> {
