@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::{
@@ -12,6 +12,13 @@ use crate::{
     params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides},
     tags::Tags,
 };
+
+/// Deserializes a list without spare capacity. A vector grows to at least four items, and most instances have one of each.
+fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    let mut items = Vec::deserialize(deserializer)?;
+    items.shrink_to_fit();
+    Ok(items)
+}
 
 /// The sync state of a disk replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +67,7 @@ pub struct Disk {
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub params: Overrides<DiskParams>,
     /// The replicas on the secondary node.
+    #[serde(deserialize_with = "exact")]
     pub mirrors: Vec<Mirror>,
 }
 
@@ -147,7 +155,9 @@ pub struct Instance {
     /// The node that it runs on.
     pub primary: NodeName,
     pub template: DiskTemplate,
+    #[serde(deserialize_with = "exact")]
     pub disks: Vec<Disk>,
+    #[serde(deserialize_with = "exact")]
     pub nics: Vec<Nic>,
     pub params: InstanceParams,
     pub tags: Tags,

@@ -118,6 +118,13 @@ mod tests {
     use crate::ops::examples;
 
     #[test]
+    fn a_loaded_instance_has_no_spare_capacity() {
+        let stored = serde_json::to_string(&examples::cluster().instances[&examples::instance_name("db1")]);
+        let Instance { disks, nics, .. } = serde_json::from_str(&stored.unwrap()).unwrap();
+        assert_eq!([disks.capacity(), disks[0].mirrors.capacity(), nics.capacity()], [1; 3]);
+    }
+
+    #[test]
     fn an_instance_is_found_by_the_addresses_that_it_has_now() {
         let mut instances = examples::cluster().instances;
         let name = examples::instance_name("web1");

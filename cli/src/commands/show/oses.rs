@@ -43,7 +43,7 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: OsQuery) -> Result<
     }
 }
 
-/// What the nodes have; one that does not answer is a warning.
+/// Lists the OS definitions of the nodes, with a warning for each node that does not answer.
 async fn ask(connection: &ConnectionFlags) -> Result<Vec<NodeOses>, Failure> {
     let master = Master::connect(connection).await?;
     let request = ListNodeOsesRequest { nodes: Vec::new() };
