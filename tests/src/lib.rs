@@ -1,4 +1,4 @@
-//! What the black-box suites stand on: the generated references, the simulator, and calls to daemons.
+//! Support for the black-box suites: the generated references, the simulator, and calls to daemons.
 
 pub mod hook_reference;
 pub mod parameter_reference;
