@@ -153,3 +153,24 @@ fn cluster_verbs_of_ganeti() {
     cluster.gnt("cluster verify --error-codes").exits(1).says(&["  - ERROR:ENODEDISK:node:node2:"]);
     cluster.ok("cluster verify --error-codes -I ENODEDISK").says(&["  - WARNING:ENODEDISK:"]);
 }
+
+#[test]
+fn replace_disks_auto_syncs_a_degraded_replica_and_reinstall_passes_os_parameters() {
+    let cluster = crate::guests::cluster(2);
+    let seen = cluster.dumps().join("suite");
+    for node in 1..=2 {
+        cluster.os(node, "noop", &format!("echo \"$OSP_SUITE\" >>{}", seen.display()));
+        std::fs::write(cluster.os_dir(node, "noop").join("parameters.list"), "suite Release\n").unwrap();
+    }
+    cluster.ok("instance add -t drbd -n node1:node2 -s 8M -m 64M -o noop -O suite=a --no-start --no-wait-for-sync web1");
+    cluster.ok("instance reinstall -f -O suite=b web1");
+    assert_eq!(std::fs::read_to_string(seen).unwrap(), "a\nb\n");
+
+    // The master syncs only running instances by itself, so this job can only be the command's.
+    cluster.gnt("instance replace-disks -a web1").exits(1).says(&["synchronized when it starts"]);
+    assert!(cluster.jobs().iter().any(|job| job.op_id == "OP_INSTANCE_MIRRORS_SYNC"));
+    assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "inconsistent");
+    cluster.ok("instance start web1");
+    cluster.ok("instance replace-disks -a web1");
+    crate::guests::in_sync(&cluster, "web1");
+}
