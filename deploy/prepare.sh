@@ -4,6 +4,7 @@
 #   deploy/prepare.sh          a C compiler, for the build
 #   deploy/prepare.sh qemu     and what real guests need
 #   deploy/prepare.sh tests    and what the tests need, real guests included
+#   deploy/prepare.sh labs     and what the labs need; for root, also a full Debian guest
 set -eu
 cd "$(dirname "$0")/.."
 purpose=${1-}
@@ -36,10 +37,12 @@ if [ "$purpose" = install ]; then
     exit 0
 fi
 
+labs=
 case $purpose in
 '' | qemu | tests) ;;
+labs) purpose=tests labs=1 ;;
 *)
-    echo "usage: deploy/prepare.sh [qemu|tests]" >&2
+    echo "usage: deploy/prepare.sh [qemu|tests|labs]" >&2
     exit 2
     ;;
 esac
@@ -74,10 +77,20 @@ if [ "$purpose" = tests ]; then
     if lacks shellcheck; then missing="$missing shellcheck"; fi
     if lacks faketime; then missing="$missing faketime"; fi
     if lacks chromedriver; then missing="$missing chromium chromium-driver"; fi
+    if lacks ssh; then missing="$missing openssh-client"; fi
+    if lacks vncsnapshot; then missing="$missing vncsnapshot"; fi
+    if lacks djpeg; then missing="$missing libjpeg-turbo-progs"; fi
     # Ganeti's tools, which are unpacked below, need it.
     set -- /usr/lib/*/libcurl-gnutls.so.4
     [ -e "$1" ] || missing="$missing libcurl3-gnutls"
 fi
+if [ -n "$labs" ]; then
+    # For tests/guest/debian.sh, and for the scripts of ganeti-instance-debootstrap, which is unpacked with udevadm.
+    for package in mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2; do
+        dpkg-query -W -f '${Status}\n' "$package" 2>/dev/null | grep -q ' installed$' || missing="$missing $package"
+    done
+fi
+if [ -n "$purpose" ] && [ ! -e /usr/share/OVMF/OVMF_CODE_4M.fd ]; then missing="$missing ovmf"; fi
 # Which of the two packages has the storage daemon differs by release.
 if [ -n "$purpose" ] && { lacks qemu-system-x86_64 || lacks qemu-img || lacks qemu-storage-daemon; }; then
     missing="$missing qemu-system-x86 qemu-utils"
@@ -125,4 +138,12 @@ if [ "$purpose" = tests ]; then
         python3 -m venv "$venv"
         "$venv/bin/pip" install --quiet --no-compile --disable-pip-version-check -r tests/python/requirements.txt
     fi
+fi
+
+if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
+    tests/guest/debootstrap.sh || {
+        deploy/prepare.sh install
+        tests/guest/debootstrap.sh
+    }
+    tests/guest/debian.sh
 fi
