@@ -12,9 +12,10 @@ use crate::{
     hooks::HookPolicy,
     master_address::MasterAddress,
     model::{CleanupId, Client, Cluster, CopyState, Defaults, Export, Instance, Node},
-    names::{ClientName, ClusterName, InstanceName, NodeName},
+    names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
+    os_image::OsImage,
     tags::{Tagged, Tags},
 };
 
@@ -106,6 +107,12 @@ pub enum Edit {
     ExportRemove {
         export: Uuid,
     },
+    ImagePut {
+        image: OsImage,
+    },
+    ImageRemove {
+        image: OsName,
+    },
     /// A client certificate is new.
     ClientPut {
         client: Client,
@@ -164,6 +171,7 @@ pub enum ConfigPart {
     Node(NodeName),
     Instance(InstanceName),
     Export(Uuid),
+    Image(OsName),
     Client(ClientName),
     Cleanup(CleanupId),
     Group(Uuid),
@@ -183,6 +191,7 @@ impl ConfigPart {
             ConfigPart::Globals
             | ConfigPart::Instance(_)
             | ConfigPart::Export(_)
+            | ConfigPart::Image(_)
             | ConfigPart::Client(_)
             | ConfigPart::Cleanup(_)
             | ConfigPart::Group(_)
@@ -231,6 +240,8 @@ impl Edit {
             | Edit::InstanceRemove { .. }
             | Edit::CopySet { .. }
             | Edit::ExportRemove { .. }
+            | Edit::ImagePut { .. }
+            | Edit::ImageRemove { .. }
             | Edit::ClientRemove { .. }
             | Edit::GroupPut { .. }
             | Edit::GroupRemove { .. }
@@ -265,6 +276,8 @@ impl Edit {
             | Edit::CopiesSettle { instance, .. } => ConfigPart::Instance(instance.clone()),
             Edit::ExportPut { export } => ConfigPart::Export(export.uuid),
             Edit::ExportRemove { export } => ConfigPart::Export(*export),
+            Edit::ImagePut { image } => ConfigPart::Image(image.name.clone()),
+            Edit::ImageRemove { image } => ConfigPart::Image(image.clone()),
             Edit::ClientPut { client } => ConfigPart::Client(client.name.clone()),
             Edit::ClientRemove { client } => ConfigPart::Client(client.clone()),
             Edit::GroupPut { group } => ConfigPart::Group(group.uuid),
@@ -335,6 +348,8 @@ impl Edit {
             }
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
+            Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
+            Edit::ImageRemove { image } => drop(cluster.images.remove(&image)),
             Edit::ClientPut { client } => drop(cluster.clients.insert(client.name.clone(), client)),
             Edit::ClientRemove { client } => drop(cluster.clients.remove(&client)),
             Edit::GroupPut { group } => drop(cluster.groups.insert(group.uuid, group)),

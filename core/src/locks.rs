@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     devices::Mac,
-    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName},
+    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName},
 };
 
 /// The mode in which a lock is held.
@@ -48,6 +48,8 @@ pub enum LockName<'a> {
     Export(&'a str, &'a NodeName),
     /// All exports on a node: alone for whoever names one by its uuid, as it is not known yet of which instance it is.
     Exports(&'a NodeName),
+    /// The name of an image that is being added.
+    Image(&'a OsName),
     /// An address that an instance gets.
     Ip(IpAddr),
     /// A MAC address that a user requests or an import restores.
@@ -81,6 +83,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Client(name) => write!(f, "client:{name}"),
             LockName::Export(export, node) => write!(f, "export:{export}@{node}"),
             LockName::Exports(node) => write!(f, "exports:{node}"),
+            LockName::Image(name) => write!(f, "image:{name}"),
             LockName::Ip(ip) => write!(f, "ip:{ip}"),
             LockName::Mac(mac) => write!(f, "mac:{mac}"),
             LockName::ClusterTags => f.write_str("cluster-tags"),

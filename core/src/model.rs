@@ -26,9 +26,10 @@ use crate::{
     hooks::HookPolicy,
     hypervisor::HypervisorKind,
     master_address::MasterAddress,
-    names::{ClientName, ClusterName, NodeName},
+    names::{ClientName, ClusterName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
+    os_image::OsImage,
     shared_map::SharedMap,
     tags::Tags,
 };
@@ -65,6 +66,8 @@ pub struct Cluster {
     pub nodes: SharedMap<NodeName, Node>,
     pub instances: Instances,
     pub exports: SharedMap<Uuid, Export>,
+    #[serde(default)]
+    pub images: SharedMap<OsName, OsImage>,
     /// Certificates of remote clients.
     pub clients: BTreeMap<ClientName, Client>,
     /// What is still to be destroyed, by its number.

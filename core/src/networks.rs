@@ -18,6 +18,8 @@ const PREFIX6: std::ops::RangeInclusive<u8> = 8..=126;
 
 /// The most addresses that are reserved in one network.
 pub const RESERVED_MAX: usize = 4096;
+/// The most name servers of one network.
+pub const DNS_MAX: usize = 8;
 
 /// An invalid address range or MAC prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -92,6 +94,11 @@ macro_rules! range_type {
             /// Its first address, which names it.
             pub fn first(self) -> $address {
                 self.first
+            }
+
+            /// Returns the prefix length.
+            pub fn prefix(self) -> u8 {
+                self.prefix
             }
 
             pub fn last(self) -> $address {
@@ -251,6 +258,9 @@ pub struct Network {
     pub reserved: BTreeSet<Ipv4Addr>,
     /// The groups that it is connected to, by uuid.
     pub groups: BTreeMap<Uuid, Connection>,
+    /// The name servers that cloud-init configures, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dns: Vec<IpAddr>,
     pub tags: Tags,
 }
 

@@ -112,15 +112,18 @@ pub(crate) fn perform(
             let limit = Duration::from_millis(*timeout_ms);
             done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
         }
-        NodeCall::OsCreate { guest, reinstall } => {
+        NodeCall::OsCreate { guest, reinstall, context: _ } => {
             is_down(on, guest)?;
             mark_copies_stale(on, guest.uuid)?;
             done(on.oses.create(guest, *reinstall, on.disks, tell, cancel))
         }
-        NodeCall::OsRename { guest, old_name } => {
+        NodeCall::OsRename { guest, old_name, context: _ } => {
             is_down(on, guest)?;
             mark_copies_stale(on, guest.uuid)?;
             done(on.oses.rename(guest, old_name, on.disks, cancel))
+        }
+        NodeCall::OsVerify { .. } | NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => {
+            Err("PLACEHOLDER".to_owned())
         }
         NodeCall::DiskAbsent { disk } => done(on.disks.of(*disk).absent(*disk)),
         NodeCall::DiskPresent { disk } => done(on.disks.of(*disk).size(*disk).map(drop)),

@@ -21,6 +21,7 @@ mod progress;
 pub mod qmp;
 #[cfg(test)]
 mod samples;
+mod seed;
 mod service;
 mod serving;
 pub mod storage;

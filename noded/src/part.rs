@@ -50,6 +50,7 @@ impl Node {
             generation: guest.generation,
             spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
             mirrors: reports(guest.instance).into_iter().map(mirror_state).collect(),
+            vnc_address: Default::default(),
         }));
         problems
     }

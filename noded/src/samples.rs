@@ -33,6 +33,8 @@ pub(crate) fn guest(os: &str) -> GuestSpec {
         tags: Tags::default(),
         path_roots: Vec::new(),
         machine: None,
+        cloud_init: Default::default(),
+        os_is_image: false,
     }
 }
 
@@ -59,5 +61,6 @@ pub(crate) fn nic(number: u8, params: &[(&str, &str)]) -> NicSpec {
         ip: None,
         network: None,
         params: resolve(&[&Overrides::from_pairs(params.iter().copied()).unwrap()]),
+        network_info: None,
     }
 }

@@ -341,7 +341,33 @@ impl NodeService for NodeGrpc {
             parameters: os.declared.parameters.into_iter().collect(),
             api_versions: os.declared.api_versions,
         };
-        Ok(Response::new(v1::ListOsesResponse { oses: listed.into_iter().map(info).collect() }))
+        Ok(Response::new(v1::ListOsesResponse {
+            oses: listed.into_iter().map(info).collect(),
+            image_uuids: Default::default(),
+        }))
+    }
+
+    type ScreenStream = Self::ConsoleStream;
+
+    async fn screen(
+        &self,
+        _: Request<Streaming<v1::ConsoleInput>>,
+    ) -> Result<Response<Self::ScreenStream>, Status> {
+        Err(Status::unimplemented("PLACEHOLDER"))
+    }
+
+    async fn read_guest_log(
+        &self,
+        _: Request<v1::ReadGuestLogRequest>,
+    ) -> Result<Response<v1::GuestLog>, Status> {
+        Err(Status::unimplemented("PLACEHOLDER"))
+    }
+
+    async fn ask_agents(
+        &self,
+        _: Request<v1::AskAgentsRequest>,
+    ) -> Result<Response<v1::AskAgentsResponse>, Status> {
+        Err(Status::unimplemented("PLACEHOLDER"))
     }
 
     async fn console(

@@ -14,7 +14,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("muster.bin"), descriptors.encode_to_vec())?;
     // A node recognises a repeated call by the digest of its encoding, so maps in calls must have a fixed order.
-    let ordered = [".muster.v1.Guest", ".muster.v1.GuestDisk", ".muster.v1.GuestNic"];
+    let ordered = [
+        ".muster.v1.Guest",
+        ".muster.v1.GuestDisk",
+        ".muster.v1.GuestNic",
+        ".muster.v1.OsContext",
+        ".muster.v1.OsVerify",
+    ];
     let builder = ordered.into_iter().fold(tonic_prost_build::configure(), |all, name| all.btree_map(name));
     builder.compile_fds(descriptors)?;
     Ok(())

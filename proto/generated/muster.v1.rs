@@ -2430,9 +2430,13 @@ pub struct GuestState {
     /// Copies that follow its disks, or did until it ended.
     #[prost(message, repeated, tag = "6")]
     pub mirrors: ::prost::alloc::vec::Vec<MirrorState>,
-    /// Its specification as an encoded Guest, which the master decodes only on demand; empty in protocol 2.
+    /// Its specification as an encoded Guest, which the master decodes only on demand, without SSH keys and user data; empty
+    /// in protocol 2.
     #[prost(bytes = "vec", tag = "7")]
     pub spec: ::prost::alloc::vec::Vec<u8>,
+    /// ADDRESS:PORT of the VNC server that vnc_bind_address opens; empty without one.
+    #[prost(string, tag = "8")]
+    pub vnc_address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorState {
@@ -6092,6 +6096,9 @@ pub struct NetworkInfo {
     pub free_count: u32,
     #[prost(string, repeated, tag = "13")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name servers.
+    #[prost(string, repeated, tag = "14")]
+    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NetworkInstance {
@@ -6865,6 +6872,32 @@ pub mod hook_runs_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// The properties of an image's file.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageContent {
+    /// 64 hexadecimal digits.
+    #[prost(string, tag = "1")]
+    pub sha256: ::prost::alloc::string::String,
+    /// raw or qcow2.
+    #[prost(string, tag = "2")]
+    pub format: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub file_bytes: u64,
+    /// The size of the disk that it holds.
+    #[prost(uint64, tag = "4")]
+    pub virtual_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsImage {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub content: ::core::option::Option<ImageContent>,
+    #[prost(uint64, tag = "4")]
+    pub created_ms: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
     #[prost(message, optional, tag = "1")]
@@ -6908,7 +6941,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -7014,6 +7047,10 @@ pub mod operation {
         NetworkRename(super::NetworkRename),
         #[prost(message, tag = "68")]
         OsModify(super::OsModify),
+        #[prost(message, tag = "69")]
+        OsAdd(super::OsAdd),
+        #[prost(message, tag = "70")]
+        OsRemove(super::OsRemove),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -7068,6 +7105,28 @@ pub struct DefaultsChange {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Replaces the SSH keys that every cloud-init seed gets.
+    #[prost(message, optional, tag = "6")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+}
+/// A list that replaces another one. Unset leaves that unchanged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextList {
+    #[prost(string, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A change of an instance's cloud-init seed. What is unset stays.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloudInitChange {
+    /// Default for a new instance: true if its OS is an uploaded image, or if it or the cluster has SSH keys, or it has user data.
+    #[prost(bool, optional, tag = "1")]
+    pub enabled: ::core::option::Option<bool>,
+    /// At most 32 public keys in OpenSSH's format.
+    #[prost(message, optional, tag = "2")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
+    #[prost(string, optional, tag = "3")]
+    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7190,6 +7249,20 @@ pub struct InstanceAdd {
     /// Leaves the disks empty and the instance down.
     #[prost(bool, tag = "38")]
     pub no_install: bool,
+    /// Stored, but shown only to the scripts of the OS definition. Jobs show <redacted> for each value.
+    #[prost(map = "string, string", tag = "39")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The same, but not stored: the job fails if the master changes before the installation.
+    #[prost(map = "string, string", tag = "40")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "41")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {
@@ -7317,6 +7390,14 @@ pub struct InstanceModify {
     /// An instance that is marked offline is down and cannot be started.
     #[prost(bool, optional, tag = "41")]
     pub offline: ::core::option::Option<bool>,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "42")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "43")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7525,6 +7606,19 @@ pub struct InstanceReinstall {
     >,
     #[prost(bool, tag = "5")]
     pub force_variant: bool,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "6")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "7")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "8")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
 }
 /// OP_INSTANCE_RENAME.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7651,6 +7745,9 @@ pub struct NetworkAdd {
     pub reserved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "8")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses of the name servers that cloud-init configures.
+    #[prost(string, repeated, tag = "9")]
+    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// OP_NETWORK_REMOVE. Nothing uses it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7684,6 +7781,8 @@ pub struct NetworkModify {
     pub reserve: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "7")]
     pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "8")]
+    pub dns: ::core::option::Option<TextList>,
 }
 /// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7804,6 +7903,31 @@ pub struct OsModify {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_OS_ADD: turns an upload into an image. The last three fields come from ImageService.UploadImage.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// A UUID.
+    #[prost(string, tag = "3")]
+    pub upload: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub content: ::core::option::Option<ImageContent>,
+}
+/// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -10022,7 +10146,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -10070,6 +10194,12 @@ pub mod node_call {
         DiskOpen(super::DiskOpen),
         #[prost(message, tag = "20")]
         DiskClose(super::DiskClose),
+        #[prost(message, tag = "21")]
+        OsVerify(super::OsVerify),
+        #[prost(message, tag = "22")]
+        ImagePublish(super::ImagePublish),
+        #[prost(message, tag = "23")]
+        ImageRemove(super::ImageRemove),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -10193,6 +10323,42 @@ pub struct Guest {
     /// Unset until a node has started the guest.
     #[prost(message, optional, tag = "29")]
     pub machine: ::core::option::Option<GuestMachine>,
+    /// os names an uploaded image, for which the node has no definition.
+    #[prost(bool, tag = "30")]
+    pub os_is_image: bool,
+    #[prost(message, optional, tag = "31")]
+    pub cloud_init: ::core::option::Option<GuestCloudInit>,
+}
+/// The input of a guest's cloud-init seed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestCloudInit {
+    /// The instance-id, a UUID.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub ssh_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub user_data: ::prost::alloc::string::String,
+}
+/// The network of a NIC, as in NetworkInfo.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestNetwork {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subnet: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The properties of a guest that depend on the node that started it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10229,6 +10395,8 @@ pub struct GuestNic {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    #[prost(message, optional, tag = "8")]
+    pub network: ::core::option::Option<GuestNetwork>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GuestDisk {
@@ -10245,7 +10413,7 @@ pub struct GuestDisk {
     pub id: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub pool: ::prost::alloc::string::String,
-    /// port:N or bus:N; unset while the guest has no device for it.
+    /// port:N, bus:N, or firmware for the UEFI variable store; unset while the guest has no device for it.
     #[prost(string, optional, tag = "6")]
     pub slot: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "7")]
@@ -10305,6 +10473,8 @@ pub struct OsCreate {
     pub guest: ::core::option::Option<Guest>,
     #[prost(bool, tag = "2")]
     pub reinstall: bool,
+    #[prost(message, optional, tag = "3")]
+    pub context: ::core::option::Option<OsContext>,
 }
 /// Tells the guest's OS definition that the instance has another name.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10313,6 +10483,60 @@ pub struct OsRename {
     pub guest: ::core::option::Option<Guest>,
     #[prost(string, tag = "2")]
     pub old_name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub context: ::core::option::Option<OsContext>,
+}
+/// Runs the verify script of an OS definition; fine if the node has no such definition or script.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsVerify {
+    #[prost(string, tag = "1")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "3")]
+    pub context: ::core::option::Option<OsContext>,
+}
+/// The inputs of an OS definition that the node must not save. Unset in protocol 2.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsContext {
+    /// The uploaded image that takes the place of a definition.
+    #[prost(message, optional, tag = "1")]
+    pub image: ::core::option::Option<OsImage>,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub private_params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// A value is <redacted> if the master has lost it.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub secret_params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The primary node, and then the secondary nodes.
+    #[prost(string, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub created_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub modified_ms: u64,
+}
+/// Turns an upload into the file of an image, if it has the image's content.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImagePublish {
+    #[prost(string, tag = "1")]
+    pub upload_uuid: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub image: ::core::option::Option<OsImage>,
+}
+/// Removes the file of an image; one that is gone is fine.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageRemove {
+    #[prost(string, tag = "1")]
+    pub image_uuid: ::prost::alloc::string::String,
 }
 /// Gives a disk's file that nothing uses another size.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10746,6 +10970,9 @@ pub struct ListOsesRequest {
 pub struct ListOsesResponse {
     #[prost(message, repeated, tag = "1")]
     pub oses: ::prost::alloc::vec::Vec<OsInfo>,
+    /// The uploaded images whose file the node has.
+    #[prost(string, repeated, tag = "2")]
+    pub image_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OsInfo {
@@ -10754,7 +10981,7 @@ pub struct OsInfo {
     /// Its directory on the node.
     #[prost(string, tag = "2")]
     pub path: ::prost::alloc::string::String,
-    /// scripts (Ganeti's interface) or image (os.toml).
+    /// scripts (Ganeti's interface, with or without a kernel in os.toml) or image (os.toml alone).
     #[prost(string, tag = "3")]
     pub kind: ::prost::alloc::string::String,
     /// Why it can't be used; absent for a good one.
@@ -10799,6 +11026,64 @@ pub struct ConsoleStart {
 pub struct ConsoleOutput {
     #[prost(bytes = "vec", tag = "1")]
     pub data: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadGuestLogRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub instance_uuid: ::prost::alloc::string::String,
+}
+/// The ends of a guest's logs on one node, over all its runs there. The guest controls their content.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestLog {
+    /// The output of its serial port.
+    #[prost(bytes = "vec", tag = "1")]
+    pub console: ::prost::alloc::vec::Vec<u8>,
+    /// QEMU's messages.
+    #[prost(bytes = "vec", tag = "2")]
+    pub qemu: ::prost::alloc::vec::Vec<u8>,
+    /// Set by the master.
+    #[prost(string, tag = "3")]
+    pub node: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskAgentsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, repeated, tag = "2")]
+    pub instance_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AskAgentsResponse {
+    /// By the instance's UUID; without the guests that are down or have no agent port.
+    #[prost(map = "string, message", tag = "1")]
+    pub reports: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        AgentReport,
+    >,
+}
+/// The answer of a guest agent, which the guest controls.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AgentReport {
+    /// At most 32, without loopback interfaces.
+    #[prost(message, repeated, tag = "1")]
+    pub interfaces: ::prost::alloc::vec::Vec<GuestInterface>,
+    /// The reason why there is no answer.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestInterface {
+    /// At most 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty if it has none.
+    #[prost(string, tag = "2")]
+    pub mac: ::prost::alloc::string::String,
+    /// At most 16, each as ADDRESS/PREFIX.
+    #[prost(string, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -11052,6 +11337,78 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "Console"));
             self.inner.streaming(req, path, codec).await
         }
+        /// A connection to a guest's VNC server, without VNC authentication: the first message names the guest.
+        pub async fn screen(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::ConsoleInput>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ConsoleOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/Screen",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "Screen"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// The logs of a guest that runs on this node, or has run there.
+        pub async fn read_guest_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadGuestLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ReadGuestLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ReadGuestLog"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Asks the agents of running guests for their addresses, in parallel and with a short timeout.
+        pub async fn ask_agents(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AskAgentsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AskAgentsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/AskAgents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "AskAgents"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -11117,6 +11474,30 @@ pub mod node_service_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsoleInput>>,
         ) -> std::result::Result<tonic::Response<Self::ConsoleStream>, tonic::Status>;
+        /// Server streaming response type for the Screen method.
+        type ScreenStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// A connection to a guest's VNC server, without VNC authentication: the first message names the guest.
+        async fn screen(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::ConsoleInput>>,
+        ) -> std::result::Result<tonic::Response<Self::ScreenStream>, tonic::Status>;
+        /// The logs of a guest that runs on this node, or has run there.
+        async fn read_guest_log(
+            &self,
+            request: tonic::Request<super::ReadGuestLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>;
+        /// Asks the agents of running guests for their addresses, in parallel and with a short timeout.
+        async fn ask_agents(
+            &self,
+            request: tonic::Request<super::AskAgentsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AskAgentsResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct NodeServiceServer<T> {
@@ -11426,6 +11807,144 @@ pub mod node_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/muster.v1.NodeService/Screen" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScreenSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::StreamingService<super::ConsoleInput>
+                    for ScreenSvc<T> {
+                        type Response = super::ConsoleOutput;
+                        type ResponseStream = T::ScreenStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::ConsoleInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::screen(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScreenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ReadGuestLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadGuestLogSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ReadGuestLogRequest>
+                    for ReadGuestLogSvc<T> {
+                        type Response = super::GuestLog;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadGuestLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::read_guest_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadGuestLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/AskAgents" => {
+                    #[allow(non_camel_case_types)]
+                    struct AskAgentsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::AskAgentsRequest>
+                    for AskAgentsSvc<T> {
+                        type Response = super::AskAgentsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AskAgentsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::ask_agents(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AskAgentsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -11476,6 +11995,9 @@ pub struct ListNodeOsesRequest {
 pub struct ListNodeOsesResponse {
     #[prost(message, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<NodeOses>,
+    /// The uploaded images, which every node can use.
+    #[prost(message, repeated, tag = "2")]
+    pub images: ::prost::alloc::vec::Vec<OsImage>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeOses {
@@ -11485,6 +12007,17 @@ pub struct NodeOses {
     pub oses: ::prost::alloc::vec::Vec<OsInfo>,
     #[prost(string, optional, tag = "3")]
     pub not_reached: ::core::option::Option<::prost::alloc::string::String>,
+    /// The uploaded images whose file the node has.
+    #[prost(string, repeated, tag = "4")]
+    pub image_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetInstanceLogRequest {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Default: its primary node.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceConsoleInput {
@@ -11592,6 +12125,9 @@ pub struct ClusterInfo {
     /// Directories on the nodes below which hypervisor parameters may name files.
     #[prost(string, repeated, tag = "67")]
     pub allowed_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The SSH keys that every cloud-init seed gets.
+    #[prost(string, repeated, tag = "68")]
+    pub ssh_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The effective value of a parameter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11619,6 +12155,9 @@ pub struct OsDefaults {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The names of its private OS parameters.
+    #[prost(string, repeated, tag = "4")]
+    pub os_params_private: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientInfo {
@@ -11723,6 +12262,9 @@ pub struct ListInstancesRequest {
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "2")]
     pub live: bool,
+    /// Fills in RunningGuest.agent, which can take a few seconds.
+    #[prost(bool, tag = "3")]
+    pub ask_agents: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListInstancesResponse {
@@ -11797,6 +12339,25 @@ pub struct InstanceInfo {
     /// Unset unless its primary node reports a guest with a specification.
     #[prost(message, optional, tag = "58")]
     pub running: ::core::option::Option<RunningGuest>,
+    /// The names of its private OS parameters.
+    #[prost(string, repeated, tag = "59")]
+    pub os_params_private: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Unset without a cloud-init seed.
+    #[prost(message, optional, tag = "60")]
+    pub cloud_init: ::core::option::Option<CloudInitInfo>,
+    /// The volume with its UEFI variables.
+    #[prost(message, optional, tag = "61")]
+    pub firmware_store: ::core::option::Option<DiskInfo>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloudInitInfo {
+    #[prost(string, tag = "1")]
+    pub instance_id: ::prost::alloc::string::String,
+    /// Without the cluster's default keys.
+    #[prost(string, repeated, tag = "2")]
+    pub ssh_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "3")]
+    pub user_data_bytes: u32,
 }
 /// The properties of an instance's running guest.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11822,6 +12383,15 @@ pub struct RunningGuest {
     /// The changes that wait for the next start.
     #[prost(message, repeated, tag = "6")]
     pub pending: ::prost::alloc::vec::Vec<PendingChange>,
+    /// ADDRESS:PORT of the VNC server that vnc_bind_address opens; empty without one.
+    #[prost(string, tag = "7")]
+    pub vnc_address: ::prost::alloc::string::String,
+    /// Set only with ask_agents, and if the guest has an agent port.
+    #[prost(message, optional, tag = "8")]
+    pub agent: ::core::option::Option<AgentReport>,
+    /// A NIC in user mode without restrict lets the guest reach the local services of its node.
+    #[prost(bool, tag = "9")]
+    pub reaches_node: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingChange {
@@ -12543,6 +13113,55 @@ pub mod query_service_client {
                 .insert(GrpcMethod::new("muster.v1.QueryService", "InstanceConsole"));
             self.inner.streaming(req, path, codec).await
         }
+        /// A connection to an instance's VNC server, without VNC authentication: the first message names the instance.
+        pub async fn instance_screen(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::InstanceConsoleInput,
+            >,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ConsoleOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.QueryService/InstanceScreen",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.QueryService", "InstanceScreen"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// The console log and QEMU's log of an instance, also while it is down.
+        pub async fn get_instance_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetInstanceLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.QueryService/GetInstanceLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.QueryService", "GetInstanceLog"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12669,6 +13288,25 @@ pub mod query_service_server {
             tonic::Response<Self::InstanceConsoleStream>,
             tonic::Status,
         >;
+        /// Server streaming response type for the InstanceScreen method.
+        type InstanceScreenStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// A connection to an instance's VNC server, without VNC authentication: the first message names the instance.
+        async fn instance_screen(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::InstanceConsoleInput>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::InstanceScreenStream>,
+            tonic::Status,
+        >;
+        /// The console log and QEMU's log of an instance, also while it is down.
+        async fn get_instance_log(
+            &self,
+            request: tonic::Request<super::GetInstanceLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct QueryServiceServer<T> {
@@ -13376,6 +14014,99 @@ pub mod query_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.QueryService/InstanceScreen" => {
+                    #[allow(non_camel_case_types)]
+                    struct InstanceScreenSvc<T: QueryService>(pub Arc<T>);
+                    impl<
+                        T: QueryService,
+                    > tonic::server::StreamingService<super::InstanceConsoleInput>
+                    for InstanceScreenSvc<T> {
+                        type Response = super::ConsoleOutput;
+                        type ResponseStream = T::InstanceScreenStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::InstanceConsoleInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryService>::instance_screen(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InstanceScreenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.QueryService/GetInstanceLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetInstanceLogSvc<T: QueryService>(pub Arc<T>);
+                    impl<
+                        T: QueryService,
+                    > tonic::server::UnaryService<super::GetInstanceLogRequest>
+                    for GetInstanceLogSvc<T> {
+                        type Response = super::GuestLog;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetInstanceLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryService>::get_instance_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetInstanceLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

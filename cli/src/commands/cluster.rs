@@ -181,6 +181,7 @@ fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<Def
         nic: with_shorthand(&merged(&flags.nic_parameters)?, "--nic", nic)?,
         disk: with_shorthand(&merged(&flags.disk_parameters)?, "--vg-name", vg)?,
         ipolicy: flags.policy_change()?,
+        ssh_keys: Default::default(),
     })
 }
 

@@ -28,7 +28,7 @@ const INPUTS_WAITING_MAX: usize = 16;
 /// Prints the command that connects to a running instance's console.
 pub(super) async fn show_command(connection: &ConnectionFlags, instance: String) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
-    let request = ListInstancesRequest { names: vec![instance], live: false };
+    let request = ListInstancesRequest { names: vec![instance], live: false, ask_agents: false };
     for found in answer(master.queries().list_instances(request)).await?.instances {
         if !found.admin_up {
             return Err(Failure::Refused(format!("instance {} is down, so it has no console", found.name)));

@@ -153,7 +153,7 @@ async fn reboot_kind(master: &Master, given: Option<RebootType>) -> Result<Reboo
 }
 
 async fn resync(master: &Master, instance: InstanceName) -> Result<Vec<Op>, Failure> {
-    let request = ListInstancesRequest { names: vec![instance.to_string()], live: false };
+    let request = ListInstancesRequest { names: vec![instance.to_string()], live: false, ask_agents: false };
     let listed = answer(master.queries().list_instances(request)).await?.instances;
     let healthy = listed.iter().find(|found| {
         !found.degraded && !found.disks.is_empty() && found.disks.iter().all(|disk| !disk.mirrors.is_empty())

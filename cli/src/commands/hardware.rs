@@ -72,6 +72,9 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Par
         no_wait_for_sync: new.no_wait_for_sync,
         tags: new.tags.into_iter().collect(),
         source: None,
+        cloud_init: Default::default(),
+        os_params_private: Default::default(),
+        os_params_secret: Default::default(),
     })
 }
 

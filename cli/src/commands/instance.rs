@@ -72,8 +72,16 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
             let subject = Subject::Instance(name.clone());
             let question = format!("This reinstalls instance {name}; all data on its disks is lost.");
             let os_params = merged(&os_params.os_params)?;
-            let reinstall =
-                InstanceReinstall { instance: name, os, after_shutdown: false, os_params, force_variant };
+            let reinstall = InstanceReinstall {
+                instance: name,
+                os,
+                after_shutdown: false,
+                os_params,
+                force_variant,
+                cloud_init: Default::default(),
+                os_params_private: Default::default(),
+                os_params_secret: Default::default(),
+            };
             OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }
         InstanceOperation::Modify { changes, operation } => {

@@ -132,7 +132,8 @@ pub(super) async fn carry_out(
 async fn with_full_name(master: &Master, question: &str, subject: &Subject) -> Result<String, Failure> {
     let (kind, typed, known) = match subject {
         Subject::Instance(typed) => {
-            let request = v1::ListInstancesRequest { names: vec![typed.to_string()], live: false };
+            let request =
+                v1::ListInstancesRequest { names: vec![typed.to_string()], live: false, ask_agents: false };
             let listed = answer(master.queries().list_instances(request)).await?;
             ("instance", typed.as_str(), listed.instances.into_iter().next().map(|instance| instance.name))
         }

@@ -37,7 +37,12 @@ fn modify(
     flags: OperationFlags,
 ) -> Result<OperationBatch, Failure> {
     Ok(OperationBatch::one(
-        OsModify { os, hv: merged(&hv.hv)?, os_params: merged(&params.os_params)? },
+        OsModify {
+            os,
+            hv: merged(&hv.hv)?,
+            os_params: merged(&params.os_params)?,
+            os_params_private: Default::default(),
+        },
         flags,
     ))
 }

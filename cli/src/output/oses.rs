@@ -259,6 +259,7 @@ mod tests {
             node: node.to_owned(),
             oses,
             not_reached: why.map(str::to_owned),
+            image_uuids: Default::default(),
         };
         vec![
             node(

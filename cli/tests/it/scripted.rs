@@ -326,6 +326,22 @@ impl query_service_server::QueryService for Service {
     type InstanceConsoleStream = Pin<Box<dyn Stream<Item = Result<v1::ConsoleOutput, Status>> + Send>>;
 
     /// Says what it hears until it hears `exit`.
+    type InstanceScreenStream = Self::InstanceConsoleStream;
+
+    async fn instance_screen(
+        &self,
+        _: Request<tonic::Streaming<v1::InstanceConsoleInput>>,
+    ) -> Result<Response<Self::InstanceScreenStream>, Status> {
+        Err(Status::unimplemented("not part of these tests"))
+    }
+
+    async fn get_instance_log(
+        &self,
+        _: Request<v1::GetInstanceLogRequest>,
+    ) -> Result<Response<v1::GuestLog>, Status> {
+        Err(Status::unimplemented("not part of these tests"))
+    }
+
     async fn instance_console(
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,

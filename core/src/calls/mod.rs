@@ -7,14 +7,16 @@ use uuid::Uuid;
 
 use crate::{
     certificates::Fingerprint, hooks::HooksVersion, hypervisor::HypervisorNeeds,
-    master_address::MasterAddress, names::NodeName, spec::GuestSpec,
+    master_address::MasterAddress, names::NodeName, os_image::OsImage, spec::GuestSpec,
 };
 
 mod mirror;
 mod node;
+mod os;
 
 pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
 pub use node::NodeCall;
+pub use os::OsContext;
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,6 +61,10 @@ pub enum MasterCall {
         to_node: NodeName,
         to: Image,
     },
+    /// Copies an uploaded image to a node from any node that has it, unless the node has an intact copy already.
+    ImageFetch { image: OsImage, node: NodeName },
+    /// Deletes an uploaded image's file on all online nodes.
+    ImageDelete { image: OsImage },
     /// Makes the keys of a new cluster: its CA, and the master key.
     CaCreate { cluster: Uuid },
     /// Removes the keys of a cluster that did not come to be, or is destroyed.
@@ -250,6 +256,7 @@ impl Call {
             Call::Node(node, _) => Some(node),
             Call::Master(call) => match call {
                 MasterCall::CopyImage { from_node: node, .. }
+                | MasterCall::ImageFetch { node, .. }
                 | MasterCall::LocalNodeSign { node, .. }
                 | MasterCall::PendingSign { node, .. }
                 | MasterCall::PendingWithdraw { node }
@@ -261,6 +268,7 @@ impl Call {
                 // The node is off, or will be: nothing is asked of it.
                 MasterCall::Fence { .. }
                 | MasterCall::CandidateRemove { .. }
+                | MasterCall::ImageDelete { .. }
                 | MasterCall::CaCreate { .. }
                 | MasterCall::CaRemove
                 | MasterCall::CaReplace
@@ -286,6 +294,8 @@ impl MasterCall {
                 };
                 if from_node == to_node { what } else { format!("{what} from {from_node} to {to_node}") }
             }
+            MasterCall::ImageFetch { image, .. } => format!("fetch image {}", image.name),
+            MasterCall::ImageDelete { image } => format!("delete image {}", image.name),
             MasterCall::CaCreate { .. } => "generate the cluster's keys".to_owned(),
             MasterCall::CaRemove => "remove the cluster's keys".to_owned(),
             MasterCall::CaReplace => "create a new certificate authority".to_owned(),

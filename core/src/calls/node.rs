@@ -3,10 +3,12 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{MigrationCall, MirrorCall, Output, Sync};
+use super::{MigrationCall, MirrorCall, OsContext, Output, Sync};
 use crate::{
     devices::PoolName,
-    names::InstanceName,
+    names::{InstanceName, OsName},
+    os_image::OsImage,
+    params::{OsParams, Overrides},
     spec::{DiskSpec, GuestSpec},
     text::size,
 };
@@ -72,13 +74,23 @@ pub enum NodeCall {
         guest: Box<GuestSpec>,
         /// The disks hold an older system.
         reinstall: bool,
+        #[serde(default)]
+        context: Box<OsContext>,
     },
     /// Tells an OS definition that its instance has another name; the guest is down.
     OsRename {
         /// The guest, with its new name.
         guest: Box<GuestSpec>,
         old_name: InstanceName,
+        #[serde(default)]
+        context: Box<OsContext>,
     },
+    /// Runs the `verify` script of an OS definition. Does nothing if the node has no such definition or script.
+    OsVerify { os: OsName, params: Overrides<OsParams>, context: Box<OsContext> },
+    /// Turns an upload into the file of an image, if it has the image's content.
+    ImagePublish { upload: Uuid, image: OsImage },
+    /// Removes the file of an image, if it exists.
+    ImageRemove { image: Uuid },
     /// Gives a disk's file another size; nothing uses it, and what is cut off holds no data.
     DiskResize {
         disk: Uuid,
@@ -125,15 +137,18 @@ impl NodeCall {
             NodeCall::GuestResume { name, .. } => format!("resume {name}"),
             NodeCall::GuestStop { name, .. } => format!("stop {name}"),
             NodeCall::GuestReboot { name, .. } => format!("reboot {name}"),
-            NodeCall::OsCreate { guest, reinstall: false } => {
+            NodeCall::OsCreate { guest, reinstall: false, .. } => {
                 format!("install {} on {}", guest.os, guest.name)
             }
-            NodeCall::OsCreate { guest, reinstall: true } => {
+            NodeCall::OsCreate { guest, reinstall: true, .. } => {
                 format!("reinstall {} on {}", guest.os, guest.name)
             }
-            NodeCall::OsRename { guest, old_name } => {
+            NodeCall::OsRename { guest, old_name, .. } => {
                 format!("rename {old_name} to {} on its disks", guest.name)
             }
+            NodeCall::OsVerify { os, .. } => format!("verify the parameters of OS {os}"),
+            NodeCall::ImagePublish { image, .. } => format!("store image {}", image.name),
+            NodeCall::ImageRemove { image } => format!("remove image {image}"),
             NodeCall::DiskResize { disk, size_mib } => format!("resize disk {disk} to {}", size(*size_mib)),
             NodeCall::ExportStage { export } => format!("prepare export {export}"),
             NodeCall::ExportPublish { export, .. } => format!("publish export {export}"),
@@ -166,6 +181,9 @@ impl NodeCall {
             | NodeCall::ExportPublish { export, .. }
             | NodeCall::ExportRemove { export }
             | NodeCall::ExportCheck { export } => Some(*export),
+            NodeCall::OsVerify { .. } => None,
+            NodeCall::ImagePublish { image, .. } => Some(image.uuid),
+            NodeCall::ImageRemove { image } => Some(*image),
             NodeCall::Mirror(call) => call.object(),
             NodeCall::Migration(call) => Some(call.instance()),
         }
@@ -207,6 +225,9 @@ impl NodeCall {
             | NodeCall::GuestReboot { .. }
             | NodeCall::OsCreate { .. }
             | NodeCall::OsRename { .. }
+            | NodeCall::OsVerify { .. }
+            | NodeCall::ImagePublish { .. }
+            | NodeCall::ImageRemove { .. }
             | NodeCall::DiskResize { .. }
             | NodeCall::ExportStage { .. }
             | NodeCall::ExportPublish { .. }

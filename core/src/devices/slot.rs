@@ -16,6 +16,8 @@ pub enum Slot {
     Bus(u8),
     /// A root port. On `pc` machine types, which have none, it is the slot `kvm_pci_reservations` plus this number.
     Port(u8),
+    /// The flash chip that holds the UEFI variables: see [`crate::model::Instance::firmware_store`].
+    Firmware,
 }
 
 impl Slot {
@@ -31,7 +33,7 @@ impl Slot {
     pub fn port(self) -> Option<u8> {
         match self {
             Slot::Port(number) => Some(number),
-            Slot::Bus(_) => None,
+            Slot::Bus(_) | Slot::Firmware => None,
         }
     }
 }
@@ -41,6 +43,7 @@ impl std::fmt::Display for Slot {
         match self {
             Slot::Bus(number) => write!(f, "bus:{number}"),
             Slot::Port(number) => write!(f, "port:{number}"),
+            Slot::Firmware => f.write_str("firmware"),
         }
     }
 }
@@ -53,6 +56,7 @@ impl std::str::FromStr for Slot {
             ("port", number @ ..PORTS_MAX) => Some(Slot::Port(number)),
             _ => None,
         });
+        let slot = slot.or((text == "firmware").then_some(Slot::Firmware));
         slot.ok_or_else(|| "expected port:0 to port:31, or bus:5 to bus:8".to_owned())
     }
 }

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cluster, Instance, Nic};
+use super::{Cluster, Instance, InstanceParams, Nic};
 use crate::{
+    cloud_init::SshKey,
     ipolicy::InstancePolicy,
     names::OsName,
     networks::Connection,
-    params::{BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, resolve},
+    params::{
+        BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, PrivateOsParams,
+        resolve,
+    },
 };
 
 /// Most OS definitions and variants with defaults of their own: the cluster's record is written with every commit.
@@ -32,6 +36,9 @@ pub struct Defaults {
     pub os: BTreeMap<OsName, OsDefaults>,
     #[serde(skip_serializing_if = "InstancePolicy::is_empty")]
     pub ipolicy: InstancePolicy,
+    /// Added to every cloud-init seed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ssh_keys: Vec<SshKey>,
 }
 
 /// The defaults for the instances of one OS definition or variant.
@@ -39,6 +46,8 @@ pub struct Defaults {
 pub struct OsDefaults {
     pub hv: Overrides<HvParams>,
     pub params: Overrides<OsParams>,
+    #[serde(default, skip_serializing_if = "Overrides::is_empty")]
+    pub private: Overrides<PrivateOsParams>,
 }
 
 /// Layers of parameters, the first being the lowest.
@@ -69,6 +78,22 @@ impl Defaults {
         let of_os = self.of_os(&instance.os).map(|os| (Layer::Os, &os.params));
         of_os.chain([(Layer::Instance, &instance.params.os)]).collect()
     }
+
+    /// Returns the effective public and private parameters of an OS, with an instance's own ones on top. Each name is in
+    /// the family of the last layer that sets it.
+    pub fn os_params(
+        &self,
+        os: &OsName,
+        own: &InstanceParams,
+    ) -> (Overrides<OsParams>, Overrides<PrivateOsParams>) {
+        let layers = self.of_os(os).map(|os| (&os.params, &os.private)).chain([(&own.os, &own.os_private)]);
+        layers.fold(Default::default(), |(public, private), (later, later_private)| {
+            (
+                public.without(|name| later_private.get(name).is_some()).under(later),
+                private.without(|name| later.get(name).is_some()).under(later_private),
+            )
+        })
+    }
 }
 
 impl Connection {
@@ -92,10 +117,7 @@ impl Cluster {
 
     /// Returns an instance's effective OS parameters.
     pub fn os_params_of(&self, instance: &Instance) -> Overrides<OsParams> {
-        self.defaults
-            .os_layers(instance)
-            .iter()
-            .fold(Overrides::default(), |all, (_, layer)| all.under(layer))
+        self.defaults.os_params(&instance.os, &instance.params).0
     }
 
     /// Returns the layer above the cluster's for a NIC: its network's connection on the primary node, or its own.

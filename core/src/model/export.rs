@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::InstanceParams;
 use crate::{
+    cloud_init::CloudInit,
     devices::{DeviceName, Mac, Slot},
     names::{InstanceName, NetworkName, NodeName, OsName},
     params::{DiskParams, NicParams, Overrides},
@@ -37,12 +38,16 @@ pub struct Export {
     pub nics: Option<Vec<ExportedNic>>,
     #[serde(default)]
     pub tags: Tags,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub os_is_image: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud_init: Option<Box<CloudInit>>,
 }
 
 impl Export {
     /// Returns the image file of the disk at an index: `sda.raw`, `sdb.raw` and so on.
     pub fn image(index: usize) -> String {
-        format!("sd{}.raw", ('a'..='z').nth(index).expect("an instance has at most 16 disks"))
+        format!("sd{}.raw", ('a'..='z').nth(index).expect("an instance has at most 17 volumes"))
     }
 }
 

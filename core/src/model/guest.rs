@@ -2,9 +2,11 @@
 
 use super::{Cluster, Disk, Instance, Nic};
 use crate::{
+    cloud_init::{CloudInit, SshKey},
     devices::{PORTS_MAX, Slot},
+    networks::Network,
     params::{NicMode, NicParams, resolve},
-    spec::{DiskSpec, GuestSpec, NicSpec, SPARE_PORTS, StartParams},
+    spec::{DiskSpec, GuestSpec, NetworkSpec, NicSpec, SPARE_PORTS, StartParams},
 };
 
 impl DiskSpec {
@@ -23,7 +25,8 @@ impl DiskSpec {
 }
 
 /// Returns the parameters with which the node connects a NIC. They are its effective ones, except where releases before
-/// 0.2.0 put the cluster's mode before the network's: guests must not lose their connection in an upgrade.
+/// 0.2.0 put the cluster's mode before the network's: guests must not lose their connection in an upgrade. Those releases
+/// had no cloud-init, whose seed configures the network's address and so needs the network's link.
 fn connected(cluster: &Cluster, instance: &Instance, nic: &Nic) -> NicParams {
     let effective = cluster.nic_params_of(instance, nic);
     if nic.network.is_none() {
@@ -31,15 +34,41 @@ fn connected(cluster: &Cluster, instance: &Instance, nic: &Nic) -> NicParams {
     }
     let default: NicParams = resolve(&[&cluster.defaults.nic]);
     let is_routed_by_hooks = effective.mode == NicMode::Routed && nic.slot.port().is_none();
-    if !default.mode.has_tap() || is_routed_by_hooks { default } else { effective }
+    let is_unused = !default.mode.has_tap() && instance.cloud_init.is_none();
+    if is_unused || is_routed_by_hooks { default } else { effective }
 }
 
 impl NicSpec {
     /// Describes a configured NIC; `None` if the guest does not get it.
     pub fn of(cluster: &Cluster, instance: &Instance, nic: &Nic) -> Option<Self> {
         let params = connected(cluster, instance, nic);
+        let network_info = cluster.network_of(nic).map(|network| Box::new(NetworkSpec::of(network)));
         let Nic { id, name, slot, mac, ip, network, params: _ } = nic.clone();
-        (params.mode != NicMode::None).then_some(NicSpec { id, name, slot, mac, ip, network, params })
+        (params.mode != NicMode::None).then_some(NicSpec {
+            id,
+            name,
+            slot,
+            mac,
+            ip,
+            network,
+            network_info,
+            params,
+        })
+    }
+}
+
+impl NetworkSpec {
+    fn of(network: &Network) -> Self {
+        NetworkSpec {
+            name: network.name.clone(),
+            subnet: network.subnet,
+            gateway: network.gateway,
+            subnet6: network.subnet6,
+            gateway6: network.gateway6,
+            mac_prefix: network.mac_prefix.clone(),
+            dns: network.dns.clone(),
+            tags: network.tags.clone(),
+        }
     }
 }
 
@@ -62,6 +91,11 @@ impl GuestSpec {
             generation: instance.generation,
             hypervisor: cluster.hypervisor,
             os: instance.os.clone(),
+            os_is_image: instance.os_is_image,
+            cloud_init: instance.cloud_init.as_deref().map(|own| CloudInit {
+                ssh_keys: SshKey::unique(own.ssh_keys.iter().chain(&cluster.defaults.ssh_keys)),
+                ..own.clone()
+            }),
             os_params: cluster.os_params_of(instance),
             be: resolve(&[&cluster.defaults.be, &instance.params.be, &once.be]),
             hv: resolve(&hv_layers),

@@ -6,10 +6,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    cloud_init::CloudInit,
     devices::{Device, DeviceName, Mac, Slot, VolumeRef},
     disk_template::DiskTemplate,
     names::{InstanceName, NodeName, OsName},
-    params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides},
+    params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, PrivateOsParams},
     tags::Tags,
 };
 
@@ -144,6 +145,8 @@ pub struct InstanceParams {
     pub be: Overrides<BeParams>,
     #[serde(skip_serializing_if = "Overrides::is_empty")]
     pub os: Overrides<OsParams>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub os_private: Overrides<PrivateOsParams>,
 }
 
 /// A virtual machine, as it is configured.
@@ -155,6 +158,7 @@ pub struct Instance {
     /// The node that it runs on.
     pub primary: NodeName,
     pub template: DiskTemplate,
+    /// The [data disks](Instance::data_disks), and then the [UEFI variable store](Instance::firmware_store) if there is one.
     #[serde(deserialize_with = "exact")]
     pub disks: Vec<Disk>,
     #[serde(deserialize_with = "exact")]
@@ -162,6 +166,12 @@ pub struct Instance {
     pub params: InstanceParams,
     pub tags: Tags,
     pub os: OsName,
+    /// Whether `os` names an uploaded image, which may have been removed since, instead of a definition on the node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub os_is_image: bool,
+    /// `None` if the guest gets no cloud-init seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud_init: Option<Box<CloudInit>>,
     /// The admin state: whether its guest should run.
     pub up: bool,
     /// Whether it is down and may not be started (`gnt-instance modify --offline`).
@@ -189,9 +199,20 @@ impl Instance {
         nodes
     }
 
+    /// Returns the volume with the UEFI variables. It is mirrored, moved and exported as a disk, but users, hooks and OS
+    /// scripts do not see it as one.
+    pub fn firmware_store(&self) -> Option<&Disk> {
+        self.disks.last().filter(|disk| disk.slot == Slot::Firmware)
+    }
+
+    /// Returns the disks that the guest's operating system sees.
+    pub fn data_disks(&self) -> &[Disk] {
+        &self.disks[..self.disks.len() - usize::from(self.firmware_store().is_some())]
+    }
+
     /// Returns the size of the disk at an index in MiB, or 0 if there is none.
     pub fn disk_size_mib(&self, index: usize) -> u64 {
-        self.disks.get(index).map_or(0, |disk| disk.size_mib)
+        self.data_disks().get(index).map_or(0, |disk| disk.size_mib)
     }
 
     /// Returns the address of NIC 0, which is the instance's address in the interfaces that know only one.

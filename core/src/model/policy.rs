@@ -19,7 +19,7 @@ impl Cluster {
         if policy.is_empty() {
             return Vec::new();
         }
-        let sizes: Vec<u64> = instance.disks.iter().map(|disk| disk.size_mib).collect();
+        let sizes: Vec<u64> = instance.data_disks().iter().map(|disk| disk.size_mib).collect();
         policy.violations(instance.template, &self.be_of(instance), &sizes, instance.nics.len())
     }
 

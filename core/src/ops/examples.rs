@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::{InstanceAdd, PendingNode, SubmitContext};
 use crate::{
     certificates::ClientRole,
+    cloud_init::{CloudInitChange, SshKey, UserData},
     devices::{
         BUS_SLOT_FIRST, DeviceChange, DeviceName, DeviceRef, DeviceSettings, DiskSettings, Mac, Slot,
         VolumeRef, parse_indexed,
@@ -25,6 +26,8 @@ use crate::{
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{Connection, LinkMode, MacPrefix, Network, Subnet},
     node_access::NodeAccess,
+    os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
+    params::PrivateOsParams,
     params::{Overrides, ParamChange, ParamSet},
     tags::{Tag, TagObject, Tagged, Tags},
 };
@@ -174,6 +177,8 @@ fn instance(
         serial: 1,
         next_mirror_id,
         generation: 0,
+        cloud_init: Default::default(),
+        os_is_image: false,
     }
 }
 
@@ -236,6 +241,8 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         did_shutdown: true,
         nics: None,
         tags: Tags::default(),
+        cloud_init: Default::default(),
+        os_is_image: false,
     }
 }
 
@@ -266,6 +273,7 @@ pub fn new_cluster() -> Cluster {
         exports: Default::default(),
         clients: BTreeMap::new(),
         cleanups: BTreeMap::new(),
+        images: Default::default(),
     }
 }
 
@@ -329,6 +337,7 @@ pub fn networked() -> Cluster {
         reserved: [[198, 51, 100, 2].into()].into(),
         groups: [(first, bridge("br1")), (rack.uuid, bridge("br2"))].into(),
         tags: Tags::default(),
+        dns: Default::default(),
     };
     let lab = Network {
         uuid: uuid(611),
@@ -479,6 +488,9 @@ pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> Instance
         no_wait_for_sync: false,
         tags: Tags::default(),
         source: None,
+        cloud_init: Default::default(),
+        os_params_private: Default::default(),
+        os_params_secret: Default::default(),
     }
 }
 
@@ -508,4 +520,40 @@ pub(crate) fn prepared<O: super::Operation>(
     let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
     super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[] }, &job)
         .expect("the example is good")
+}
+
+/// The text that all secrets in examples contain.
+pub const SECRET: &str = "hunter2";
+
+/// Returns the image `debian13`, which fits on a disk of 16 MiB.
+pub fn image() -> OsImage {
+    let sha256 = Sha256Hex::parse(&"5a".repeat(32)).expect("it has 64 digits");
+    OsImage {
+        uuid: Uuid::from_u128(0xdeb13),
+        name: OsName::parse("debian13").expect("it is a valid name"),
+        content: ImageContent {
+            sha256,
+            format: ImageFormat::Qcow2,
+            file_bytes: 4 << 20,
+            virtual_bytes: 16 << 20,
+        },
+        created_ms: 1,
+    }
+}
+
+/// Adds [`image`] to a cluster.
+pub fn with_image(mut cluster: Cluster) -> Cluster {
+    cluster.images.insert(image().name, image());
+    cluster
+}
+
+/// Returns a change that sets an SSH key, and user data with [`SECRET`].
+pub fn cloud_init() -> CloudInitChange {
+    let user_data = UserData::parse(&format!("#cloud-config\npassword: {SECRET}\n")).ok();
+    CloudInitChange { enabled: None, ssh_keys: Some(vec![SshKey::example(1)]), user_data }
+}
+
+/// Returns a change that sets a private OS parameter to [`SECRET`].
+pub fn private_params() -> ParamChange<PrivateOsParams> {
+    params(&format!("password={SECRET}"))
 }

@@ -5,7 +5,8 @@ use crate::{
     devices::{Device, DeviceRef},
     groups::{AllocPolicy, Group},
     model::{Cluster, Instance, Node},
-    names::{self, GroupName, InstanceName, NodeName},
+    names::{self, GroupName, InstanceName, NodeName, OsName},
+    os_image::OsImage,
 };
 
 /// Refuses an unknown name, with what may have been meant.
@@ -72,6 +73,18 @@ pub(super) fn device<D: Device>(
         let known = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
         Refusal(format!("instance {instance} has no {} {wanted}; it has {known}", D::KIND))
     })
+}
+
+/// Returns the index of a disk or of the UEFI variable store. `-1` is the last data disk.
+pub(super) fn volume(instance: &Instance, wanted: &DeviceRef) -> Result<usize, Refusal> {
+    let disks = if *wanted == DeviceRef::Last { instance.data_disks() } else { &instance.disks };
+    device(&instance.name, disks, wanted)
+}
+
+/// Returns an uploaded image by its name.
+pub(super) fn image<'a>(cluster: &'a Cluster, name: &OsName) -> Result<&'a OsImage, Refusal> {
+    let known = || cluster.images.keys().map(OsName::as_str);
+    cluster.images.get(name).ok_or_else(|| unknown("image", name.as_str(), known()))
 }
 
 /// A group by its name, or a refusal with the nearest known name.

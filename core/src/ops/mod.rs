@@ -56,9 +56,11 @@ mod lookup;
 mod mirror;
 mod network;
 mod node;
+mod os;
 mod plan;
 mod plan_parts;
 mod prepare;
+mod redact;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -416,7 +418,9 @@ operations! {
     cluster::rename::ClusterRename,
     cluster::verify::ClusterVerify,
     backup::remove::BackupRemove,
-    cluster::os_modify::OsModify,
+    os::modify::OsModify,
+    os::add::OsAdd,
+    os::remove::OsRemove,
 }
 
 pub use cluster::defaults::DefaultsChange;

@@ -22,6 +22,14 @@ impl ParamError {
         ParamError(format!("invalid {kind} parameter {}={}: expected {accepted}", shown(name), shown(value)))
     }
 
+    /// Reports a malformed list of private parameters, without repeating any part of it.
+    pub(super) fn private_list(kind: &str) -> Self {
+        ParamError(format!(
+            "invalid list of {kind} parameters: expected NAME=VALUE,... with names of letters, digits, hyphens and \
+             underscores, and \\, for a comma in a value"
+        ))
+    }
+
     /// Reports a name that is not among `known`.
     pub fn unknown(kind: &str, name: &str, known: &[&str]) -> Self {
         let hint = match crate::names::nearest(&shown(name), known.iter().copied()) {

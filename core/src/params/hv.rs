@@ -1,9 +1,9 @@
 //! Hypervisor parameters (`-H`), named as those of Ganeti's `kvm`.
 
 use super::{
-    Accel, BootOrder, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, HostPath, KvmFlag, Line,
-    MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior, ScsiController, Support,
-    hv_values::KvmExtra, table::params,
+    Accel, BootOrder, CdromType, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, Firmware,
+    HostPath, Keymap, KvmFlag, Line, MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior,
+    ScsiController, Support, UsbMouse, Vga, VncBind, hv_values::KvmExtra, table::params,
 };
 use crate::amounts::VCPUS_MAX;
 
@@ -27,6 +27,8 @@ params! {
     cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart;
     /// Threads per core; 0 lets QEMU derive it.
     cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart;
+    /// Firmware: SeaBIOS, or OVMF without Secure Boot. Ganeti does not have this parameter.
+    firmware: Firmware = "bios", AtStart;
     /// Kernel on the node to boot. It takes precedence over `boot_order` and over the kernel of the OS definition.
     kernel_path: Option<HostPath> = "", AtStart;
     /// Initial RAM disk on the node, for `kernel_path`.
@@ -35,8 +37,26 @@ params! {
     root_path: Line = "/dev/vda1", AtStart;
     /// Further kernel arguments. Any other value than the default is also appended to those of an OS definition's kernel.
     kernel_args: Line = "ro", AtStart;
-    /// Device to boot from. `network` also bypasses the kernel of the OS definition.
+    /// Device to boot from. `cdrom` and `network` also bypass the kernel of the OS definition.
     boot_order: BootOrder = "disk", AtStart;
+    /// ISO image on the node for the first CD-ROM drive.
+    cdrom_image_path: Option<HostPath> = "", AtStart;
+    /// ISO image on the node for the second CD-ROM drive, which is not booted from.
+    cdrom2_image_path: Option<HostPath> = "", AtStart;
+    /// Device model of the CD-ROM drives; empty for `ide`.
+    cdrom_disk_type: Option<CdromType> = "", AtStart;
+    /// Display adapter; empty for `std`. With `none`, the guest has no screen.
+    vga: Option<Vga> = "", AtStart;
+    /// Keyboard layout of VNC clients that do not send raw key codes; empty for `en-us`.
+    keymap: Option<Keymap> = "", AtStart;
+    /// USB pointing device; empty for a tablet if `vnc_bind_address` or `cdrom_image_path` is set, else none.
+    usb_mouse: Option<UsbMouse> = "", AtStart;
+    /// Address or interface of the node at which a VNC port is open. `gnt-instance console --vnc` does not need one.
+    vnc_bind_address: Option<VncBind> = "", AtStart;
+    /// File on the node with the password for `vnc_bind_address`. VNC uses only its first eight bytes.
+    vnc_password_file: Option<HostPath> = "", AtStart;
+    /// Gives the guest a virtio port for the QEMU guest agent.
+    use_guest_agent: bool = "True", AtStart;
     /// Gives the guest a serial port, which `gnt-instance console` needs.
     serial_console: bool = "True", AtStart;
     /// Baud rate, passed to `kernel_path` as `console=ttyS0,SPEED`.
@@ -76,8 +96,7 @@ const fn fixed<T: ParamValue>(name: &'static str, default: &'static str, why: &'
 }
 
 const SANDBOXED: &str = "each guest runs in a sandbox, as a user of its own";
-const NO_SCREEN: &str = "guests have no screen yet";
-const NO_CDROM: &str = "guests have no CD-ROM drive yet";
+const NO_VNC_TLS: &str = "VNC over TLS is not supported, but gnt-instance console --vnc is encrypted";
 const NO_SPICE: &str = "SPICE is not supported";
 
 const OTHERS: &[ParamDef] = &[
@@ -97,18 +116,9 @@ const OTHERS: &[ParamDef] = &[
     fixed::<Line>("soundhw", "", "guests have no sound card"),
     fixed::<Line>("usb_devices", "", "USB devices are not supported"),
     fixed::<Line>("floppy_image_path", "", "guests have no floppy drive"),
-    fixed::<bool>("use_guest_agent", "False", "the guest agent is not supported yet"),
-    fixed::<Line>("cdrom_image_path", "", NO_CDROM),
-    fixed::<Line>("cdrom2_image_path", "", NO_CDROM),
-    fixed::<Line>("cdrom_disk_type", "", NO_CDROM),
-    fixed::<Line>("vga", "", NO_SCREEN),
-    fixed::<Line>("keymap", "", NO_SCREEN),
-    fixed::<Line>("usb_mouse", "", NO_SCREEN),
-    fixed::<Line>("vnc_bind_address", "", NO_SCREEN),
-    fixed::<Line>("vnc_password_file", "", NO_SCREEN),
-    fixed::<bool>("vnc_tls", "False", NO_SCREEN),
-    fixed::<Line>("vnc_x509_path", "", NO_SCREEN),
-    fixed::<bool>("vnc_x509_verify", "False", NO_SCREEN),
+    fixed::<bool>("vnc_tls", "False", NO_VNC_TLS),
+    fixed::<Line>("vnc_x509_path", "", NO_VNC_TLS),
+    fixed::<bool>("vnc_x509_verify", "False", NO_VNC_TLS),
     fixed::<Line>("spice_bind", "", NO_SPICE),
     fixed::<Line>("spice_ip_version", "0", NO_SPICE),
     fixed::<Line>("spice_password_file", "", NO_SPICE),
@@ -123,6 +133,18 @@ const OTHERS: &[ParamDef] = &[
 ];
 
 impl HvParams {
+    /// Returns the parameters without the devices that are present by default, but that releases before 0.2.0 gave no
+    /// guest.
+    #[must_use]
+    pub fn without_new_devices(self) -> Self {
+        HvParams { vga: Some(Vga::None), use_guest_agent: false, ..self }
+    }
+
+    /// Returns the display adapter.
+    pub fn display(&self) -> Vga {
+        self.vga.unwrap_or(Vga::Std)
+    }
+
     /// Returns the requested accelerator: `kvm_flag` if it is set, else `accel`.
     pub fn accelerator(&self) -> Accel {
         match self.kvm_flag {

@@ -1,6 +1,8 @@
 //! Types of hypervisor parameters.
 
-use super::{ParamValue, ValueKind, value::choice};
+use std::net::IpAddr;
+
+use super::{Link, ParamValue, ValueKind, value::choice};
 
 /// Longest CPU model with its flags, in bytes.
 const CPU_TYPE_BYTES_MAX: usize = 1024;
@@ -17,7 +19,27 @@ choice! {
 
 choice! {
     /// The first boot device.
-    BootOrder { Disk = "disk", Network = "network" }
+    BootOrder { Disk = "disk", Cdrom = "cdrom", Network = "network" }
+}
+
+choice! {
+    /// The firmware of a guest.
+    Firmware { Bios = "bios", Uefi = "uefi" }
+}
+
+choice! {
+    /// The device model of a CD-ROM drive.
+    CdromType { Ide = "ide", ScsiCd = "scsi-cd", Paravirtual = "paravirtual" }
+}
+
+choice! {
+    /// The device model of a display adapter.
+    Vga { Std = "std", Cirrus = "cirrus", Virtio = "virtio", None = "none" }
+}
+
+choice! {
+    /// The model of a USB pointing device.
+    UsbMouse { Tablet = "tablet", Mouse = "mouse" }
 }
 
 choice! {
@@ -149,6 +171,57 @@ impl ParamValue for MachineVersion {
 
     fn show(&self) -> String {
         self.0.clone()
+    }
+}
+
+/// The name of one of QEMU's keyboard layouts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Keymap(String);
+
+impl ParamValue for Keymap {
+    const KIND: ValueKind = ValueKind::Text;
+
+    fn accepted() -> String {
+        "the name of a QEMU keyboard layout, such as de or en-gb".to_owned()
+    }
+
+    /// Refuses paths, which QEMU would open.
+    fn parse(text: &str) -> Option<Self> {
+        let is_part = |part: &str| part.len() == 2 && part.bytes().all(|b| b.is_ascii_lowercase());
+        (text == "bepo" || text.splitn(2, '-').all(is_part)).then(|| Keymap(text.to_owned()))
+    }
+
+    fn show(&self) -> String {
+        self.0.clone()
+    }
+}
+
+/// The place on the node at which a guest's VNC server listens.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VncBind {
+    Address(IpAddr),
+    /// The first address of a network interface.
+    Interface(Link),
+}
+
+impl ParamValue for VncBind {
+    const KIND: ValueKind = ValueKind::Text;
+
+    fn accepted() -> String {
+        "an IP address or the name of a network interface".to_owned()
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        // A mistyped address must not pass for an interface.
+        let interface = || Link::parse(text).filter(|_| text.contains(|c: char| c.is_ascii_alphabetic()));
+        text.parse().ok().map(VncBind::Address).or_else(|| interface().map(VncBind::Interface))
+    }
+
+    fn show(&self) -> String {
+        match self {
+            VncBind::Address(address) => address.to_string(),
+            VncBind::Interface(name) => name.show(),
+        }
     }
 }
 

@@ -9,8 +9,9 @@
 //! Parsing, validation, `info`, list fields, hook and OS variables, exports, gRPC, the remote API and the console all
 //! iterate over [`Params::TABLE`].
 //!
-//! A default must describe the behaviour from before its row existed, and must never change: the store and the
-//! specification of a running guest omit values that equal it.
+//! A released default must never change: the store and the specification of a running guest omit values that equal it.
+//! If the default of a new row adds a device, guests that an earlier release started must get the other value: see
+//! [`HvParams::without_new_devices`].
 
 mod be;
 mod disk;
@@ -33,12 +34,12 @@ pub use error::ParamError;
 pub(crate) use error::shown;
 pub use hv::HvParams;
 pub use hv_values::{
-    Accel, BootOrder, Chipset, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, KvmFlag, MachineVersion,
-    NicType, RebootBehavior, ScsiController,
+    Accel, BootOrder, CdromType, Chipset, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, Firmware,
+    Keymap, KvmFlag, MachineVersion, NicType, RebootBehavior, ScsiController, UsbMouse, Vga, VncBind,
 };
 pub use layers::{Layer, Setting, resolve, settings};
 pub use nic::{Link, NicMode, NicParams, Vlan};
-pub use os::OsParams;
+pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};
 pub use table::{Applies, ParamDef, ParamSet, Params, Support};
 pub use value::{Count, HostPath, Line, Memory, ParamValue, ValueKind};

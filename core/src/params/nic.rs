@@ -28,6 +28,10 @@ params! {
     link: Option<Link> = "", AtStart;
     /// VLANs of a bridged NIC: `100` is untagged, `:10:20` is tagged, and `100:10:20` is both.
     vlan: Option<Vlan> = "", AtStart;
+    /// Isolates a `user` NIC: the guest reaches neither its node nor any other host.
+    restrict: bool = "False", AtStart;
+    /// Port on the node's address 127.0.0.1 that is forwarded to port 22 of a `user` NIC.
+    ssh_port: Option<Count<1024, 65_535>> = "", AtStart;
 }
 
 impl NicMode {
@@ -104,6 +108,9 @@ impl NicParams {
             }
             NicMode::Routed | NicMode::User if self.vlan.is_some() => {
                 wrong("vlan", self.vlan.show(), "an empty value unless the mode is bridged")
+            }
+            NicMode::Bridged | NicMode::Routed if self.ssh_port.is_some() => {
+                wrong("ssh_port", self.ssh_port.show(), "an empty value unless the mode is user")
             }
             NicMode::Bridged | NicMode::Routed | NicMode::User | NicMode::None => Ok(()),
         }

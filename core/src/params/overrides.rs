@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, marker::PhantomData};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    ParamError, ParamSet, Support, ValueKind,
+    ParamError, ParamSet, REDACTED, Support, ValueKind,
     syntax::{self, Item},
 };
 
@@ -66,16 +66,25 @@ macro_rules! packed_map {
 
         impl<T> Eq for $name<T> {}
 
-        impl<T> fmt::Debug for $name<T> {
+        impl<T: ParamSet> $name<T> {
+            /// Returns a copy in which the values of a private family are replaced by [`REDACTED`].
+            #[must_use]
+            pub fn redacted(&self) -> Self {
+                let shown = |value| if T::IS_PRIVATE && value != RESET { REDACTED } else { value };
+                Self::pack(&self.iter().map(|(name, value)| (name, shown(value))).collect())
+            }
+        }
+
+        impl<T: ParamSet> fmt::Debug for $name<T> {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.debug_map().entries(self.iter()).finish()
+                f.debug_map().entries(self.redacted().iter()).finish()
             }
         }
 
         /// Writes the list as it is typed on the command line.
-        impl<T> fmt::Display for $name<T> {
+        impl<T: ParamSet> fmt::Display for $name<T> {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&syntax::join(self.iter()))
+                f.write_str(&syntax::join(self.redacted().iter()))
             }
         }
 
@@ -127,6 +136,12 @@ impl<T: ParamSet> Overrides<T> {
         Ok(Overrides::pack(&map))
     }
 
+    /// Returns these overrides without the names that `is_dropped` selects.
+    #[must_use]
+    pub fn without(&self, is_dropped: impl Fn(&str) -> bool) -> Self {
+        Overrides::pack(&self.iter().filter(|(name, _)| !is_dropped(name)).collect())
+    }
+
     /// Returns these overrides with those of a later layer on top.
     #[must_use]
     pub fn under(&self, later: &Self) -> Self {
@@ -156,7 +171,8 @@ impl<T: ParamSet> ParamChange<T> {
 
     /// Parses a list in Ganeti's syntax, such as `memory=2G,no_auto_balance,-vcpus`.
     pub fn parse(list: &str) -> Result<Self, ParamError> {
-        Self::from_pairs(syntax::items(list)?.into_iter().map(|(name, item)| {
+        let hide = |error| if T::IS_PRIVATE { ParamError::private_list(T::KIND) } else { error };
+        Self::from_pairs(syntax::items(list).map_err(hide)?.into_iter().map(|(name, item)| {
             let is_text = T::def(&name).is_some_and(|def| def.kind != ValueKind::Bool);
             // As in Ganeti, `no_initrd_path` empties the path.
             let value = if item == Item::Off && is_text { String::new() } else { item.into_value() };

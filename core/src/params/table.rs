@@ -93,6 +93,8 @@ impl ParamDef {
 pub trait ParamSet {
     /// The family's name in messages, such as `hypervisor`.
     const KIND: &'static str;
+    /// Whether values must stay out of errors and debug output.
+    const IS_PRIVATE: bool = false;
 
     /// Returns the row of a parameter; an open family has none.
     fn def(name: &str) -> Option<&'static ParamDef>;

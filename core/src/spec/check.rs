@@ -5,8 +5,8 @@ use crate::{
     devices::Slot,
     node_access::FilePath,
     params::{
-        Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params, ScsiController,
-        ValueKind,
+        BootOrder, Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params,
+        ScsiController, ValueKind, Vga,
     },
 };
 
@@ -28,6 +28,9 @@ impl HvParams {
     pub fn check<'a>(&self, roots: impl Iterator<Item = &'a FilePath> + Clone) -> Result<(), ParamError> {
         if self.disk_aio == DiskAio::Native && self.disk_cache != DiskCache::None {
             return wrong("disk_aio", "native", "threads or io_uring, unless disk_cache=none");
+        }
+        if self.vnc_bind_address.is_some() && self.display() == Vga::None {
+            return wrong("vga", "none", "a display adapter, because vnc_bind_address is set");
         }
         for (name, path) in self.paths() {
             if !roots.clone().any(|root| std::path::Path::new(&path).starts_with(root.as_str())) {
@@ -54,6 +57,9 @@ impl GuestSpec {
     /// Refuses a guest that QEMU could not start. `roots` are the cluster's allowed directories.
     pub fn check<'a>(&self, roots: impl Iterator<Item = &'a FilePath> + Clone) -> Result<(), ParamError> {
         self.hv.check(roots)?;
+        if self.hv.boot_order == BootOrder::Cdrom && self.hv.cdrom_image_path.is_none() {
+            return wrong("boot_order", "cdrom", "cdrom_image_path=FILE with it");
+        }
         self.check_topology()?;
         self.check_addresses()?;
         for (index, nic) in self.nics.iter().enumerate() {
@@ -82,7 +88,7 @@ impl GuestSpec {
     }
 
     fn check_addresses(&self) -> Result<(), ParamError> {
-        let (hv, count) = (&self.hv, self.disks.len());
+        let (hv, count) = (&self.hv, self.data_disks().count());
         let chipset = hv.machine_version.chipset();
         let (name, value, count_max) = match (hv.disk_type, chipset, hv.scsi_controller_type) {
             (DiskType::Ide, Chipset::Q35, _) => ("disk_type", "ide", 6),

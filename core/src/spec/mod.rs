@@ -9,7 +9,7 @@ mod pending;
 #[cfg(test)]
 mod tests;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -17,11 +17,13 @@ use uuid::Uuid;
 pub use pending::PendingChange;
 
 use crate::{
+    cloud_init::CloudInit,
     devices::{BUS_SLOT_FIRST, DeviceName, Mac, Slot, VolumeRef},
     hypervisor::HypervisorKind,
-    names::{InstanceName, OsName},
+    names::{InstanceName, NetworkName, OsName},
+    networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
-    params::{Accel, BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides},
+    params::{Accel, BeParams, DiskParams, HvParams, NicMode, NicParams, OsParams, Overrides},
     tags::Tags,
 };
 
@@ -41,6 +43,9 @@ pub struct GuestSpec {
     pub generation: u64,
     pub hypervisor: HypervisorKind,
     pub os: OsName,
+    /// Whether `os` names an uploaded image, for which the node has no definition.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub os_is_image: bool,
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub os_params: Overrides<OsParams>,
     pub be: BeParams,
@@ -51,9 +56,13 @@ pub struct GuestSpec {
     pub once: StartParams,
     /// Number of root ports.
     pub ports: u8,
+    /// The [data disks](GuestSpec::data_disks), and the [UEFI variable store](GuestSpec::firmware_store) if there is one.
     pub disks: Vec<DiskSpec>,
     /// Without NICs whose mode is `none`.
     pub nics: Vec<NicSpec>,
+    /// `None` if the guest has no cloud-init seed. It may hold secrets: see [`GuestSpec::public`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud_init: Option<CloudInit>,
     /// For the site's script that sets up tap devices.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tags: Tags,
@@ -115,11 +124,56 @@ pub struct NicSpec {
     /// The UUID of its network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Uuid>,
+    /// The description of that network when the guest was started; `None` if a release before 0.2.0 started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_info: Option<Box<NetworkSpec>>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub params: NicParams,
 }
 
+/// The properties of a network that OS scripts and cloud-init need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NetworkSpec {
+    pub name: NetworkName,
+    pub subnet: Subnet,
+    pub gateway: Option<Ipv4Addr>,
+    pub subnet6: Option<Subnet6>,
+    pub gateway6: Option<Ipv6Addr>,
+    pub mac_prefix: Option<MacPrefix>,
+    pub dns: Vec<IpAddr>,
+    pub tags: Tags,
+}
+
+impl DiskSpec {
+    /// Whether it is the UEFI variable store. A store that was added while the guest runs has no slot, so it is not one yet.
+    pub fn is_firmware_store(&self) -> bool {
+        self.slot == Some(Slot::Firmware)
+    }
+}
+
 impl GuestSpec {
+    /// Iterates over the disks without the UEFI variable store.
+    pub fn data_disks(&self) -> impl Iterator<Item = &DiskSpec> {
+        self.disks.iter().filter(|disk| !disk.is_firmware_store())
+    }
+
+    /// Returns the volume for the UEFI variables, which the guest uses if its `firmware` is `uefi`. Without one, such a guest
+    /// loses its variables when it stops.
+    pub fn firmware_store(&self) -> Option<&DiskSpec> {
+        self.disks.iter().find(|disk| disk.is_firmware_store())
+    }
+
+    /// Whether a user-mode NIC lets the guest connect to the loopback addresses of its node.
+    pub fn reaches_node(&self) -> bool {
+        self.nics.iter().any(|nic| nic.params.mode == NicMode::User && !nic.params.restrict)
+    }
+
+    /// Returns the specification without the content of its seed, as a node reports it to every reader.
+    #[must_use]
+    pub fn public(&self) -> GuestSpec {
+        GuestSpec { cloud_init: self.cloud_init.as_ref().map(|seed| CloudInit::new(seed.id)), ..self.clone() }
+    }
+
     /// Iterates over the addresses of all devices.
     pub fn slots(&self) -> impl Iterator<Item = Slot> {
         self.disks.iter().filter_map(|disk| disk.slot).chain(self.nics.iter().map(|nic| nic.slot))

@@ -49,7 +49,10 @@ impl GuestSpec {
         if self.machine.as_ref().is_some_and(|machine| machine.accel == configured.hv.accel) {
             changes.retain(|change| change.field != "hv/accel");
         }
-        for (index, disk) in configured.disks.iter().enumerate() {
+        let seed =
+            |spec: &GuestSpec| spec.cloud_init.as_ref().map_or("absent".to_owned(), |it| it.id.to_string());
+        changes.extend(change("cloud_init".to_owned(), &seed(self), &seed(configured)));
+        for (index, disk) in configured.data_disks().enumerate() {
             match self.disks.iter().find(|running| running.id == disk.id && running.slot.is_some()) {
                 Some(running) => {
                     changes.extend(of_params(&running.params, &disk.params, |name| {

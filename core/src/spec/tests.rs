@@ -46,7 +46,11 @@ fn later_layers_take_precedence() {
     cluster.defaults.hv = overrides("root_path=c,kernel_args=c,cpu_type=c,serial_speed=300,nic_type=e1000");
     for (name, hv) in [("debian", "kernel_args=o,cpu_type=o,serial_speed=600"), ("debian+sid", "cpu_type=v")]
     {
-        let defaults = OsDefaults { hv: overrides(hv), params: overrides(&format!("suite={name}")) };
+        let defaults = OsDefaults {
+            hv: overrides(hv),
+            params: overrides(&format!("suite={name}")),
+            private: Default::default(),
+        };
         cluster.defaults.os.insert(OsName::parse(name).unwrap(), defaults);
     }
     web.os = OsName::parse("debian+sid").unwrap();

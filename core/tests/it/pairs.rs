@@ -88,6 +88,7 @@ fn reserve(name: &str, ip: Ipv4Addr) -> Op {
         mac_prefix: None,
         reserve: vec![ip],
         release: Vec::new(),
+        dns: Default::default(),
     })
 }
 
@@ -131,6 +132,7 @@ fn operations() -> Vec<Op> {
             mac_prefix: None,
             reserved: Vec::new(),
             tags: Default::default(),
+            dns: Default::default(),
         })
     };
     let address = Op::NodeModify(NodeModify {

@@ -39,6 +39,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Node(key) => store_entry!(nodes, key),
         ConfigPart::Instance(key) => store_entry!(instances, key),
         ConfigPart::Export(key) => store_entry!(exports, key),
+        ConfigPart::Image(key) => store_entry!(images, key),
         ConfigPart::Client(key) => store_entry!(clients, key),
         ConfigPart::Cleanup(key) => store_entry!(cleanups, key),
         ConfigPart::Group(key) => store_entry!(groups, key),

@@ -49,6 +49,8 @@ pub(crate) struct World {
     /// The volumes that each running or awaited guest has open.
     open: BTreeMap<(NodeName, Uuid), BTreeSet<Uuid>>,
     exports: BTreeMap<(NodeName, Uuid), Directory>,
+    /// The files of uploaded images, without the copies that nodes fetch.
+    images: BTreeSet<Uuid>,
     ca: bool,
     /// The certificate that a node's daemon uses.
     certificates: BTreeMap<NodeName, String>,
@@ -69,6 +71,7 @@ impl World {
         let mut world = World { local: Some(local.clone()), ..World::default() };
         let Some(cluster) = cluster else { return world };
         world.ca = true;
+        world.images.extend(cluster.images.values().map(|image| image.uuid));
         world.master_address.clone_from(&cluster.master_address);
         for node in cluster.nodes.values() {
             world.certificates.insert(node.name.clone(), node.fingerprints[0].clone());
@@ -207,6 +210,9 @@ impl World {
                 }
                 self.present_volumes(node, guest)?;
             }
+            NodeCall::OsVerify { .. } => {}
+            NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
+            NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
             NodeCall::DiskPresent { disk } => {
                 self.disks.get(&self.at(node, *disk)).ok_or("no such disk")?;
             }
@@ -359,6 +365,8 @@ impl World {
                 let content = self.read(from_node, from)?;
                 self.write(to_node, to, content)?;
             }
+            MasterCall::ImageFetch { image, .. } => assert!(self.images.contains(&image.uuid), "{image:?}"),
+            MasterCall::ImageDelete { image } => drop(self.images.remove(&image.uuid)),
             MasterCall::CaCreate { .. } => self.ca = true,
             MasterCall::CaRemove => self.ca = false,
             MasterCall::CaReplace | MasterCall::CaEnd => assert!(self.ca, "there are keys to be replaced"),
@@ -431,6 +439,7 @@ impl World {
         assert_eq!(self.master_address, cluster.master_address);
         assert!(cluster.clients.values().all(|client| !client.fingerprint.is_empty()));
         self.check_disks(cluster);
+        self.check_images(cluster);
         let away = |node: &NodeName| self.offline.contains(node);
         let up = cluster.instances.values().filter(|instance| instance.up && !away(&instance.primary));
         let guests: BTreeSet<_> = up.map(|instance| (instance.primary.clone(), instance.uuid)).collect();
@@ -460,6 +469,16 @@ impl World {
             }
         }
         assert!(exports.is_empty(), "nobody knows of exports {exports:?}");
+    }
+
+    fn check_images(&self, cluster: &Cluster) {
+        let mut found = self.images.clone();
+        for cleanup in cluster.cleanups.values() {
+            if let Call::Master(MasterCall::ImageDelete { image }) = &cleanup.call {
+                found.remove(&image.uuid);
+            }
+        }
+        assert_eq!(found, cluster.images.values().map(|image| image.uuid).collect(), "images");
     }
 
     fn check_disks(&self, cluster: &Cluster) {

@@ -248,6 +248,9 @@ fn changes_guests(call: &NodeCall) -> bool {
         | NodeCall::DisksSnapshot { .. }
         | NodeCall::OsCreate { .. }
         | NodeCall::OsRename { .. }
+        | NodeCall::OsVerify { .. }
+        | NodeCall::ImagePublish { .. }
+        | NodeCall::ImageRemove { .. }
         | NodeCall::ExportStage { .. }
         | NodeCall::ExportPublish { .. }
         | NodeCall::ExportRemove { .. }

@@ -109,6 +109,7 @@ impl Master {
             exports: Default::default(),
             clients: Default::default(),
             cleanups: Default::default(),
+            images: Default::default(),
         })))
     }
 }

@@ -42,6 +42,7 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
         MasterCall::CopyImage { from_node, from, to_node, to } => {
             return term.handle.nodes.copy_image(job, &from_node, &from, &to_node, &to, Some(progress)).await;
         }
+        MasterCall::ImageFetch { .. } | MasterCall::ImageDelete { .. } => Err("PLACEHOLDER".to_owned()),
         MasterCall::CaCreate { cluster } => {
             term.authority.create(cluster, wall_clock_ms()).await.map(|()| Output::default()).map_err(words)
         }

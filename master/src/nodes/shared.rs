@@ -128,6 +128,7 @@ impl Shared {
             }
             ConfigPart::Cleanup(_)
             | ConfigPart::Export(_)
+            | ConfigPart::Image(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags

@@ -151,6 +151,7 @@ impl AcceptedCertificates {
                 ConfigPart::Globals
                 | ConfigPart::Instance(_)
                 | ConfigPart::Export(_)
+                | ConfigPart::Image(_)
                 | ConfigPart::Cleanup(_)
                 | ConfigPart::Group(_)
                 | ConfigPart::Network(_)
@@ -173,6 +174,7 @@ impl AcceptedCertificates {
                     ConfigPart::Globals
                     | ConfigPart::Instance(_)
                     | ConfigPart::Export(_)
+                    | ConfigPart::Image(_)
                     | ConfigPart::Cleanup(_)
                     | ConfigPart::Group(_)
                     | ConfigPart::Network(_)

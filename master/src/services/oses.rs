@@ -14,7 +14,7 @@ pub(super) async fn node_oses(handle: &ClusterHandle, nodes: Vec<&Node>) -> Vec<
             Ok(listed) => (listed.oses, None),
             Err(why) => (Vec::new(), Some(why)),
         };
-        v1::NodeOses { node: node.name.to_string(), oses, not_reached }
+        v1::NodeOses { node: node.name.to_string(), oses, not_reached, image_uuids: Default::default() }
     });
     futures::future::join_all(asked).await
 }

@@ -192,10 +192,26 @@ impl QueryService for Queries {
         let cluster = self.term.handle.cluster()?;
         let nodes = nodes_named(&cluster, &request.into_inner().nodes)?;
         let nodes = oses::node_oses(&self.term.handle, nodes).await;
-        Ok(Response::new(v1::ListNodeOsesResponse { nodes }))
+        Ok(Response::new(v1::ListNodeOsesResponse { nodes, images: Default::default() }))
     }
 
     type InstanceConsoleStream = console::Output;
+
+    type InstanceScreenStream = Self::InstanceConsoleStream;
+
+    async fn instance_screen(
+        &self,
+        _: Request<tonic::Streaming<v1::InstanceConsoleInput>>,
+    ) -> Result<Response<Self::InstanceScreenStream>, Status> {
+        Err(Status::unimplemented("PLACEHOLDER"))
+    }
+
+    async fn get_instance_log(
+        &self,
+        _: Request<v1::GetInstanceLogRequest>,
+    ) -> Result<Response<v1::GuestLog>, Status> {
+        Err(Status::unimplemented("PLACEHOLDER"))
+    }
 
     async fn instance_console(
         &self,

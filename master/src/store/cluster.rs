@@ -93,6 +93,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::Export(uuid) => {
             changes.insert(keys::export(*uuid), cluster.exports.get(uuid).map(encode));
         }
+        ConfigPart::Image(name) => {
+            changes.insert(keys::image(name), cluster.images.get(name).map(encode));
+        }
         ConfigPart::Client(name) => {
             changes.insert(keys::client(name), cluster.clients.get(name).map(encode));
         }
@@ -116,6 +119,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.nodes.iter().map(|(name, node)| (keys::node(name), Some(encode(node)))));
     changes.extend(cluster.instances.iter().map(|(name, it)| (keys::instance(name), Some(encode(it)))));
     changes.extend(cluster.exports.iter().map(|(uuid, export)| (keys::export(*uuid), Some(encode(export)))));
+    changes.extend(cluster.images.iter().map(|(name, image)| (keys::image(name), Some(encode(image)))));
     changes.extend(cluster.clients.iter().map(|(name, client)| (keys::client(name), Some(encode(client)))));
     changes.extend(cluster.cleanups.iter().map(|(id, cleanup)| (keys::cleanup(*id), Some(encode(cleanup)))));
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
@@ -152,6 +156,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
             keys::NODE,
             keys::INSTANCE,
             keys::EXPORT,
+            keys::IMAGE,
             keys::CLIENT,
             keys::CLEANUP,
             keys::GROUP,
@@ -195,6 +200,9 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         resume_limit_ms,
         nodes: objects(records, keys::NODE, |node: &muster_core::model::Node| {
             (keys::node(&node.name), node.name.clone())
+        })?,
+        images: objects(records, keys::IMAGE, |it: &muster_core::os_image::OsImage| {
+            (keys::image(&it.name), it.name.clone())
         })?,
         instances: objects(records, keys::INSTANCE, |it: &muster_core::model::Instance| {
             (keys::instance(&it.name), it.name.clone())

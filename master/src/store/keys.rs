@@ -2,7 +2,7 @@
 
 use muster_core::{
     model::CleanupId,
-    names::{ClientName, InstanceName, NodeName},
+    names::{ClientName, InstanceName, NodeName, OsName},
 };
 use muster_proto::transport::Fingerprint;
 use uuid::Uuid;
@@ -31,6 +31,8 @@ pub const NODE: &str = "node/";
 pub const INSTANCE: &str = "instance/";
 /// What the keys of exports begin with.
 pub const EXPORT: &str = "export/";
+/// The prefix of the keys of uploaded images.
+pub const IMAGE: &str = "image/";
 /// What the keys of clients begin with.
 pub const CLIENT: &str = "client/";
 /// What the keys of cleanups begin with.
@@ -79,6 +81,10 @@ pub fn instance(name: &InstanceName) -> String {
 
 pub fn export(uuid: Uuid) -> String {
     format!("{EXPORT}{uuid}")
+}
+
+pub fn image(name: &OsName) -> String {
+    format!("{IMAGE}{name}")
 }
 
 pub fn client(name: &ClientName) -> String {

@@ -23,7 +23,7 @@ fn definition(program: &Program, create: &str) {
 fn os_create(os: &str, hypervisor: &str) -> Call {
     let mut guest = guest(os);
     guest.hypervisor = hypervisor.to_owned();
-    Call::OsCreate(OsCreate { guest: Some(guest), reinstall: false })
+    Call::OsCreate(OsCreate { guest: Some(guest), reinstall: false, context: Default::default() })
 }
 
 #[tokio::test]
@@ -37,7 +37,8 @@ async fn a_system_comes_onto_the_disk_whatever_runs_the_guest() {
         program.call(id, os_create("debian", hypervisor)).await.unwrap();
         assert_eq!(fs::read_to_string(&disk).unwrap(), said);
     }
-    let rename = OsRename { guest: Some(guest("debian")), old_name: "old1".to_owned() };
+    let rename =
+        OsRename { guest: Some(guest("debian")), old_name: "old1".to_owned(), context: Default::default() };
     program.call("1/4/1", Call::OsRename(rename)).await.unwrap();
     assert_eq!(fs::read_to_string(&disk).unwrap(), "kvm web1 old1\n");
     let resize = |size_mib| Call::DiskResize(DiskResize { disk_uuid: uuid(2), size_mib });

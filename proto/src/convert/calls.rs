@@ -8,7 +8,7 @@ use muster_core::{
 };
 use uuid::Uuid;
 
-use super::{WireError, fields, guest, mirror};
+use super::{WireError, fields, guest, mirror, os};
 use crate::v1;
 
 /// Most warnings of one call that are kept, and their length. They are stored with the job, whatever the node sends.
@@ -81,11 +81,18 @@ impl From<NodeCall> for v1::NodeCall {
                 name: name.into(),
                 timeout_ms,
             }),
-            NodeCall::OsCreate { guest, reinstall } => {
-                Wire::OsCreate(v1::OsCreate { guest: Some((*guest).into()), reinstall })
+            NodeCall::OsCreate { guest, reinstall, context } => {
+                Wire::OsCreate(os::write_create(*guest, reinstall, context))
             }
-            NodeCall::OsRename { guest, old_name } => {
-                Wire::OsRename(v1::OsRename { guest: Some((*guest).into()), old_name: old_name.into() })
+            NodeCall::OsRename { guest, old_name, context } => {
+                Wire::OsRename(os::write_rename(*guest, old_name, context))
+            }
+            NodeCall::OsVerify { os, params, context } => {
+                Wire::OsVerify(os::write_verify(os, &params, context))
+            }
+            NodeCall::ImagePublish { upload, image } => Wire::ImagePublish(os::write_publish(upload, image)),
+            NodeCall::ImageRemove { image } => {
+                Wire::ImageRemove(v1::ImageRemove { image_uuid: image.to_string() })
             }
             NodeCall::DiskResize { disk, size_mib } => {
                 Wire::DiskResize(v1::DiskResize { disk_uuid: disk.to_string(), size_mib })
@@ -153,13 +160,13 @@ impl TryFrom<v1::NodeCall> for NodeCall {
                 name: fields::instance("name", &w.name)?,
                 timeout_ms: w.timeout_ms,
             },
-            Wire::OsCreate(w) => {
-                NodeCall::OsCreate { guest: guest::required(w.guest)?, reinstall: w.reinstall }
+            Wire::OsCreate(w) => os::read_create(w)?,
+            Wire::OsRename(w) => os::read_rename(w)?,
+            Wire::OsVerify(w) => os::read_verify(w)?,
+            Wire::ImagePublish(w) => os::read_publish(w)?,
+            Wire::ImageRemove(w) => {
+                NodeCall::ImageRemove { image: fields::uuid("image_uuid", &w.image_uuid)? }
             }
-            Wire::OsRename(w) => NodeCall::OsRename {
-                guest: guest::required(w.guest)?,
-                old_name: fields::instance("old_name", &w.old_name)?,
-            },
             Wire::DiskResize(w) => {
                 NodeCall::DiskResize { disk: fields::uuid("disk_uuid", &w.disk_uuid)?, size_mib: w.size_mib }
             }
@@ -206,8 +213,8 @@ impl TryFrom<v1::ImageRef> for Image {
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
-                if !(0..DISKS_MAX).any(|index| Export::image(index) == w.name) {
-                    return Err(WireError::wrong("name", &w.name, "expected sda.raw to sdp.raw"));
+                if !(0..=DISKS_MAX).any(|index| Export::image(index) == w.name) {
+                    return Err(WireError::wrong("name", &w.name, "expected sda.raw to sdq.raw"));
                 }
                 Image::Export { export, name: w.name }
             }
@@ -328,7 +335,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 20, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 23, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]
@@ -364,7 +371,7 @@ mod tests {
 
     #[test]
     fn an_image_name_is_no_path() {
-        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdq.raw"] {
+        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdr.raw"] {
             let export =
                 v1::ExportImage { export_uuid: uuid::Uuid::nil().to_string(), name: name.to_owned() };
             let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)) };

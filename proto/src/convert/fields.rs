@@ -4,6 +4,7 @@
 use std::{net::IpAddr, str::FromStr};
 
 use muster_core::{
+    cloud_init::CloudInitError,
     devices::{DeviceRef, Mac},
     disk_template::DiskTemplate,
     hypervisor::HypervisorKind,
@@ -61,6 +62,13 @@ pub enum WireError {
         field: &'static str,
         #[source]
         source: NodeAccessError,
+    },
+    /// An invalid SSH key or invalid user data.
+    #[error("{field} is not valid")]
+    CloudInit {
+        field: &'static str,
+        #[source]
+        source: CloudInitError,
     },
     /// An invalid parameter or device setting.
     #[error("{field} is not valid")]

@@ -74,6 +74,7 @@ pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
         pool_count: count(network.pool().count()),
         free_count: count(cluster.free_addresses(network).count()),
         tags: network.tags.to_texts(),
+        dns: network.dns.iter().map(ToString::to_string).collect(),
     }
 }
 

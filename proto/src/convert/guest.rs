@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use muster_core::{
     devices::{DISKS_MAX, DeviceName, NICS_MAX, PORTS_MAX, PoolName, Slot, VolumeRef},
     params::{Accel, Overrides, ParamSet, ParamValue, Params},
-    spec::{DiskSpec, GuestSpec, Machine, NicSpec, StartParams},
+    spec::{DiskSpec, GuestSpec, Machine, NetworkSpec, NicSpec, StartParams},
 };
 use prost::Message;
 
@@ -21,9 +21,10 @@ const WORD_BYTES_MAX: usize = 2048;
 /// Longest serial number that virtio shows.
 const SERIAL_BYTES_MAX: usize = 20;
 
-/// Encodes a specification for `GuestState.spec`, without the fields that only protocol 2 needs.
+/// Encodes a specification for `GuestState.spec`, which readers see: without secrets, and without the fields that only
+/// protocol 2 needs.
 pub fn encode_spec(spec: &GuestSpec) -> Vec<u8> {
-    write(spec.clone()).encode_to_vec()
+    write(spec.public()).encode_to_vec()
 }
 
 /// Decodes `GuestState.spec`; `None` if it is empty or invalid.
@@ -52,6 +53,8 @@ fn write(spec: GuestSpec) -> v1::Guest {
         generation,
         hypervisor,
         os,
+        os_is_image,
+        cloud_init,
         os_params,
         be,
         hv,
@@ -69,6 +72,8 @@ fn write(spec: GuestSpec) -> v1::Guest {
         generation,
         hypervisor: hypervisor.as_str().to_owned(),
         os: os.into(),
+        os_is_image,
+        cloud_init: cloud_init.write(),
         os_params: os_params.to_map(),
         be_params: be.to_map(),
         hv_params: hv.to_map(),
@@ -105,6 +110,8 @@ impl TryFrom<v1::Guest> for GuestSpec {
             generation,
             hypervisor,
             os,
+            os_is_image,
+            cloud_init,
             os_params,
             be_params,
             hv_params,
@@ -124,7 +131,12 @@ impl TryFrom<v1::Guest> for GuestSpec {
             nic: _,
         } = if wire.ports == 0 { protocol2::upgrade(wire)? } else { wire };
         let too_many = || WireError::wrong("guest.ports", &ports.to_string(), "expected at most 32");
-        fields::count("guest.disks", disks.len(), DISKS_MAX, "expected at most 16")?;
+        fields::count(
+            "guest.disks",
+            disks.len(),
+            DISKS_MAX + 1,
+            "expected at most 16 and a UEFI variable store",
+        )?;
         fields::count("guest.nics", nics.len(), NICS_MAX, "expected at most 8")?;
         Ok(GuestSpec {
             uuid: fields::uuid("guest.instance_uuid", &instance_uuid)?,
@@ -132,6 +144,8 @@ impl TryFrom<v1::Guest> for GuestSpec {
             generation,
             hypervisor: fields::hypervisor("guest.hypervisor", &hypervisor)?,
             os: fields::os("guest.os", &os)?,
+            os_is_image,
+            cloud_init: Field::read("guest.cloud_init", cloud_init)?,
             os_params: overrides("guest.os_params", &os_params)?,
             be: values("guest.be_params", &be_params)?,
             hv: values("guest.hv_params", &hv_params)?,
@@ -208,7 +222,7 @@ impl TryFrom<v1::GuestDisk> for DiskSpec {
 }
 
 impl From<NicSpec> for v1::GuestNic {
-    fn from(NicSpec { id, name, slot, mac, ip, network, params }: NicSpec) -> Self {
+    fn from(NicSpec { id, name, slot, mac, ip, network, network_info, params }: NicSpec) -> Self {
         v1::GuestNic {
             uuid: id.to_string(),
             name: name.map(|name| name.to_string()),
@@ -216,6 +230,7 @@ impl From<NicSpec> for v1::GuestNic {
             mac: mac.to_string(),
             ip: ip.write(),
             network_uuid: network.map(|uuid| uuid.to_string()),
+            network: network_info.write(),
             params: params.to_map(),
         }
     }
@@ -225,7 +240,7 @@ impl TryFrom<v1::GuestNic> for NicSpec {
     type Error = WireError;
 
     fn try_from(wire: v1::GuestNic) -> Result<Self, WireError> {
-        let v1::GuestNic { uuid, name, slot: address, mac, ip, network_uuid, params } = wire;
+        let v1::GuestNic { uuid, name, slot: address, mac, ip, network_uuid, network, params } = wire;
         Ok(NicSpec {
             id: fields::uuid("guest.nics.uuid", &uuid)?,
             name: device_name("guest.nics.name", name)?,
@@ -233,8 +248,38 @@ impl TryFrom<v1::GuestNic> for NicSpec {
             mac: fields::mac("guest.nics.mac", &mac)?,
             ip: Field::read("guest.nics.ip", ip)?,
             network: network_uuid.map(|text| fields::uuid("guest.nics.network_uuid", &text)).transpose()?,
+            network_info: Field::read("guest.nics.network", network)?,
             params: values("guest.nics.params", &params)?,
         })
+    }
+}
+
+impl Field for Box<NetworkSpec> {
+    type Wire = v1::GuestNetwork;
+    fn read(field: &'static str, wire: v1::GuestNetwork) -> Result<Self, WireError> {
+        Ok(Box::new(NetworkSpec {
+            name: Field::read(field, wire.name)?,
+            subnet: Field::read(field, wire.subnet)?,
+            gateway: Field::read(field, wire.gateway)?,
+            subnet6: Field::read(field, wire.subnet6)?,
+            gateway6: Field::read(field, wire.gateway6)?,
+            mac_prefix: Field::read(field, wire.mac_prefix)?,
+            dns: Field::read(field, wire.dns)?,
+            tags: Field::read(field, wire.tags)?,
+        }))
+    }
+    fn write(self) -> v1::GuestNetwork {
+        let NetworkSpec { name, subnet, gateway, subnet6, gateway6, mac_prefix, dns, tags } = *self;
+        v1::GuestNetwork {
+            name: name.write(),
+            subnet: subnet.write(),
+            gateway: gateway.write(),
+            subnet6: subnet6.write(),
+            gateway6: gateway6.write(),
+            mac_prefix: mac_prefix.write(),
+            dns: dns.write(),
+            tags: tags.write(),
+        }
     }
 }
 

@@ -297,8 +297,8 @@ pub fn job_whole(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluste
         env: env.unwrap_or_default(),
         pre_nodes: prepared.map(|prepared| names(&prepared.nodes.pre)).unwrap_or_default(),
         post_nodes: prepared.map(|prepared| names(&prepared.nodes.post)).unwrap_or_default(),
-        operation: Some(job.submission.op.clone().into()),
-        parameters: parameters(&job.submission.op),
+        operation: Some(job.submission.op.redacted().into()),
+        parameters: parameters(&job.submission.op.redacted()),
         ..job_brief(job, reason, cluster)
     }
 }

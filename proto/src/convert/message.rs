@@ -15,6 +15,8 @@ use muster_core::{
     tags::{Tag, TagObject, Tags},
 };
 
+use uuid::Uuid;
+
 use super::{WireError, fields};
 use crate::v1;
 
@@ -77,6 +79,7 @@ texts! {
     NetworkName: fields::network, Into::into;
     OsName: fields::os, Into::into;
     DeviceRef: fields::device, Into::into;
+    Uuid: fields::uuid, |uuid| uuid.to_string();
     DiskTemplate: |field, text| fields::disk_template(field, fields::present(field, text)?),
         |template| template.as_str().to_owned();
     IpAddr: fields::ip, |ip| ip.to_string();
@@ -183,6 +186,18 @@ impl<T: Field> Field for Vec<T> {
     fn write(self) -> Self::Wire {
         self.into_iter().map(T::write).collect()
     }
+}
+
+/// A list that replaces another one as a whole. Its message tells an empty list from an unset field.
+pub(super) fn read_list<T: Field<Wire = String>>(
+    field: &'static str,
+    wire: Option<v1::TextList>,
+) -> Result<Option<Vec<T>>, WireError> {
+    wire.map(|list| items(field, list.items)).transpose()
+}
+
+pub(super) fn write_list<T: Field<Wire = String>>(list: Option<Vec<T>>) -> Option<v1::TextList> {
+    list.map(|items| v1::TextList { items: items.write() })
 }
 
 impl Field for Tags {

@@ -1,6 +1,7 @@
 //! Conversions between protobuf messages and core types.
 
 pub mod calls;
+mod cloud_init;
 pub mod fields;
 pub mod group;
 mod guest;
@@ -14,6 +15,7 @@ pub mod job;
 pub mod message;
 pub mod mirror;
 pub mod operation;
+pub mod os;
 mod parameters;
 pub mod params;
 pub mod protocol2;

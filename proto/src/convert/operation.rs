@@ -169,7 +169,7 @@ operations! {
     InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover }
     InstanceMove { instance, node, shutdown_timeout_s }
     InstanceReboot { instance, kind, shutdown_timeout_s }
-    InstanceReinstall { instance, os, after_shutdown, os_params, force_variant }
+    InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
     InstanceRemove { instance, shutdown_timeout_s }
     InstanceRename { instance, new_name }
     InstanceShutdown { instance, timeout_s, fenced, force }
@@ -178,9 +178,8 @@ operations! {
     MirrorRemove { instance, disk, disk_id }
     MirrorsSettle { instance }
     MirrorsSync { instance }
-    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags }
+    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags, dns }
     NetworkDisconnect { network, group }
-    NetworkModify { name, gateway, subnet6, gateway6, mac_prefix, reserve, release }
     NetworkRemove { name }
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
@@ -188,10 +187,12 @@ operations! {
     NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch }
     NodeModify { name, offline, drained, master_candidate, primary_ip, secondary_ip }
     NodeRemove { name }
+    OsAdd { name, node, upload, content }
+    OsRemove { name }
     TagsDel { object, tags }
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
-        InstanceStart, NetworkConnect, OsModify
+        InstanceStart, NetworkConnect, NetworkModify, OsModify
 }
 
 #[cfg(test)]

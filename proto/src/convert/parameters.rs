@@ -46,7 +46,18 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     if let Some(Value::Object(defaults)) = fields.remove("defaults") {
         fields.extend(defaults);
     }
-    for name in ["hv", "be", "nic", "disk", "os_params", "ipolicy"] {
+    if let Some(Value::Object(mut seed)) = fields.remove("cloud_init") {
+        fields.extend(seed.remove("enabled").map(|enabled| ("cloud_init".to_owned(), enabled)));
+        fields.extend(seed);
+    }
+    if let Some(Value::Array(keys)) = fields.get("ssh_keys") {
+        fields.insert("ssh_keys".to_owned(), keys.len().into());
+    }
+    if let Some(Value::Object(content)) = fields.remove("content") {
+        fields.retain(|name, _| name != "upload");
+        fields.extend(content);
+    }
+    for name in ["hv", "be", "nic", "disk", "os_params", "os_params_private", "os_params_secret", "ipolicy"] {
         if let Some(Value::Object(map)) = fields.get(name) {
             let list = syntax::join(
                 map.iter().map(|(key, value)| (key.as_str(), value.as_str().unwrap_or_default())),

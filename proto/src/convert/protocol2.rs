@@ -16,8 +16,12 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
         NodeCall::GuestStart { guest, .. } => {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
         }
-        NodeCall::OsCreate { guest, .. } | NodeCall::OsRename { guest, .. } => {
-            let os_params = (!guest.os_params.is_empty()).then(|| "OS parameters".to_owned());
+        NodeCall::OsVerify { .. } => Some("OS parameters".to_owned()),
+        NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => Some("uploaded images".to_owned()),
+        NodeCall::OsCreate { guest, context, .. } | NodeCall::OsRename { guest, context, .. } => {
+            let has_params =
+                !guest.os_params.is_empty() || !context.private.is_empty() || !context.secret.is_empty();
+            let os_params = has_params.then(|| "OS parameters".to_owned());
             os_params
                 .or_else(|| protocol2::unsupported(guest))
                 .map(|what| format!("the {what} of {}", guest.name))
@@ -63,13 +67,23 @@ pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
     use v1::node_call::Call;
     // The context differs after a restart of the master.
     let mut request = v1::ExecuteRequest { context: None, ..request.clone() };
+    let mut call = request.call.as_mut().and_then(|call| call.call.as_mut());
     if let Some(
         Call::GuestStart(v1::GuestStart { guest, .. })
         | Call::OsCreate(v1::OsCreate { guest, .. })
         | Call::OsRename(v1::OsRename { guest, .. }),
-    ) = request.call.as_mut().and_then(|call| call.call.as_mut())
+    ) = &mut call
     {
         *guest = guest.take().map(protocol2::downgrade);
+    }
+    // A new master has lost the secret parameters, and the journal must not hold a digest of them.
+    if let Some(
+        Call::OsCreate(v1::OsCreate { context, .. })
+        | Call::OsRename(v1::OsRename { context, .. })
+        | Call::OsVerify(v1::OsVerify { context, .. }),
+    ) = call
+    {
+        *context = None;
     }
     request.encode_to_vec()
 }
@@ -99,19 +113,24 @@ new_fields! {
     DiskGrow { absolute, ignore_ipolicy }
     GroupAdd { ipolicy }
     GroupModify { ipolicy }
-    InstanceAdd { disks, nics, no_nics, hv_params, be_params, os_params, force_variant, ignore_ipolicy, no_install }
+    InstanceAdd {
+        disks, nics, no_nics, hv_params, be_params, os_params, force_variant, ignore_ipolicy, no_install,
+        os_params_private, os_params_secret, cloud_init
+    }
     InstanceFailover { shutdown_timeout_s }
     InstanceMigrate { ignore_cpu_mismatch, allow_failover }
     InstanceModify {
         disks, nics, os, hv_params, be_params, os_params, force_variant, ignore_ipolicy, disk_template, secondary,
-        no_wait_for_sync, offline
+        no_wait_for_sync, offline, os_params_private, cloud_init
     }
     InstanceMove { shutdown_timeout_s }
     InstanceReboot { shutdown_timeout_s }
-    InstanceReinstall { os_params, force_variant }
+    InstanceReinstall { os_params, force_variant, os_params_private, os_params_secret, cloud_init }
     InstanceRemove { shutdown_timeout_s }
     InstanceShutdown { force }
     InstanceStart { hv_params, be_params }
+    NetworkAdd { dns }
     NetworkConnect { vlan }
+    NetworkModify { dns }
     NodeMigrate { ignore_cpu_mismatch }
 }

@@ -8,7 +8,7 @@ use muster_core::{
     spec::{GuestSpec, PendingChange},
 };
 
-use super::{fields, params};
+use super::{cloud_init, fields, params};
 use crate::v1;
 
 fn names<'a>(instances: impl Iterator<Item = &'a Instance>) -> Vec<String> {
@@ -25,6 +25,7 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         os: os.to_string(),
         hv_params: params::map(own.hv.iter()),
         os_params: params::map(own.params.iter()),
+        os_params_private: own.private.iter().map(|(name, _)| name.to_owned()).collect(),
     });
     v1::ClusterInfo {
         name: cluster.name.to_string(),
@@ -49,6 +50,7 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         ipolicy: defaults.ipolicy.to_pairs().into_iter().collect(),
         ganeti_compat: cluster.ganeti_compat,
         allowed_paths: fields::all_texts(cluster.allowed.directories.iter().cloned()),
+        ssh_keys: fields::all_texts(defaults.ssh_keys.iter().cloned()),
         fence_command: cluster.fence_command.clone(),
         resume_limit_ms: cluster.resume_limit_ms,
         master_netdev: cluster.master_address.as_ref().map(|address| address.netdev.clone()),
@@ -143,6 +145,9 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         minmem.value = be.minmem.show();
     }
     let nics: Vec<v1::NicInfo> = instance.nics.iter().map(|nic| nic_info(cluster, instance, nic)).collect();
+    let (_, private) = defaults.os_params(&instance.os, &instance.params);
+    let mut os_params = params::sparse(&defaults.os_layers(instance));
+    os_params.retain(|parameter| private.get(&parameter.name).is_none());
     v1::InstanceInfo {
         name: instance.name.to_string(),
         uuid: instance.uuid.to_string(),
@@ -160,7 +165,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         admin_offline: instance.offline,
         status: String::new(),
         disks: instance
-            .disks
+            .data_disks()
             .iter()
             .enumerate()
             .map(|(index, disk)| disk_info(cluster, index, disk))
@@ -168,7 +173,12 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         nics,
         hv_params: params::sparse(&defaults.hv_layers(instance)),
         be_params,
-        os_params: params::sparse(&defaults.os_layers(instance)),
+        os_params,
+        os_params_private: private.iter().map(|(name, _)| name.to_owned()).collect(),
+        cloud_init: instance.cloud_init.as_deref().map(cloud_init::info),
+        firmware_store: instance
+            .firmware_store()
+            .map(|disk| disk_info(cluster, instance.data_disks().len(), disk)),
         hypervisor: cluster.hypervisor.as_str().to_owned(),
         created_ms: instance.created_ms,
         modified_ms: instance.modified_ms,
@@ -185,13 +195,17 @@ pub fn running_guest(cluster: &Cluster, instance: &Instance, running: GuestSpec)
     let next = GuestSpec::of(cluster, instance);
     // Most guests have no pending changes, and comparing types is much cheaper than comparing texts.
     let is_same = (&running.be, &running.hv, &running.disks, &running.nics)
-        == (&next.be, &next.hv, &next.disks, &next.nics);
+        == (&next.be, &next.hv, &next.disks, &next.nics)
+        && running.cloud_init.as_ref().map(|seed| seed.id) == next.cloud_init.as_ref().map(|seed| seed.id);
     let pending = if is_same { Vec::new() } else { running.pending(&next) };
     let change =
         |PendingChange { field, running, configured }| v1::PendingChange { field, running, configured };
     v1::RunningGuest {
         memory_mib: running.be.memory_mib(),
         vcpus: running.be.vcpus.0,
+        reaches_node: running.reaches_node(),
+        vnc_address: String::new(),
+        agent: None,
         machine: running.machine.map(Into::into),
         hv_params: params::map(running.once.hv.iter()),
         be_params: params::map(running.once.be.iter()),

@@ -400,6 +400,8 @@ fn purpose(path: &str) -> Option<&'static str> {
         "JobService/ArchiveJobs" => "archiving jobs",
         "JobService/SetQueue" => "changing the job queue",
         "QueryService/InstanceConsole" => "opening an instance's console",
+        "QueryService/InstanceScreen" => "opening an instance's screen",
+        "QueryService/GetInstanceLog" => "reading an instance's console log",
         "BackupService/Backup" => "backing up the cluster's configuration",
         "BackupService/ExportKeys" => "exporting the cluster's keys",
         "CommandService/RunCommand" => "running a command on nodes",

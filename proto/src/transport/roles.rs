@@ -193,6 +193,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
     ("/muster.v1.QueryService/WatchCluster", Roles::READER),
     ("/muster.v1.QueryService/InstanceConsole", Roles::OPERATOR),
+    ("/muster.v1.QueryService/InstanceScreen", Roles::OPERATOR),
+    ("/muster.v1.QueryService/GetInstanceLog", Roles::OPERATOR),
     ("/muster.v1.BackupService/Backup", Roles::ADMIN),
     ("/muster.v1.BackupService/ExportKeys", Roles::ADMIN),
     ("/muster.v1.CommandService/RunCommand", Roles::ADMIN),
@@ -232,6 +234,9 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/WriteImage", Roles::MASTER),
     ("/muster.v1.NodeService/ListOses", Roles::MASTER),
     ("/muster.v1.NodeService/Console", Roles::MASTER),
+    ("/muster.v1.NodeService/Screen", Roles::MASTER),
+    ("/muster.v1.NodeService/ReadGuestLog", Roles::MASTER),
+    ("/muster.v1.NodeService/AskAgents", Roles::MASTER),
     ("/muster.v1.NodeCommandService/Run", Roles::MASTER),
     ("/muster.v1.NodeCommandService/PutFile", Roles::MASTER),
 ];

@@ -62,7 +62,7 @@ async fn say_nothing(address: SocketAddr, made: Arc<AtomicUsize>) {
 async fn unfinished(channel: Channel, names: Vec<String>) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-    let long = ListInstancesRequest { names, live: false };
+    let long = ListInstancesRequest { names, live: false, ask_agents: false };
     let messages = stream::iter([long]).chain(stream::pending());
     let codec = ProstCodec::<ListInstancesRequest, ()>::default();
     let method = "/muster.v1.QueryService/ListInstances".parse().unwrap();

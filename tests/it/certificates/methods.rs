@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 69] = [
+const TABLE: [(&str, Callers); 74] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -57,6 +57,8 @@ const TABLE: [(&str, Callers); 69] = [
     ("/muster.v1.QueryService/GetMetrics", READERS),
     ("/muster.v1.QueryService/WatchCluster", READERS),
     ("/muster.v1.QueryService/InstanceConsole", OPERATORS),
+    ("/muster.v1.QueryService/InstanceScreen", OPERATORS),
+    ("/muster.v1.QueryService/GetInstanceLog", OPERATORS),
     ("/muster.v1.BackupService/Backup", ADMINS),
     ("/muster.v1.BackupService/ExportKeys", ADMINS),
     ("/muster.v1.CommandService/RunCommand", ADMINS),
@@ -93,6 +95,9 @@ const TABLE: [(&str, Callers); 69] = [
     ("/muster.v1.NodeService/WriteImage", MASTERS),
     ("/muster.v1.NodeService/ListOses", MASTERS),
     ("/muster.v1.NodeService/Console", MASTERS),
+    ("/muster.v1.NodeService/Screen", MASTERS),
+    ("/muster.v1.NodeService/ReadGuestLog", MASTERS),
+    ("/muster.v1.NodeService/AskAgents", MASTERS),
     ("/muster.v1.NodeCommandService/Run", MASTERS),
     ("/muster.v1.NodeCommandService/PutFile", MASTERS),
 ];

@@ -37,7 +37,7 @@ fn run(cluster: &Cluster, operation: Operation) {
 
 /// Reads web1 from the master's cache, without asking the nodes.
 fn web1(cluster: &Cluster) -> v1::InstanceInfo {
-    let request = v1::ListInstancesRequest { names: vec!["web1".to_owned()], live: false };
+    let request = v1::ListInstancesRequest { names: vec!["web1".to_owned()], live: false, ask_agents: false };
     let listed =
         call(cluster, async |channel| QueryServiceClient::new(channel).list_instances(request).await);
     listed.unwrap().instances.remove(0)

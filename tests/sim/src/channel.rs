@@ -277,6 +277,8 @@ impl Simulation {
             MasterCall::CopyImage { from_node, to_node, .. } => vec![from_node, to_node],
             MasterCall::PendingDeliver { node, .. } | MasterCall::NodeLeave { node, .. } => vec![node],
             MasterCall::CaCreate { .. }
+            | MasterCall::ImageFetch { .. }
+            | MasterCall::ImageDelete { .. }
             | MasterCall::CaRemove
             | MasterCall::CaReplace
             | MasterCall::CaEnd
@@ -311,6 +313,8 @@ impl Simulation {
             MasterCall::PendingDeliver { .. }
             | MasterCall::NodeLeave { .. }
             | MasterCall::CaCreate { .. }
+            | MasterCall::ImageFetch { .. }
+            | MasterCall::ImageDelete { .. }
             | MasterCall::CaRemove
             | MasterCall::CaReplace
             | MasterCall::CaEnd

@@ -198,6 +198,9 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::ExportPublish { export, .. }
         | NodeCall::ExportRemove { export }
         | NodeCall::ExportCheck { export } => *export,
+        NodeCall::ImagePublish { image, .. } => image.uuid,
+        NodeCall::ImageRemove { image } => *image,
+        NodeCall::OsVerify { .. } => Uuid::nil(),
     }
 }
 

@@ -31,8 +31,8 @@ use super::{
 const ENDED_WITHIN_MS: u64 = 15_000;
 
 /// What the keys of the configuration's records begin with.
-const CONFIGURATION: [&str; 6] =
-    [keys::CLUSTER, keys::NODE, keys::INSTANCE, keys::EXPORT, keys::CLIENT, keys::CLEANUP];
+const CONFIGURATION: [&str; 7] =
+    [keys::CLUSTER, keys::NODE, keys::INSTANCE, keys::EXPORT, keys::IMAGE, keys::CLIENT, keys::CLEANUP];
 
 impl Simulation {
     /// After every event.
@@ -346,6 +346,7 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Node(name) => Some(keys::node(&name)),
         ConfigPart::Instance(name) => Some(keys::instance(&name)),
         ConfigPart::Export(uuid) => Some(keys::export(uuid)),
+        ConfigPart::Image(name) => Some(keys::image(&name)),
         ConfigPart::Client(name) => Some(keys::client(&name)),
         ConfigPart::Cleanup(id) => Some(keys::cleanup(id)),
         ConfigPart::Group(uuid) => Some(keys::group(uuid)),

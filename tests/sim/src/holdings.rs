@@ -122,6 +122,8 @@ impl Holdings {
                 return Ok(Output { path: Some(format!("/srv/{export}")), ..Output::default() });
             }
             NodeCall::ExportRemove { export } => drop(self.exports.remove(export)),
+            // The simulated nodes have no OS definitions and no images.
+            NodeCall::OsVerify { .. } | NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => {}
             NodeCall::ExportCheck { export } => {
                 self.exports.get(export).filter(|directory| directory.published).ok_or("no such export")?;
             }

@@ -47,7 +47,7 @@ impl PageRequest {
     pub(crate) async fn instances(&self, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let list = |master: Master| {
-            let request = ListInstancesRequest { names: names.clone(), live: false };
+            let request = ListInstancesRequest { names: names.clone(), live: false, ask_agents: false };
             async move { master.queries().list_instances(request).await }
         };
         Ok(ask(&self.master, list).await?.instances)

@@ -21,7 +21,12 @@ async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<InstanceInfo>, Ref
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let list = |master: muster_client::Master| {
         let names = names.clone();
-        async move { master.queries().list_instances(ListInstancesRequest { names, live: false }).await }
+        async move {
+            master
+                .queries()
+                .list_instances(ListInstancesRequest { names, live: false, ask_agents: false })
+                .await
+        }
     };
     Ok(ask_master(&ask.master, list).await?.instances)
 }

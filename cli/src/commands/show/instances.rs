@@ -44,7 +44,7 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: InstanceQuery) -> R
 }
 
 async fn fetch(master: &Master, names: Vec<String>, live: bool) -> Result<Vec<InstanceInfo>, Failure> {
-    let request = ListInstancesRequest { names: names.clone(), live };
+    let request = ListInstancesRequest { names: names.clone(), live, ask_agents: false };
     let instances = answer(master.queries().list_instances(request)).await?.instances;
     Ok(listing::ordered(instances, &names, |instance| &instance.name))
 }

@@ -151,6 +151,8 @@ impl Operation for BackupExport {
             did_shutdown: !instance.up || !self.no_shutdown,
             nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
+            os_is_image: instance.os_is_image,
+            cloud_init: instance.cloud_init.clone(),
         };
         Ok(Checked { instance: instance.clone(), export, older: older.cloned().collect() })
     }

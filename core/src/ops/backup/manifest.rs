@@ -30,7 +30,8 @@ struct Manifest<'a> {
     did_shutdown: bool,
     disks: Vec<DiskEntry<'a>>,
     nics: Vec<NicEntry<'a>>,
-    parameters: &'a InstanceParams,
+    /// Without the values of private OS parameters. Those, and cloud-init's user data, stay in the cluster's store.
+    parameters: InstanceParams,
 }
 
 #[derive(Serialize)]
@@ -92,7 +93,10 @@ pub(super) fn manifest(export: &Export, instance: &Instance) -> String {
         did_shutdown: export.did_shutdown,
         disks: disks.collect(),
         nics,
-        parameters: &export.params,
+        parameters: InstanceParams {
+            os_private: export.params.os_private.redacted(),
+            ..export.params.clone()
+        },
     };
     serde_json::to_string_pretty(&manifest).expect("all keys are strings") + "\n"
 }

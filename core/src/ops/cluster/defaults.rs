@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    cloud_init::SshKey,
     ipolicy::PolicyChange,
     model::{Cluster, Defaults},
     ops::Refusal,
@@ -27,6 +28,9 @@ pub struct DefaultsChange {
     pub disk: ParamChange<DiskParams>,
     #[serde(skip_serializing_if = "PolicyChange::is_empty")]
     pub ipolicy: PolicyChange,
+    /// Replaces the default SSH keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ssh_keys: Option<Vec<SshKey>>,
 }
 
 impl DefaultsChange {
@@ -56,6 +60,7 @@ impl DefaultsChange {
             disk: before.disk.changed(&self.disk)?,
             os: before.os.clone(),
             ipolicy: before.ipolicy.changed(&self.ipolicy)?,
+            ssh_keys: SshKey::unique(self.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
         })
     }
 
@@ -66,13 +71,18 @@ impl DefaultsChange {
         if !self.ipolicy.is_empty() || !self.be.is_empty() {
             warnings.extend(after.new_policy_violations(before));
         }
+        let has_seeds = || before.instances.values().any(|instance| instance.cloud_init.is_some());
+        if before.defaults.ssh_keys != after.defaults.ssh_keys && has_seeds() {
+            let warning = "cloud-init installs SSH keys at a guest's first boot, so installed guests keep the keys that they have";
+            warnings.push(warning.to_owned());
+        }
         warnings
     }
 }
 
 /// Refuses defaults and allowed directories that contradict each other, or with which a guest could no longer start.
-pub(super) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
-    let Defaults { hv, be, nic, disk, os, ipolicy: _ } = &after.defaults;
+pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
+    let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _ } = &after.defaults;
     let (old, roots) = (&before.defaults, &after.allowed.directories);
     let is_same = (hv, be, nic, disk, os) == (&old.hv, &old.be, &old.nic, &old.disk, &old.os);
     if is_same && roots.is_superset(&before.allowed.directories) {

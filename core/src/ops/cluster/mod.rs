@@ -6,6 +6,5 @@ pub(super) mod hook_limits;
 pub(super) mod init;
 pub(super) mod master_failover;
 pub(super) mod modify;
-pub(super) mod os_modify;
 pub(super) mod rename;
 pub(super) mod verify;

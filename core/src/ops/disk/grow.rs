@@ -68,7 +68,7 @@ impl Operation for DiskGrow {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         plan_parts::refuse_up(before)?;
-        let index = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let index = lookup::device(&self.instance, before.data_disks(), &self.disk)?;
         let (label, before_mib) = (before.disks[index].label(index), before.disks[index].size_mib);
         let after_mib = if self.absolute { self.by_mib } else { before_mib.saturating_add(self.by_mib) };
         if after_mib <= before_mib {

@@ -80,7 +80,7 @@ fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<usize>,
     if all.is_empty() {
         return Err(Refusal(format!("{} has no disks", op.instance)));
     }
-    let named = op.disks.iter().map(|disk| lookup::device(&op.instance, &before.disks, disk));
+    let named = op.disks.iter().map(|disk| lookup::volume(before, disk));
     let chosen = if op.disks.is_empty() { all.clone() } else { named.collect::<Result<_, _>>()? };
     if !op.nodes.is_empty() && chosen != all {
         return Err(Refusal("specifying nodes recreates all disks: omit --disk".to_owned()));

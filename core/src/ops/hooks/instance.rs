@@ -74,7 +74,7 @@ fn with_device_params(env: Env, prefix: &str, params: &impl Params) -> Env {
 fn disks_env(cluster: &Cluster, instance: &Instance) -> Env {
     let node_uuid = |name: &NodeName| cluster.nodes.get(name).map(|node| node.uuid);
     let primary: Vec<Uuid> = node_uuid(&instance.primary).into_iter().collect();
-    let sizes: Vec<u64> = instance.disks.iter().map(|disk| disk.size_mib).collect();
+    let sizes: Vec<u64> = instance.data_disks().iter().map(|disk| disk.size_mib).collect();
     let template = instance.template.ganeti_name();
     let disk_env = |env: Env, (index, disk): (usize, &Disk)| {
         let name = |what: &str| format!("INSTANCE_DISK{index}_{what}");
@@ -91,9 +91,9 @@ fn disks_env(cluster: &Cluster, instance: &Instance) -> Env {
     };
     let env = Env::new()
         .set("INSTANCE_DISK_TEMPLATE", template)
-        .set("INSTANCE_DISK_COUNT", instance.disks.len().to_string())
+        .set("INSTANCE_DISK_COUNT", instance.data_disks().len().to_string())
         .list("INSTANCE_DISK_SIZES", &sizes);
-    instance.disks.iter().enumerate().fold(env, disk_env)
+    instance.data_disks().iter().enumerate().fold(env, disk_env)
 }
 
 /// Describes the NICs that the guest gets. They are numbered without gaps, because scripts count up to `NIC_COUNT`.

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{draft::Draft, import, nics};
+use super::{draft::Draft, import, install, nics};
 use crate::{
     calls::{Call, Image, NodeCall},
+    cloud_init::CloudInitChange,
     devices::{DiskSettings, NicSettings},
     disk_template::DiskTemplate,
     edit::Edit,
@@ -18,8 +19,7 @@ use crate::{
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
-    params::{BeParams, HvParams, OsParams, ParamChange},
-    spec::GuestSpec,
+    params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     tags::Tags,
 };
 
@@ -47,6 +47,12 @@ pub struct InstanceAdd {
     pub be: ParamChange<BeParams>,
     #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
     pub os_params: ParamChange<OsParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params_private: ParamChange<PrivateOsParams>,
+    #[serde(default, skip_serializing_if = "SecretOsParams::is_empty")]
+    pub os_params_secret: SecretOsParams,
+    #[serde(default, skip_serializing_if = "CloudInitChange::is_empty")]
+    pub cloud_init: CloudInitChange,
     /// Accepts a variant that the OS definition does not list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force_variant: bool,
@@ -116,6 +122,8 @@ fn bare_instance(
         params: export.map(|export| export.params.clone()).unwrap_or_default(),
         tags: Tags::default().with(tags).map_err(|why| Refusal(format!("instance {}: {why}", op.name)))?,
         os: check_os(op, export)?,
+        os_is_image: export.is_some_and(|export| export.os_is_image),
+        cloud_init: export.and_then(|export| export.cloud_init.clone()),
         up: false,
         offline: false,
         created_ms: given.context.now_ms,
@@ -124,6 +132,34 @@ fn bare_instance(
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
         generation: 0,
     })
+}
+
+impl InstanceAdd {
+    /// Whether the OS is installed on the instance's disks.
+    fn installs(&self, instance: &Instance) -> bool {
+        self.source.is_none() && !self.no_install && instance.template.has_disks() && !instance.os.is_none()
+    }
+}
+
+/// Applies the requested OS, its parameters and the cloud-init settings.
+fn set_up_os(
+    op: &InstanceAdd,
+    cluster: &Cluster,
+    instance: &mut Instance,
+    export: Option<&Export>,
+) -> Result<(), Refusal> {
+    if let Some(os) = op.os.as_ref().filter(|os| export.is_none_or(|export| export.os != **os)) {
+        install::set_os(cluster, instance, os)?;
+    }
+    install::change_params(instance, &op.os_params, &op.os_params_private)?;
+    // Under its own name an import restores a machine. Under another it is a clone, which needs its own SSH host keys.
+    if let Some(seed) = &mut instance.cloud_init
+        && export.is_some_and(|export| export.instance != op.name)
+    {
+        seed.id = instance.uuid;
+    }
+    let is_implied = op.installs(instance) && install::implies_cloud_init(cluster, instance);
+    install::change_cloud_init(instance, &op.cloud_init, is_implied, instance.uuid)
 }
 
 /// Adds the exported devices, which keep their slots, and then the new ones: NICs first, so that NIC 0 gets port 0 however
@@ -145,7 +181,7 @@ fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>)
     for settings in op.nics.iter().skip(draft.instance.nics.len()) {
         draft.add_nic(None, settings)?;
     }
-    for settings in op.disks.iter().skip(draft.instance.disks.len()) {
+    for settings in op.disks.iter().skip(draft.instance.data_disks().len()) {
         draft.add_disk(None, settings, state)?;
     }
     if op.template.has_disks() && draft.instance.disks.is_empty() {
@@ -154,12 +190,20 @@ fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>)
             "the disk template {template} needs at least one disk: specify -s SIZE or --disk 0:size=SIZE"
         )));
     }
+    if draft.needs_firmware_store() {
+        draft.add_firmware_store(state)?;
+    }
     Ok(())
 }
 
 /// Writes the export's images to the files that were made before; removing those undoes it.
 fn plan_copies(mut plan: Plan, export: &Export, instance: &Instance) -> Plan {
-    for (index, disk) in instance.disks.iter().enumerate().take(export.disks.len()) {
+    for (index, saved) in export.disks.iter().enumerate() {
+        let disk = instance
+            .disks
+            .iter()
+            .find(|disk| disk.slot == saved.slot)
+            .expect("exported disks keep their slots");
         for (node, uuid) in plan_parts::files(instance, disk) {
             let from = Image::Export { export: export.uuid, name: Export::image(index) };
             plan = plan.harmless(plan_parts::copy((&export.node, from), (node, Image::Disk { disk: uuid })));
@@ -169,7 +213,7 @@ fn plan_copies(mut plan: Plan, export: &Export, instance: &Instance) -> Plan {
 }
 
 /// Returns examples with several disks and NICs.
-fn device_examples() -> [(Cluster, InstanceAdd); 3] {
+fn device_examples() -> [(Cluster, InstanceAdd); 4] {
     let many = InstanceAdd {
         disks: examples::devices(&["0:size=64,name=root", "1:size=32", "2:size=16,name=data"]),
         nics: examples::devices(&[
@@ -185,8 +229,15 @@ fn device_examples() -> [(Cluster, InstanceAdd); 3] {
     let empty = InstanceAdd { nics: Vec::new(), no_nics: true, no_install: true, os, ..many.clone() };
     let source = Some(ImportSource::new(examples::node_name("node2"), "web1".to_owned()));
     let import = InstanceAdd { disks: examples::devices(&["2:size=16"]), source, ..many.clone() };
-    let cluster = Cluster { hypervisor: crate::hypervisor::HypervisorKind::Qemu, ..examples::networked() };
-    [many, empty, import].map(|op| (cluster.clone(), op))
+    let cloud = InstanceAdd {
+        os: Some(examples::image().name),
+        hv: examples::params("firmware=uefi"),
+        cloud_init: examples::cloud_init(),
+        ..many.clone()
+    };
+    let cluster = examples::with_image(examples::networked());
+    let cluster = Cluster { hypervisor: crate::hypervisor::HypervisorKind::Qemu, ..cluster };
+    [many, empty, import, cloud].map(|op| (cluster.clone(), op))
 }
 
 impl Operation for InstanceAdd {
@@ -231,12 +282,21 @@ impl Operation for InstanceAdd {
         }
         check_nodes(self, cluster)?;
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
-        let mut draft = Draft::new(given, bare_instance(self, given, export)?, self.secondary.clone());
+        let mut instance = bare_instance(self, given, export)?;
+        set_up_os(self, cluster, &mut instance, export)?;
+        let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
+        let mut draft = Draft::new(given, instance, self.secondary.clone());
         add_devices(self, &mut draft, export)?;
-        let (mut instance, mut warnings) = draft.finish()?;
-        instance.params.os = instance.params.os.changed(&self.os_params)?;
-        warnings.extend(guest::change_params(cluster, &mut instance, &self.hv, &self.be)?);
+        let (instance, mut warnings) = draft.finish()?;
+        warnings.extend(ignored);
         guest::check(cluster, &instance)?;
+        if self.installs(&instance) {
+            warnings.extend(install::check(cluster, &instance, &self.os_params_secret)?);
+        } else if !self.os_params_secret.is_empty() {
+            return Err(Refusal(
+                "secret OS parameters are not stored, so they need an installation".to_owned(),
+            ));
+        }
         warnings.extend(guest::check_policy(cluster, None, &instance, self.ignore_ipolicy)?);
         Ok(Checked { instance, export: export.cloned(), warnings })
     }
@@ -286,6 +346,10 @@ impl Operation for InstanceAdd {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let instance = &checked.instance;
         let mut plan = Plan { warnings: checked.warnings.clone(), ..Plan::new() };
+        let installed = self.installs(instance);
+        if installed {
+            plan = install::plan_fetch(plan, given.cluster, instance);
+        }
         for disk in &instance.disks {
             plan = plan_parts::plan_volumes(plan, instance, disk);
         }
@@ -294,15 +358,9 @@ impl Operation for InstanceAdd {
             plan = plan.harmless(Call::Node(export.node.clone(), check));
             plan = plan_copies(plan, export, instance);
         }
-        let installed = checked.export.is_none()
-            && !self.no_install
-            && !instance.disks.is_empty()
-            && !instance.os.is_none();
         if installed {
-            let guest = Box::new(GuestSpec::of(given.cluster, instance));
             // What it leaves behind goes with the disks.
-            let install = NodeCall::OsCreate { guest, reinstall: false };
-            plan = plan.harmless(Call::Node(instance.primary.clone(), install));
+            plan = plan.harmless(install::create(given.cluster, instance, &self.os_params_secret, false));
         }
         let kept = mirroring::followers(given.cluster, instance);
         if installed {

@@ -7,16 +7,21 @@ use super::draft::{self, Draft};
 use crate::{
     amounts::DISK_MIB_MAX,
     calls::{Call, NodeCall},
-    devices::{DISKS_MAX, DeviceChange, DiskSettings, VolumeRef},
+    devices::{DISKS_MAX, DeviceChange, DeviceName, DiskSettings, Slot, VolumeRef},
     model::{Cluster, CopyState, Disk, Instance},
     ops::{
         Change, Plan, Refusal, lookup,
         mirror::mirroring::{self, Replica},
         plan_parts,
     },
-    params::Overrides,
+    params::{Firmware, Overrides},
     spec::DiskSpec,
 };
+
+/// The name of the UEFI variable store, for the commands that act on one replica or volume.
+const FIRMWARE_STORE_NAME: &str = "efivars";
+/// The smallest volume. OVMF's variables take 528 KiB of it.
+const FIRMWARE_STORE_MIB: u64 = 1;
 
 /// Refuses a disk size that is out of bounds.
 pub(crate) fn check_size(label: &str, size_mib: u64) -> Result<(), Refusal> {
@@ -39,14 +44,23 @@ impl Draft<'_> {
             let template = template.as_str();
             return Err(Refusal(format!("the disk template {template} has no disks: omit the disk sizes")));
         }
-        let (index, slot) = draft::place(&self.instance.disks, &self.instance.nics, index, DISKS_MAX)?;
+        let (index, slot) = draft::place(self.instance.data_disks(), &self.instance.nics, index, DISKS_MAX)?;
         let label =
             Change::apply(&settings.name, &None).map_or_else(|| index.to_string(), |name| name.to_string());
         let size_mib = settings
             .size_mib
             .ok_or_else(|| Refusal(format!("disk {label} needs a size, such as size=10G")))?;
         check_size(&label, size_mib)?;
-        let (id, volume) = (self.fresh_uuid(), VolumeRef::new(template, self.fresh_uuid()));
+        self.insert_volume(index, slot, size_mib, state);
+        if template.has_copies() && self.secondary.is_none() {
+            let name = &self.instance.name;
+            self.warn(format!("disk {label} gets no replica, because {name} has no secondary node"));
+        }
+        self.set_disk(index, settings)
+    }
+
+    fn insert_volume(&mut self, index: usize, slot: Slot, size_mib: u64, state: CopyState) {
+        let (id, volume) = (self.fresh_uuid(), VolumeRef::new(self.instance.template, self.fresh_uuid()));
         let disk = Disk {
             id,
             name: None,
@@ -58,11 +72,23 @@ impl Draft<'_> {
         };
         self.instance.disks.insert(index, disk);
         self.add_replica(index, state);
-        if template.has_copies() && self.secondary.is_none() {
-            let name = &self.instance.name;
-            self.warn(format!("disk {label} gets no replica, because {name} has no secondary node"));
+    }
+
+    /// Appends a UEFI variable store, unless the instance has one. The node initialises it at the guest's first start.
+    pub(super) fn add_firmware_store(&mut self, state: CopyState) -> Result<(), Refusal> {
+        if self.instance.firmware_store().is_some() {
+            return Ok(());
         }
-        self.set_disk(index, settings)
+        let (index, name) = (self.instance.disks.len(), DeviceName::parse(FIRMWARE_STORE_NAME));
+        draft::name_free(&self.instance.disks, index, name.as_ref())?;
+        self.insert_volume(index, Slot::Firmware, FIRMWARE_STORE_MIB, state);
+        self.instance.disks[index].name = name;
+        Ok(())
+    }
+
+    /// Whether the instance boots with UEFI and has disks, beside which it can keep its variables.
+    pub(super) fn needs_firmware_store(&self) -> bool {
+        self.instance.template.has_disks() && self.cluster.hv_of(&self.instance).firmware == Firmware::Uefi
     }
 
     /// Gives a disk a replica on the secondary node, if there is one.
@@ -92,7 +118,7 @@ impl Draft<'_> {
         match change {
             DeviceChange::Add { index, settings } => self.add_disk(*index, settings, state),
             DeviceChange::Modify { device, settings } => {
-                let index = lookup::device(name, &self.instance.disks, device)?;
+                let index = lookup::device(name, self.instance.data_disks(), device)?;
                 if let Some(size_mib) = settings.size_mib {
                     return Err(Refusal(format!(
                         "only a new disk takes a size: use gnt-instance grow-disk --absolute {name} {index} {size_mib}M"
@@ -101,7 +127,7 @@ impl Draft<'_> {
                 self.set_disk(index, settings)
             }
             DeviceChange::Remove { device } => {
-                let index = lookup::device(name, &self.instance.disks, device)?;
+                let index = lookup::device(name, self.instance.data_disks(), device)?;
                 self.instance.disks.remove(index);
                 Ok(())
             }
@@ -121,7 +147,7 @@ fn replicas_of(instance: &Instance, disks: &[&Disk]) -> Vec<Replica> {
 /// Checks that a disk remains, and that the nodes which the changes need are available.
 pub(super) fn check_changes(cluster: &Cluster, before: &Instance, after: &Instance) -> Result<(), Refusal> {
     let (added, removed) = (only_in(after, before), only_in(before, after));
-    if !removed.is_empty() && after.disks.is_empty() {
+    if !removed.is_empty() && after.data_disks().is_empty() {
         let template = after.template.as_str();
         return Err(Refusal(format!(
             "its last disk cannot be removed: the disk template {template} needs one"

@@ -129,6 +129,10 @@ pub(super) fn restore_disks(
         )));
     }
     for (index, saved) in export.disks.iter().enumerate() {
+        if saved.slot == Slot::Firmware {
+            draft.add_firmware_store(state)?;
+            continue;
+        }
         let requested = op.disks.get(index).cloned().unwrap_or_default();
         let size_mib = requested.size_mib.unwrap_or(saved.size_mib);
         if size_mib < saved.size_mib {

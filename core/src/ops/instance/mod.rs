@@ -6,6 +6,7 @@ pub(super) mod disks;
 mod draft;
 pub(super) mod failover;
 pub(super) mod import;
+mod install;
 pub(super) mod migrate;
 pub(super) mod modify;
 pub(super) mod r#move;

@@ -3,8 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{conversion, disks, draft::Draft, nics};
+use super::{conversion, disks, draft::Draft, install, nics};
 use crate::{
+    cloud_init::CloudInitChange,
     devices::{DeviceChange, DiskSettings, NicSettings},
     disk_template::DiskTemplate,
     edit::Edit,
@@ -16,7 +17,7 @@ use crate::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
     },
-    params::{BeParams, HvParams, OsParams, ParamChange},
+    params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
 };
 
@@ -39,6 +40,10 @@ pub struct InstanceModify {
     pub be: ParamChange<BeParams>,
     #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
     pub os_params: ParamChange<OsParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params_private: ParamChange<PrivateOsParams>,
+    #[serde(default, skip_serializing_if = "CloudInitChange::is_empty")]
+    pub cloud_init: CloudInitChange,
     /// Accepts a variant that the OS definition does not list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force_variant: bool,
@@ -73,6 +78,8 @@ impl InstanceModify {
             hv: ParamChange::default(),
             be: ParamChange::default(),
             os_params: ParamChange::default(),
+            os_params_private: ParamChange::default(),
+            cloud_init: CloudInitChange::default(),
             force_variant: false,
             ignore_ipolicy: false,
             template: None,
@@ -104,11 +111,39 @@ impl InstanceModify {
 
     fn is_empty(&self) -> bool {
         let no_devices = self.disks.is_empty() && self.nics.is_empty() && self.template.is_none();
-        let no_params = self.hv.is_empty() && self.be.is_empty() && self.os_params.is_empty();
-        no_devices && no_params && self.os.is_none() && self.offline.is_none()
+        let no_params = self.hv.is_empty() && self.be.is_empty() && !self.changes_os_params();
+        no_devices && no_params && self.os.is_none() && self.offline.is_none() && self.cloud_init.is_empty()
     }
 
-    /// Applies the conversion, and the changes of disks and NICs.
+    fn changes_os_params(&self) -> bool {
+        !self.os_params.is_empty() || !self.os_params_private.is_empty()
+    }
+
+    /// Applies the changes that do not concern devices.
+    fn change_settings(
+        &self,
+        given: CheckInput<'_>,
+        before: &Instance,
+    ) -> Result<(Instance, Vec<String>), Refusal> {
+        let mut after = Instance { offline: self.offline.unwrap_or(before.offline), ..before.clone() };
+        if let Some(os) = self.os.as_ref().filter(|os| **os != before.os) {
+            install::set_os(given.cluster, &mut after, os)?;
+        }
+        install::change_params(&mut after, &self.os_params, &self.os_params_private)?;
+        let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
+        install::change_cloud_init(&mut after, &self.cloud_init, false, fresh_id)?;
+        let mut warnings = guest::change_params(given.cluster, &mut after, &self.hv, &self.be)?;
+        if after.cloud_init.as_ref().is_some_and(|seed| seed.id == fresh_id) {
+            warnings.push(format!(
+                "at the next start of {}, cloud-init repeats its first-boot setup: it runs the user data, generates new SSH \
+                 host keys, and adds the SSH keys without removing earlier ones",
+                after.name
+            ));
+        }
+        Ok((after, warnings))
+    }
+
+    /// Applies the conversion, and the changes of disks and NICs. `before` has the new settings already.
     fn change_devices(
         &self,
         given: CheckInput<'_>,
@@ -131,6 +166,17 @@ impl InstanceModify {
         }
         for change in &self.disks {
             draft.change_disk(change, state(mirroring::follows_now(given.cluster, before)))?;
+        }
+        if self.hv.get("firmware").is_some()
+            && draft.needs_firmware_store()
+            && before.firmware_store().is_none()
+        {
+            if self.template.is_some() {
+                return Err(Refusal(
+                    "change the disk template and the firmware in separate commands".to_owned(),
+                ));
+            }
+            draft.add_firmware_store(state(mirroring::follows_now(given.cluster, before)))?;
         }
         disks::check_changes(given.cluster, before, &draft.instance)?;
         draft.finish()
@@ -167,7 +213,13 @@ fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
     let to_file = |name| InstanceModify { template: Some(DiskTemplate::File), ..new(name) };
     let qemu = || examples::in_sync("mail1");
     let stopped = |name| examples::with_instance(qemu(), name, |instance| instance.up = false);
+    let cloud = InstanceModify {
+        hv: examples::params("firmware=uefi"),
+        cloud_init: examples::cloud_init(),
+        ..new("mail1")
+    };
     vec![
+        (qemu(), cloud),
         (qemu(), disks("mail1", &["add:size=16,name=data", "0:add,size=8"])),
         (qemu(), disks("mail1", &["sdb:remove", "add:size=16"])),
         (stopped("mail1"), disks("mail1", &["add:size=16", "sdb:remove"])),
@@ -220,11 +272,9 @@ impl Operation for InstanceModify {
         if self.offline.is_some() {
             plan_parts::refuse_up(before)?;
         }
-        let (mut after, mut warnings) = self.change_devices(given, before)?;
-        after.offline = self.offline.unwrap_or(before.offline);
-        after.os = self.os.clone().unwrap_or(after.os);
-        after.params.os = after.params.os.changed(&self.os_params)?;
-        warnings.extend(guest::change_params(cluster, &mut after, &self.hv, &self.be)?);
+        let (after, of_settings) = self.change_settings(given, before)?;
+        let (after, mut warnings) = self.change_devices(given, &after)?;
+        warnings.extend(of_settings);
         guest::check(cluster, &after)?;
         warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
         warnings.extend(pending_warning(cluster, before, &after));
@@ -256,7 +306,10 @@ impl Operation for InstanceModify {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after, warnings } = checked;
-        let plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        if self.changes_os_params() && lookup::node_with_disks(given.cluster, &after.primary).is_ok() {
+            plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
+        }
         let plan = match self.template {
             Some(_) => conversion::plan(plan, given.cluster, before, after),
             None => disks::plan_changes(plan, given.cluster, before, after),

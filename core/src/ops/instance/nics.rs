@@ -144,7 +144,7 @@ impl<'a> Draft<'a> {
 
     fn warn_of_unused_link(&mut self, network: &Network) {
         let default: NicParams = resolve(&[&self.cluster.defaults.nic]);
-        if !default.mode.has_tap() {
+        if !default.mode.has_tap() && self.instance.cloud_init.is_none() {
             let (network, mode) = (&network.name, default.mode.as_str());
             self.warn(format!(
                 "guests do not use the link of network {network} while the cluster's NIC mode is {mode}; \

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::install;
 use crate::{
-    calls::{Call, NodeCall},
+    cloud_init::CloudInitChange,
     edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -12,8 +13,7 @@ use crate::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, guest, hooks, mirror::mirroring, plan_parts,
     },
-    params::{OsParams, ParamChange},
-    spec::GuestSpec,
+    params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
 };
 
 /// The operation that reinstalls a stopped instance.
@@ -28,12 +28,32 @@ pub struct InstanceReinstall {
     /// Stored with the instance.
     #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
     pub os_params: ParamChange<OsParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params_private: ParamChange<PrivateOsParams>,
+    #[serde(default, skip_serializing_if = "SecretOsParams::is_empty")]
+    pub os_params_secret: SecretOsParams,
+    #[serde(default, skip_serializing_if = "CloudInitChange::is_empty")]
+    pub cloud_init: CloudInitChange,
     /// Accepts a variant that the OS definition does not list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force_variant: bool,
 }
 
 impl InstanceReinstall {
+    /// Returns a reinstallation without options.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceReinstall {
+            instance,
+            os: None,
+            after_shutdown: false,
+            os_params: ParamChange::default(),
+            os_params_private: ParamChange::default(),
+            os_params_secret: SecretOsParams::default(),
+            cloud_init: CloudInitChange::default(),
+            force_variant: false,
+        }
+    }
+
     /// Returns the instance in the state in which the reinstallation will find it.
     fn as_checked(&self, instance: &Instance) -> Instance {
         Instance { up: instance.up && !self.after_shutdown, ..instance.clone() }
@@ -51,8 +71,8 @@ impl Operation for InstanceReinstall {
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reinstall", "OP_INSTANCE_REINSTALL", hooks::INSTANCE_NODES)),
     };
-    /// The instance afterwards.
-    type Checked = Instance;
+    /// The instance afterwards, and a warning.
+    type Checked = (Instance, Option<String>);
 
     fn target(&self) -> String {
         self.instance.to_string()
@@ -66,7 +86,7 @@ impl Operation for InstanceReinstall {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }
 
-    fn check(&self, given: CheckInput<'_>) -> Result<Instance, Refusal> {
+    fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         let instance = &self.as_checked(instance);
         plan_parts::refuse_up(instance)?;
@@ -80,21 +100,32 @@ impl Operation for InstanceReinstall {
                 self.instance
             )));
         }
-        let mut after = Instance { os, ..instance.clone() };
-        after.params.os = after.params.os.changed(&self.os_params)?;
+        let mut after = instance.clone();
+        // An image that has been removed must not pass for a definition of the same name, unless the user names it.
+        if self.os.is_some() || !instance.os_is_image {
+            install::set_os(given.cluster, &mut after, &os)?;
+        }
+        install::change_params(&mut after, &self.os_params, &self.os_params_private)?;
+        let is_implied = os != instance.os && install::implies_cloud_init(given.cluster, &after);
+        let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
+        install::change_cloud_init(&mut after, &self.cloud_init, is_implied, fresh_id)?;
         guest::check(given.cluster, &after)?;
-        Ok(after)
+        let warning = install::check(given.cluster, &after, &self.os_params_secret)?;
+        Ok((after, warning))
     }
 
-    fn hooks(&self, given: CheckInput<'_>, _instance: &Instance) -> Hooks {
+    fn hooks(&self, given: CheckInput<'_>, _checked: &Self::Checked) -> Hooks {
         Hooks::instance(given, &self.as_checked(hooks::instance_before(given, &self.instance)))
     }
 
-    fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        let guest = Box::new(GuestSpec::of(given.cluster, instance));
-        let install = Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall: true });
+    fn plan(&self, given: CheckInput<'_>, (instance, warning): &Self::Checked) -> Plan {
+        let (cluster, secret) = (given.cluster, &self.os_params_secret);
+        let plan = Plan { warnings: Vec::from_iter(warning.clone()), ..Plan::new() };
+        let plan =
+            install::plan_verify(install::plan_fetch(plan, cluster, instance), cluster, instance, secret);
+        let plan = plan.last(install::create(cluster, instance, secret, true));
         let after = mirroring::left_behind(given.cluster, None, instance);
-        mirroring::plan_refresh(Plan::new().last(install), given.cluster, instance)
+        mirroring::plan_refresh(plan, given.cluster, instance)
             .edit(Edit::InstancePut { instance: Box::new(after) })
     }
 
@@ -102,8 +133,15 @@ impl Operation for InstanceReinstall {
         let instance = examples::instance_name("db1");
         let os = Some(OsName::parse("debian").expect("examples use good names"));
         let os_params = examples::params("release=stable");
-        let op = InstanceReinstall { instance, os, after_shutdown: false, os_params, force_variant: false };
-        vec![(examples::cluster(), examples::context(), op)]
+        let op = InstanceReinstall {
+            os,
+            os_params,
+            os_params_private: examples::private_params(),
+            ..InstanceReinstall::new(instance.clone())
+        };
+        let image =
+            InstanceReinstall { os: Some(examples::image().name), ..InstanceReinstall::new(instance) };
+        [op, image].map(|op| (examples::with_image(examples::cluster()), examples::context(), op)).into()
     }
 }
 
@@ -122,7 +160,7 @@ mod tests {
             after_shutdown: true,
             ..InstanceReinstall::examples().remove(0).2
         };
-        assert!(cluster.instances[&op.instance].up && !op.check(given).unwrap().up);
+        assert!(cluster.instances[&op.instance].up && !op.check(given).unwrap().0.up);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    calls::{Call, NodeCall},
+    calls::{Call, NodeCall, OsContext},
     edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
@@ -69,12 +69,16 @@ impl Operation for InstanceRename {
     fn plan(&self, given: CheckInput<'_>, after: &Instance) -> Plan {
         let mut plan = Plan::new();
         let mut written = after.clone();
-        if !after.os.is_none() && !after.disks.is_empty() {
+        if !after.os.is_none() && !after.os_is_image && !after.disks.is_empty() {
             // The system on the disks may know its own name.
             let rename = |to: &InstanceName, from: &InstanceName| {
                 let guest =
                     Box::new(GuestSpec::of(given.cluster, &Instance { name: to.clone(), ..after.clone() }));
-                Call::Node(after.primary.clone(), NodeCall::OsRename { guest, old_name: from.clone() })
+                let context = Box::new(OsContext::of(given.cluster, after));
+                Call::Node(
+                    after.primary.clone(),
+                    NodeCall::OsRename { guest, old_name: from.clone(), context },
+                )
             };
             plan = plan.step(rename(&self.new_name, &self.instance), rename(&self.instance, &self.new_name));
             plan = mirroring::plan_refresh(plan, given.cluster, after);

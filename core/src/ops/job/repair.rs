@@ -67,6 +67,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
             !disks.any(|of| of.has_volume(*disk))
         }
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
+        NodeCall::ImageRemove { image } => cluster.images.values().all(|known| known.uuid != *image),
         NodeCall::DiskResize { disk, size_mib } => {
             let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);
             disks.any(|of| of.has_volume(*disk) && of.size_mib == *size_mib)
@@ -91,6 +92,8 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         | NodeCall::DiskAbsent { .. }
         | NodeCall::DiskPresent { .. }
         | NodeCall::OsCreate { .. }
+        | NodeCall::OsVerify { .. }
+        | NodeCall::ImagePublish { .. }
         | NodeCall::GuestReboot { .. }
         | NodeCall::ExportStage { .. }
         | NodeCall::ExportPublish { .. } => false,

@@ -85,7 +85,7 @@ impl Operation for MirrorAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
         check_node(given.cluster, &before, &self.node)?;
-        let index = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let index = lookup::volume(&before, &self.disk)?;
         let volume = plan_parts::fresh_uuid(given, plan_parts::FILES);
         let mut after = Instance { template: DiskTemplate::Mirror, ..before.clone() };
         let mirror = plan_parts::new_mirror(&mut after, &self.node, volume, CopyState::Consistent);

@@ -16,6 +16,7 @@ use crate::{
     model::{Cluster, CopyState, Instance, Mirror},
     names::NodeName,
     ops::{Plan, ReplicaCheck, ReplicaSource, lookup, plan_parts},
+    params::Firmware,
     spec::{GuestSpec, StartParams},
 };
 
@@ -203,6 +204,13 @@ pub(crate) fn plan_start(
         false => Vec::new(),
     };
     let guest = Box::new(GuestSpec::for_start(cluster, after, how.once.unwrap_or(&StartParams::default())));
+    if guest.hv.firmware == Firmware::Uefi && after.template.has_disks() && after.firmware_store().is_none() {
+        let name = &after.name;
+        plan.warnings.push(format!(
+            "{name} has no UEFI variable store, so it loses its boot entries when it stops: add one with gnt-instance \
+             modify -H firmware=uefi {name}"
+        ));
+    }
     let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty() };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);

@@ -65,7 +65,7 @@ impl Operation for MirrorRemove {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         let mut after = before.clone();
-        let position = lookup::device(&self.instance, &before.disks, &self.disk)?;
+        let position = lookup::volume(&before, &self.disk)?;
         let disk = &mut after.disks[position];
         let label = disk.label(position);
         let Some(index) = disk.mirrors.iter().position(|copy| copy.id == self.disk_id) else {

@@ -10,7 +10,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::NetworkName,
-    networks::{MacPrefix, Network, RESERVED_MAX, Subnet, Subnet6},
+    networks::{DNS_MAX, MacPrefix, Network, RESERVED_MAX, Subnet, Subnet6},
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks, plan_parts,
@@ -33,6 +33,9 @@ pub struct NetworkAdd {
     /// Addresses that no instance gets.
     pub reserved: Vec<Ipv4Addr>,
     pub tags: Tags,
+    /// Name servers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dns: Vec<IpAddr>,
 }
 
 /// Refuses what a network can't be by itself: routers and reserved addresses that are not its own.
@@ -43,6 +46,12 @@ pub(crate) fn check_itself(network: &Network) -> Result<(), Refusal> {
         return Err(Refusal(format!(
             "the gateway {gateway} is not a host address in network {name} ({subnet})"
         )));
+    }
+    if network.dns.len() > DNS_MAX {
+        return Err(Refusal(format!("network {name} can have at most {DNS_MAX} name servers")));
+    }
+    if let Some(server) = network.dns.iter().find(|ip| ip.is_unspecified() || ip.is_multicast()) {
+        return Err(Refusal(format!("the name server {server} is not a host address")));
     }
     match (network.gateway6, network.subnet6) {
         (Some(gateway), None) => {
@@ -128,6 +137,7 @@ impl Operation for NetworkAdd {
             mac_prefix: self.mac_prefix.clone(),
             reserved: self.reserved.iter().copied().collect(),
             groups: Default::default(),
+            dns: self.dns.clone(),
             tags: tags.map_err(|why| Refusal(format!("network {}: {why}", self.name)))?,
         };
         check_itself(&network)?;
@@ -147,6 +157,7 @@ impl Operation for NetworkAdd {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let op = NetworkAdd {
             name: examples::network_name("dmz"),
+            dns: vec![IpAddr::from([203, 0, 113, 53])],
             subnet: examples::subnet("203.0.113.128/25"),
             gateway: Some(Ipv4Addr::from([203, 0, 113, 129])),
             subnet6: Some(Subnet6::parse("2001:db8:2::/64").expect("a range")),

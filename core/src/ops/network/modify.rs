@@ -1,6 +1,6 @@
-//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix or reserved addresses.
+//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix, name servers or reserved addresses.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,9 @@ pub struct NetworkModify {
     pub reserve: Vec<Ipv4Addr>,
     /// Addresses that instances may get again.
     pub release: Vec<Ipv4Addr>,
+    /// Replaces the name servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dns: Option<Vec<IpAddr>>,
 }
 
 /// The network before and after.
@@ -47,8 +50,8 @@ pub struct Checked {
 
 impl NetworkModify {
     fn is_nothing(&self) -> bool {
-        let NetworkModify { name: _, gateway, subnet6, gateway6, mac_prefix, reserve, release } = self;
-        let lists = reserve.is_empty() && release.is_empty();
+        let NetworkModify { name: _, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = self;
+        let lists = reserve.is_empty() && release.is_empty() && dns.is_none();
         gateway.is_none() && subnet6.is_none() && gateway6.is_none() && mac_prefix.is_none() && lists
     }
 
@@ -105,7 +108,7 @@ impl Operation for NetworkModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = allocation::network(given.cluster, &self.name)?.clone();
         if self.is_nothing() {
-            let words = "specify a gateway, an IPv6 subnet, a MAC prefix or reserved addresses";
+            let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers or reserved addresses";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
         self.check_reserved(&before)?;
@@ -114,6 +117,7 @@ impl Operation for NetworkModify {
             subnet6: Change::apply(&self.subnet6, &before.subnet6),
             gateway6: Change::apply(&self.gateway6, &before.gateway6),
             mac_prefix: Change::apply(&self.mac_prefix, &before.mac_prefix),
+            dns: self.dns.as_ref().unwrap_or(&before.dns).clone(),
             ..before.clone()
         };
         after.reserved.extend(&self.reserve);
@@ -144,6 +148,7 @@ impl Operation for NetworkModify {
             mac_prefix: Some(Change::Clear),
             reserve: vec![Ipv4Addr::from([198, 51, 100, 3])],
             release: vec![Ipv4Addr::from([198, 51, 100, 2])],
+            dns: Some(vec![IpAddr::from([198, 51, 100, 53])]),
         };
         let range = NetworkModify {
             gateway: Some(Change::Clear),
@@ -173,6 +178,7 @@ mod tests {
                 mac_prefix: None,
                 reserve: Vec::new(),
                 release: Vec::new(),
+                dns: None,
                 ..op
             };
             change(&mut op);
@@ -180,6 +186,8 @@ mod tests {
         };
         let ip = |last: u8| Ipv4Addr::from([198, 51, 100, last]);
         check(&|_| (), "nothing to change");
+        check(&|op| op.dns = Some(vec![ip(53).into(); 9]), "at most 8 name servers");
+        check(&|op| op.dns = Some(vec![Ipv4Addr::UNSPECIFIED.into()]), "0.0.0.0 is not a host address");
         check(&|op| op.name = examples::network_name("lann"), "there is no network lann; did you mean lan?");
         check(&|op| op.reserve = vec![ip(2)], "the address 198.51.100.2 is already reserved in network lan");
         check(&|op| op.release = vec![ip(3)], "the address 198.51.100.3 is not reserved in network lan");

@@ -19,7 +19,12 @@ fn modify(hv: &str, be: &str, nic: &str) -> ClusterModify {
 }
 
 fn os_modify(os: &str, hv: &str, os_params: &str) -> OsModify {
-    OsModify { os: OsName::parse(os).unwrap(), hv: params(hv), os_params: params(os_params) }
+    OsModify {
+        os: OsName::parse(os).unwrap(),
+        hv: params(hv),
+        os_params: params(os_params),
+        os_params_private: Default::default(),
+    }
 }
 
 #[track_caller]
@@ -95,7 +100,11 @@ fn os_defaults_are_merged_bounded_and_removed_when_empty() {
     refused(&cluster, &os_modify("debian", "cpu_cores=3", ""), "instance web1 could no longer start");
     let (set, _) = applied(&cluster, &os_modify("debian", "nic_type=e1000", "a=1"));
     let (set, _) = applied(&set, &os_modify("debian", "", "b=2"));
-    let right = OsDefaults { hv: overrides("nic_type=e1000"), params: overrides("a=1,b=2") };
+    let right = OsDefaults {
+        hv: overrides("nic_type=e1000"),
+        params: overrides("a=1,b=2"),
+        private: Default::default(),
+    };
     assert!(set.defaults.os.values().eq([&right]));
     assert_eq!(applied(&set, &os_modify("debian", "-nic_type", "-a,-b")).0.defaults, cluster.defaults);
     let large: Vec<String> = (0..65).map(|number| format!("p{number}={}", "x".repeat(4096))).collect();

@@ -26,6 +26,8 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_NODE_EVACUATE",
         "OP_BACKUP_REMOVE",
         "OP_OS_MODIFY",
+        "OP_OS_ADD",
+        "OP_OS_REMOVE",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

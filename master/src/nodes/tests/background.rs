@@ -57,6 +57,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         exports: Default::default(),
         clients: BTreeMap::new(),
         cleanups: BTreeMap::new(),
+        images: Default::default(),
     }
 }
 

@@ -503,6 +503,29 @@ impl NodeService for TestNode {
     }
 
     /// Says again what it hears, until the caller's side ends.
+    type ScreenStream = Self::ConsoleStream;
+
+    async fn screen(
+        &self,
+        _: Request<Streaming<v1::ConsoleInput>>,
+    ) -> Result<Response<Self::ScreenStream>, Status> {
+        Err(Status::unimplemented("not part of these tests"))
+    }
+
+    async fn read_guest_log(
+        &self,
+        _: Request<v1::ReadGuestLogRequest>,
+    ) -> Result<Response<v1::GuestLog>, Status> {
+        Err(Status::unimplemented("not part of these tests"))
+    }
+
+    async fn ask_agents(
+        &self,
+        _: Request<v1::AskAgentsRequest>,
+    ) -> Result<Response<v1::AskAgentsResponse>, Status> {
+        Err(Status::unimplemented("not part of these tests"))
+    }
+
     async fn console(
         &self,
         request: Request<Streaming<v1::ConsoleInput>>,

@@ -147,6 +147,8 @@ fn reconstruct(
         tags: Default::default(),
         path_roots: Vec::new(),
         machine: machine(arguments),
+        cloud_init: Default::default(),
+        os_is_image: false,
     })
 }
 
@@ -167,7 +169,7 @@ fn nic(old: &RecordV1, arguments: &[String], slot: Slot) -> Option<NicSpec> {
     let mode = if link.is_some() { NicMode::Bridged } else { NicMode::User };
     let (id, params) =
         (Uuid::new_v5(&old.instance, b"nic0"), NicParams { mode, link, ..NicParams::default() });
-    Some(NicSpec { id, name: None, slot, mac, ip: None, network: None, params })
+    Some(NicSpec { id, name: None, slot, mac, ip: None, network: None, params, network_info: None })
 }
 
 fn machine(arguments: &[String]) -> Option<Machine> {

@@ -114,6 +114,12 @@ pub(in crate::convert) fn unsupported(spec: &GuestSpec) -> Option<String> {
     if let Some(variant) = spec.os.variant() {
         return Some(format!("OS variant {variant}"));
     }
+    if spec.os_is_image {
+        return Some(format!("uploaded image {}", spec.os));
+    }
+    if spec.cloud_init.is_some() {
+        return Some("cloud-init seed".to_owned());
+    }
     let seen = GuestSpec::try_from(downgrade(spec.clone().into()));
     let Some(seen) = seen.ok().filter(|seen| seen.slots().eq(spec.slots()) && seen.ports == spec.ports)
     else {

@@ -9,11 +9,12 @@ use muster_core::{
     node_access::NodeAccessChange,
     ops::{
         Change, ClientCertificateSign, ClusterInit, ClusterModify, DefaultsChange, DisksRecreate,
-        NetworkConnect, OnErrorChange,
+        NetworkConnect, NetworkModify, OnErrorChange,
     },
     params::{NicParams, ParamSet},
 };
 
+use super::super::message::{read_list, write_list};
 use super::{
     Field, Message, WireError, fields,
     short_forms::{merge, single, take, take_nic},
@@ -290,6 +291,36 @@ impl Message for NetworkConnect {
             mode: op.mode.as_str().to_owned(),
             link: op.link,
             vlan: op.vlan,
+        }
+    }
+}
+
+impl Message for NetworkModify {
+    type Wire = v1::NetworkModify;
+    fn read(wire: v1::NetworkModify) -> Result<Self, WireError> {
+        let v1::NetworkModify { name, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = wire;
+        Ok(NetworkModify {
+            name: Field::read("name", name)?,
+            gateway: Field::read("gateway", gateway)?,
+            subnet6: Field::read("subnet6", subnet6)?,
+            gateway6: Field::read("gateway6", gateway6)?,
+            mac_prefix: Field::read("mac_prefix", mac_prefix)?,
+            reserve: Field::read("reserve", reserve)?,
+            release: Field::read("release", release)?,
+            dns: read_list("dns", dns)?,
+        })
+    }
+    fn write(self) -> v1::NetworkModify {
+        let NetworkModify { name, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = self;
+        v1::NetworkModify {
+            name: name.write(),
+            gateway: gateway.write(),
+            subnet6: subnet6.write(),
+            gateway6: gateway6.write(),
+            mac_prefix: mac_prefix.write(),
+            reserve: reserve.write(),
+            release: release.write(),
+            dns: write_list(dns),
         }
     }
 }

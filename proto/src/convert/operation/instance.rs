@@ -98,6 +98,9 @@ impl Message for InstanceAdd {
             hv: Field::read("hv_params", wire.hv_params)?,
             be: read_be(wire.be_params, memory_mib.filter(|mib| *mib > 0), vcpus.filter(|count| *count > 0))?,
             os_params: Field::read("os_params", wire.os_params)?,
+            os_params_private: Field::read("os_params_private", wire.os_params_private)?,
+            os_params_secret: Field::read("os_params_secret", wire.os_params_secret)?,
+            cloud_init: Field::read("cloud_init", wire.cloud_init)?,
             force_variant: wire.force_variant,
             ignore_ipolicy: wire.ignore_ipolicy,
             no_install: wire.no_install,
@@ -134,6 +137,9 @@ impl Message for InstanceAdd {
             vcpus: take(&mut be_params, "vcpus").unwrap_or(0),
             be_params,
             os_params: op.os_params.write(),
+            os_params_private: op.os_params_private.write(),
+            os_params_secret: op.os_params_secret.write(),
+            cloud_init: op.cloud_init.write(),
             force_variant: op.force_variant,
             ignore_ipolicy: op.ignore_ipolicy,
             no_install: op.no_install,
@@ -180,6 +186,8 @@ impl Message for InstanceModify {
             hv: Field::read("hv_params", wire.hv_params)?,
             be: read_be(wire.be_params, wire.memory_mib, wire.vcpus)?,
             os_params: Field::read("os_params", wire.os_params)?,
+            os_params_private: Field::read("os_params_private", wire.os_params_private)?,
+            cloud_init: Field::read("cloud_init", wire.cloud_init)?,
             force_variant: wire.force_variant,
             ignore_ipolicy: wire.ignore_ipolicy,
             template: Field::read("disk_template", wire.disk_template)?,
@@ -205,6 +213,8 @@ impl Message for InstanceModify {
             vcpus: take(&mut be_params, "vcpus"),
             be_params,
             os_params: op.os_params.write(),
+            os_params_private: op.os_params_private.write(),
+            cloud_init: op.cloud_init.write(),
             force_variant: op.force_variant,
             ignore_ipolicy: op.ignore_ipolicy,
             disk_template: op.template.write(),
@@ -235,15 +245,23 @@ impl Message for InstanceStart {
 
 impl Message for OsModify {
     type Wire = v1::OsModify;
-    fn read(v1::OsModify { os, hv_params, os_params }: Self::Wire) -> Result<Self, WireError> {
+    fn read(
+        v1::OsModify { os, hv_params, os_params, os_params_private }: Self::Wire,
+    ) -> Result<Self, WireError> {
         Ok(OsModify {
             os: Field::read("os", os)?,
             hv: Field::read("hv_params", hv_params)?,
             os_params: Field::read("os_params", os_params)?,
+            os_params_private: Field::read("os_params_private", os_params_private)?,
         })
     }
     fn write(self) -> v1::OsModify {
-        let OsModify { os, hv, os_params } = self;
-        v1::OsModify { os: os.write(), hv_params: hv.write(), os_params: os_params.write() }
+        let OsModify { os, hv, os_params, os_params_private } = self;
+        v1::OsModify {
+            os: os.write(),
+            hv_params: hv.write(),
+            os_params: os_params.write(),
+            os_params_private: os_params_private.write(),
+        }
     }
 }

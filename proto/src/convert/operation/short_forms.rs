@@ -9,6 +9,7 @@ use muster_core::{
     params::{NicParams, ParamChange, ParamError, ParamSet, RESET},
 };
 
+use super::super::{cloud_init::read_keys, message::write_list};
 use super::{Field, WireError, fields};
 use crate::{convert::params::bounded, v1};
 
@@ -60,7 +61,7 @@ pub(super) fn take_nic(change: &mut ParamChange<NicParams>) -> Option<String> {
 impl Field for DefaultsChange {
     type Wire = Option<v1::DefaultsChange>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::DefaultsChange { hv_params, be_params, nic_params, disk_params, ipolicy } =
+        let v1::DefaultsChange { hv_params, be_params, nic_params, disk_params, ipolicy, ssh_keys } =
             wire.unwrap_or_default();
         Ok(DefaultsChange {
             hv: Field::read("defaults.hv_params", hv_params)?,
@@ -68,16 +69,18 @@ impl Field for DefaultsChange {
             nic: Field::read("defaults.nic_params", nic_params)?,
             disk: Field::read("defaults.disk_params", disk_params)?,
             ipolicy: Field::read("defaults.ipolicy", ipolicy)?,
+            ssh_keys: read_keys("defaults.ssh_keys", ssh_keys)?,
         })
     }
     fn write(self) -> Self::Wire {
-        let DefaultsChange { hv, be, nic, disk, ipolicy } = self;
+        let DefaultsChange { hv, be, nic, disk, ipolicy, ssh_keys } = self;
         let wire = v1::DefaultsChange {
             hv_params: hv.write(),
             be_params: be.write(),
             nic_params: nic.write(),
             disk_params: disk.write(),
             ipolicy: ipolicy.write(),
+            ssh_keys: write_list(ssh_keys),
         };
         Some(wire).filter(|wire| *wire != v1::DefaultsChange::default())
     }

@@ -300,6 +300,9 @@ impl SimNode {
             | NodeCall::ExportPublish { .. }
             | NodeCall::ExportRemove { .. }
             | NodeCall::ExportCheck { .. }
+            | NodeCall::OsVerify { .. }
+            | NodeCall::ImagePublish { .. }
+            | NodeCall::ImageRemove { .. }
             | NodeCall::GuestResume { .. }
             | NodeCall::DisksSnapshot { .. }
             | NodeCall::Mirror(_)

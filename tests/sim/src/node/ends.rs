@@ -89,6 +89,9 @@ impl SimNode {
                 | NodeCall::GuestResume { .. }
                 | NodeCall::DisksSnapshot { .. }
                 | NodeCall::ExportCheck { .. }
+                | NodeCall::OsVerify { .. }
+                | NodeCall::ImagePublish { .. }
+                | NodeCall::ImageRemove { .. }
                 | NodeCall::Mirror(_)
                 | NodeCall::Migration(_),
                 fate,

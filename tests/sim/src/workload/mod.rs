@@ -103,6 +103,9 @@ impl Simulation {
                 after_shutdown: false,
                 os_params: ParamChange::default(),
                 force_variant: false,
+                cloud_init: Default::default(),
+                os_params_private: Default::default(),
+                os_params_secret: Default::default(),
             }),
             65..72 | 100.. => Op::InstanceModify(self.instance_modify(cluster, &found)),
             72..78 => Op::InstanceFailover(InstanceFailover {
@@ -213,6 +216,9 @@ impl Simulation {
             no_wait_for_sync: false,
             tags: Tags::default(),
             source,
+            cloud_init: Default::default(),
+            os_params_private: Default::default(),
+            os_params_secret: Default::default(),
         }
     }
 

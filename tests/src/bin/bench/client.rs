@@ -152,7 +152,7 @@ impl Client {
 
     /// The numbers of its instances.
     pub(crate) async fn instances(&self) -> Result<Vec<u32>, Failure> {
-        let request = v1::ListInstancesRequest { names: Vec::new(), live: false };
+        let request = v1::ListInstancesRequest { names: Vec::new(), live: false, ask_agents: false };
         let known = QueryServiceClient::new(self.0.clone())
             .max_decoding_message_size(usize::MAX)
             .list_instances(request)

@@ -213,6 +213,9 @@ pub(super) async fn reinstall(
             after_shutdown,
             os_params: os_params.clone(),
             force_variant,
+            cloud_init: Default::default(),
+            os_params_private: Default::default(),
+            os_params_secret: Default::default(),
         })
     };
     if !may_be_up && !starts {

@@ -181,9 +181,16 @@ fn a_move_passes_its_shutdown_timeout() {
 #[test]
 fn a_reinstallation_uses_and_stores_its_os_parameters() {
     let (cluster, op) = example::<InstanceReinstall>(0);
-    let Call::Node(_, NodeCall::OsCreate { guest, .. }) = plan(&op, &cluster).steps.remove(0).call else {
-        panic!("no installation")
+    let calls: Vec<Call> = plan(&op, &cluster).steps.into_iter().map(|step| step.call).collect();
+    let [
+        Call::Node(_, NodeCall::OsVerify { .. }),
+        Call::Node(_, NodeCall::OsCreate { guest, context, .. }),
+        ..,
+    ] = &calls[..]
+    else {
+        panic!("no verification and installation: {calls:?}")
     };
+    assert_eq!(context.private.get("password"), Some(examples::SECRET));
     assert_eq!(guest.os_params.get("release"), Some("stable"));
     assert_eq!(after(&op, &cluster).params.os, guest.os_params);
 }

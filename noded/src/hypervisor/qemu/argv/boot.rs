@@ -18,7 +18,7 @@ pub(in super::super) fn kernel(hv: &HvParams, of_os: Option<&Boot>) -> Option<Bo
         return Some(Boot { kernel: path(kernel), initrd: hv.initrd_path.as_ref().map(path), append });
     }
     let mut boot = match hv.boot_order {
-        BootOrder::Disk => of_os?.clone(),
+        BootOrder::Disk | BootOrder::Cdrom => of_os?.clone(),
         BootOrder::Network => return None,
     };
     if hv.kernel_args != HvParams::default().kernel_args {
@@ -34,7 +34,7 @@ fn joined(parts: &[&str]) -> String {
 /// Returns the `bootindex` of a disk, by its position among those with a device. QEMU gives 0 to a kernel.
 pub(super) fn disk_index(guest: &GuestSpec, position: usize) -> usize {
     match guest.hv.boot_order {
-        BootOrder::Disk => position + 1,
+        BootOrder::Disk | BootOrder::Cdrom => position + 1,
         BootOrder::Network => guest.nics.len() + position + 1,
     }
 }
@@ -42,7 +42,7 @@ pub(super) fn disk_index(guest: &GuestSpec, position: usize) -> usize {
 /// Returns the `bootindex` of a NIC, if the guest boots from the network.
 pub(super) fn nic_index(guest: &GuestSpec, index: usize) -> Option<usize> {
     match guest.hv.boot_order {
-        BootOrder::Disk => None,
+        BootOrder::Disk | BootOrder::Cdrom => None,
         BootOrder::Network => Some(index + 1),
     }
 }

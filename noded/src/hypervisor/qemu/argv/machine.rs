@@ -43,6 +43,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         // The master sends their current values with each migration.
         migration_bandwidth: _,
         migration_downtime: _,
+        .. // PLACEHOLDER
     } = &guest.hv;
     let name = escaped(guest.name.as_str());
     line.option("-name", format!("guest={name},debug-threads=on"));

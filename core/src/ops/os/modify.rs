@@ -2,14 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::defaults;
+use super::params;
 use crate::{
+    calls::{Call, NodeCall, OsContext},
     edit::Edit,
     locks::{LockName, Locks},
-    model::{Cluster, Defaults, OS_DEFAULTS_MAX, OsDefaults},
+    model::{Cluster, Defaults, InstanceParams, OS_DEFAULTS_MAX, OsDefaults},
     names::OsName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples},
-    params::{HvParams, OsParams, ParamChange, ParamError},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, cluster::defaults, examples, lookup,
+    },
+    params::{HvParams, OsParams, ParamChange, PrivateOsParams, RESET},
 };
 
 /// Most bytes of all OS defaults together: the cluster's record is written with every commit.
@@ -21,18 +24,31 @@ pub struct OsModify {
     pub os: OsName,
     pub hv: ParamChange<HvParams>,
     pub os_params: ParamChange<OsParams>,
+    #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
+    pub os_params_private: ParamChange<PrivateOsParams>,
 }
 
 impl OsModify {
-    fn changed(&self, before: &Defaults) -> Result<Defaults, ParamError> {
+    fn changed(&self, before: &Defaults) -> Result<Defaults, Refusal> {
         self.hv.refuse_cluster_only()?;
         let mut after = before.clone();
-        let old = after.os.remove(&self.os).unwrap_or_default();
-        let new = OsDefaults { hv: old.hv.changed(&self.hv)?, params: old.params.changed(&self.os_params)? };
+        let mut new = after.os.remove(&self.os).unwrap_or_default();
+        new.hv = new.hv.changed(&self.hv)?;
+        params::change((&mut new.params, &self.os_params), (&mut new.private, &self.os_params_private))?;
         if new != OsDefaults::default() {
             after.os.insert(self.os.clone(), new);
         }
         Ok(after)
+    }
+
+    /// Returns the call that verifies the new defaults on the master's node, if they set OS parameters.
+    fn verify(&self, cluster: &Cluster, defaults: &Defaults) -> Option<Call> {
+        let mut changed = self.os_params.iter().chain(self.os_params_private.iter());
+        changed.find(|(_, value)| *value != RESET)?;
+        lookup::node_with_disks(cluster, &cluster.master).ok()?;
+        let (params, private) = defaults.os_params(&self.os, &InstanceParams::default());
+        let context = Box::new(OsContext { private, ..OsContext::default() });
+        Some(Call::Node(cluster.master.clone(), NodeCall::OsVerify { os: self.os.clone(), params, context }))
     }
 }
 
@@ -43,7 +59,8 @@ fn check_size(defaults: &Defaults) -> Result<(), Refusal> {
             "at most {OS_DEFAULTS_MAX} OS definitions and variants can have defaults: {advice}"
         )));
     }
-    let pairs = defaults.os.values().flat_map(|os| os.hv.iter().chain(os.params.iter()));
+    let pairs =
+        defaults.os.values().flat_map(|os| os.hv.iter().chain(os.params.iter()).chain(os.private.iter()));
     if pairs.map(|(name, value)| name.len() + value.len()).sum::<usize>() > OS_DEFAULTS_BYTES_MAX {
         let limit = OS_DEFAULTS_BYTES_MAX / 1024;
         return Err(Refusal(format!(
@@ -76,12 +93,12 @@ impl Operation for OsModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Defaults, Refusal> {
-        if self.hv.is_empty() && self.os_params.is_empty() {
+        if self.hv.is_empty() && self.os_params.is_empty() && self.os_params_private.is_empty() {
             return Err(Refusal(
                 "nothing to change: specify hypervisor parameters (-H) or OS parameters (-O)".to_owned(),
             ));
         }
-        let defaults = self.changed(&given.cluster.defaults).map_err(|why| Refusal(why.0))?;
+        let defaults = self.changed(&given.cluster.defaults)?;
         check_size(&defaults)?;
         let after = Cluster { defaults, ..given.cluster.clone() };
         defaults::check(given.cluster, &after)?;
@@ -93,6 +110,7 @@ impl Operation for OsModify {
         if *defaults == given.cluster.defaults {
             return plan;
         }
+        let plan = self.verify(given.cluster, defaults).into_iter().fold(plan, Plan::harmless);
         plan.edit(Edit::DefaultsSet { defaults: Box::new(defaults.clone()) })
     }
 
@@ -101,6 +119,7 @@ impl Operation for OsModify {
             os: OsName::parse("debian").expect("it is a valid name"),
             hv: ParamChange::parse("nic_type=e1000").expect("it is a valid list"),
             os_params: ParamChange::parse("mirror=deb.example.org").expect("it is a valid list"),
+            os_params_private: examples::private_params(),
         };
         vec![(examples::cluster(), examples::context(), op)]
     }

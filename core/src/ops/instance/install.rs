@@ -1,0 +1,138 @@
+//! The operating system of an instance: its image or definition, its parameters and its cloud-init settings.
+
+use uuid::Uuid;
+
+use crate::{
+    calls::{Call, MasterCall, NodeCall, OsContext},
+    cloud_init::{CloudInit, CloudInitChange, SshKey},
+    model::{Cluster, Instance},
+    names::OsName,
+    ops::{Plan, Refusal, os},
+    params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
+    spec::GuestSpec,
+    text::size,
+};
+
+/// Gives an instance an OS. An uploaded image takes precedence over a definition of the same name.
+pub(super) fn set_os(cluster: &Cluster, instance: &mut Instance, os: &OsName) -> Result<(), Refusal> {
+    instance.os_is_image = cluster.images.contains_key(&os.base());
+    if instance.os_is_image && os.variant().is_some() {
+        return Err(Refusal(format!("{} is an image, and has no variants", os.base())));
+    }
+    instance.os = os.clone();
+    Ok(())
+}
+
+/// Changes the instance's own OS parameters.
+pub(super) fn change_params(
+    instance: &mut Instance,
+    public: &ParamChange<OsParams>,
+    private: &ParamChange<PrivateOsParams>,
+) -> Result<(), Refusal> {
+    let own = &mut instance.params;
+    os::params::change((&mut own.os, public), (&mut own.os_private, private))
+}
+
+/// Whether an installation enables cloud-init although the user has not asked for it.
+pub(super) fn implies_cloud_init(cluster: &Cluster, instance: &Instance) -> bool {
+    instance.os_is_image || (!instance.os.is_none() && !cluster.defaults.ssh_keys.is_empty())
+}
+
+/// Changes the instance's cloud-init settings. New keys or user data get `fresh_id`, because cloud-init would not apply
+/// them otherwise.
+pub(super) fn change_cloud_init(
+    instance: &mut Instance,
+    change: &CloudInitChange,
+    is_implied: bool,
+    fresh_id: Uuid,
+) -> Result<(), Refusal> {
+    let before = instance.cloud_init.take();
+    if !change.enabled.unwrap_or(before.is_some() || change.has_content() || is_implied) {
+        if change.has_content() {
+            return Err(Refusal("SSH keys and user data need cloud-init: omit --no-cloud-init".to_owned()));
+        }
+        return Ok(());
+    }
+    let before = before.map_or_else(|| CloudInit::new(fresh_id), |before| *before);
+    let mut after = CloudInit {
+        id: before.id,
+        ssh_keys: SshKey::unique(change.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
+        user_data: change.user_data.as_ref().unwrap_or(&before.user_data).clone(),
+    };
+    if after != before {
+        after.id = fresh_id;
+    }
+    instance.cloud_init = Some(Box::new(after));
+    Ok(())
+}
+
+/// Checks that the OS can be installed, and returns a warning if nobody could log in to the guest.
+pub(super) fn check(
+    cluster: &Cluster,
+    instance: &Instance,
+    secret: &SecretOsParams,
+) -> Result<Option<String>, Refusal> {
+    secret.check_present()?;
+    if !instance.os_is_image {
+        return Ok(None);
+    }
+    let (name, os) = (&instance.name, &instance.os);
+    let image = cluster.images.get(os).ok_or_else(|| {
+        Refusal(format!("image {os} has been removed: add it again, or specify another OS with -o"))
+    })?;
+    let (needed, found) = (image.content.disk_mib_min(), instance.disk_size_mib(0));
+    if found < needed {
+        let (needed, found) = (size(needed), size(found));
+        return Err(Refusal(format!(
+            "image {os} does not fit on disk 0: it needs {needed}, and the disk has {found}"
+        )));
+    }
+    let has_no_login = |seed: &CloudInit| {
+        seed.ssh_keys.is_empty() && seed.user_data.is_empty() && cluster.defaults.ssh_keys.is_empty()
+    };
+    Ok(instance.cloud_init.as_deref().is_some_and(has_no_login).then(|| {
+        format!(
+            "{name} gets no SSH key, so a cloud image lets nobody log in: specify one with --ssh-key FILE"
+        )
+    }))
+}
+
+/// Adds the step that fetches the instance's image, if it has one. It comes before any disk is created or overwritten.
+pub(super) fn plan_fetch(plan: Plan, cluster: &Cluster, instance: &Instance) -> Plan {
+    let image = cluster.images.get(&instance.os).filter(|_| instance.os_is_image).cloned();
+    let fetch =
+        image.map(|image| Call::Master(MasterCall::ImageFetch { image, node: instance.primary.clone() }));
+    fetch.into_iter().fold(plan, Plan::harmless)
+}
+
+fn context(cluster: &Cluster, instance: &Instance, secret: &SecretOsParams) -> Box<OsContext> {
+    let image = cluster.images.get(&instance.os).filter(|_| instance.os_is_image).cloned();
+    Box::new(OsContext { image, secret: secret.clone(), ..OsContext::of(cluster, instance) })
+}
+
+/// Returns the call that installs the OS.
+pub(super) fn create(
+    cluster: &Cluster,
+    instance: &Instance,
+    secret: &SecretOsParams,
+    reinstall: bool,
+) -> Call {
+    let (guest, context) = (Box::new(GuestSpec::of(cluster, instance)), context(cluster, instance, secret));
+    Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall, context })
+}
+
+/// Adds the step in which the definition verifies the instance's OS parameters, if it has any.
+pub(super) fn plan_verify(
+    plan: Plan,
+    cluster: &Cluster,
+    instance: &Instance,
+    secret: &SecretOsParams,
+) -> Plan {
+    let (params, context) = (cluster.os_params_of(instance), context(cluster, instance, secret));
+    let has_params = !params.is_empty() || !context.private.is_empty() || !secret.is_empty();
+    if !has_params || instance.os_is_image || instance.os.is_none() {
+        return plan;
+    }
+    let call = NodeCall::OsVerify { os: instance.os.clone(), params, context };
+    plan.harmless(Call::Node(instance.primary.clone(), call))
+}

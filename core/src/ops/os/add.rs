@@ -1,0 +1,122 @@
+//! OP_OS_ADD: turns an upload into an image that instances can be installed from.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    calls::{Call, MasterCall, NodeCall},
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::{NodeName, OsName},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
+        plan_parts,
+    },
+    os_image::{IMAGES_MAX, ImageContent, OsImage},
+};
+
+/// The operation that adds an image. Its last three fields come from the response to the upload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OsAdd {
+    pub name: OsName,
+    /// The node that holds the upload.
+    pub node: NodeName,
+    pub upload: Uuid,
+    pub content: ImageContent,
+}
+
+impl OsAdd {
+    /// Checks that a new image can have this name. The master also calls it before it accepts an upload.
+    pub fn check_name(cluster: &Cluster, name: &OsName) -> Result<(), Refusal> {
+        if name.is_none() || name.variant().is_some() {
+            return Err(Refusal(format!(
+                "{name} cannot name an image: none is reserved, and + starts a variant"
+            )));
+        }
+        if cluster.images.contains_key(name) {
+            return Err(Refusal(format!(
+                "image {name} already exists: remove it first with gnt-os remove {name}"
+            )));
+        }
+        if cluster.images.len() >= IMAGES_MAX {
+            return Err(Refusal(format!("a cluster can have at most {IMAGES_MAX} images")));
+        }
+        Ok(())
+    }
+}
+
+impl Operation for OsAdd {
+    const ROW: Row = Row {
+        op_id: "OP_OS_ADD",
+        title: "addition of image",
+        action: "add image",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-os add",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = OsImage;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Node(&mut self.node)]
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster().exclusive(LockName::Image(&self.name)).shared(LockName::Node(&self.node))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<OsImage, Refusal> {
+        OsAdd::check_name(given.cluster, &self.name)?;
+        lookup::node_with_disks(given.cluster, &self.node)?;
+        Ok(OsImage {
+            uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
+            name: self.name.clone(),
+            content: self.content.clone(),
+            created_ms: given.context.now_ms,
+        })
+    }
+
+    fn plan(&self, given: CheckInput<'_>, image: &OsImage) -> Plan {
+        let publish = NodeCall::ImagePublish { upload: self.upload, image: image.clone() };
+        let remove = |node: &NodeName| Call::Node(node.clone(), NodeCall::ImageRemove { image: image.uuid });
+        let mut plan = Plan::new().step(Call::Node(self.node.clone(), publish), remove(&self.node));
+        // The image must outlive its first node, as the configuration does. All other nodes fetch it when they need it.
+        for node in
+            given.cluster.nodes.values().filter(|node| node.master_candidate && node.name != self.node)
+        {
+            if lookup::node_with_disks(given.cluster, &node.name).is_ok() {
+                let fetch = MasterCall::ImageFetch { image: image.clone(), node: node.name.clone() };
+                plan = plan.optional(Call::Master(fetch), Vec::new());
+            }
+        }
+        plan.edit(Edit::ImagePut { image: image.clone() })
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let OsImage { name, content, .. } = examples::image();
+        let op = OsAdd { name, node: examples::node_name("node1"), upload: Uuid::from_u128(0x1a9e), content };
+        vec![(examples::cluster(), examples::context(), op)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals() {
+        let check = |cluster: &Cluster, name: &str, text: &str| {
+            let op = OsAdd { name: OsName::parse(name).unwrap(), ..OsAdd::examples().remove(0).2 };
+            examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
+        };
+        check(&examples::with_image(examples::cluster()), "debian13", "image debian13 already exists");
+        check(&examples::cluster(), "none", "none is reserved");
+        check(&examples::cluster(), "debian+trixie", "+ starts a variant");
+    }
+}

@@ -1,0 +1,57 @@
+//! OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it have their own copy of its data.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    calls::{Call, MasterCall},
+    edit::Edit,
+    locks::Locks,
+    model::Cluster,
+    names::OsName,
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    os_image::OsImage,
+};
+
+/// The operation that removes an image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OsRemove {
+    pub name: OsName,
+}
+
+impl Operation for OsRemove {
+    const ROW: Row = Row {
+        op_id: "OP_OS_REMOVE",
+        title: "removal of image",
+        action: "remove image",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-os remove",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = OsImage;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        // A reinstallation uses an image without naming it, so it cannot lock the image.
+        Locks::cluster()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<OsImage, Refusal> {
+        lookup::image(given.cluster, &self.name).cloned()
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, image: &OsImage) -> Plan {
+        Plan::new()
+            .edit(Edit::ImageRemove { image: self.name.clone() })
+            .cleanup(Call::Master(MasterCall::ImageDelete { image: image.clone() }))
+    }
+
+    fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
+        let op = OsRemove { name: examples::image().name };
+        vec![(examples::with_image(examples::cluster()), examples::context(), op)]
+    }
+}

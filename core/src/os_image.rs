@@ -1,0 +1,84 @@
+//! Disk images that were uploaded with `gnt-os add`. The configuration describes them, and nodes store their files.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::names::OsName;
+
+/// Most images in a cluster.
+pub const IMAGES_MAX: usize = 256;
+
+/// The file format of an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ImageFormat {
+    Raw,
+    Qcow2,
+}
+
+impl ImageFormat {
+    /// Returns the name that `qemu-img` uses.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ImageFormat::Raw => "raw",
+            ImageFormat::Qcow2 => "qcow2",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        [ImageFormat::Raw, ImageFormat::Qcow2].into_iter().find(|format| format.as_str() == text)
+    }
+}
+
+/// A SHA-256 digest in lower-case hexadecimal.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Sha256Hex(String);
+
+impl Sha256Hex {
+    /// Parses 64 hexadecimal digits in either case.
+    pub fn parse(text: &str) -> Option<Self> {
+        (text.len() == 64 && text.bytes().all(|b| b.is_ascii_hexdigit()))
+            .then(|| Sha256Hex(text.to_ascii_lowercase()))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Sha256Hex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The properties of an image's file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageContent {
+    pub sha256: Sha256Hex,
+    pub format: ImageFormat,
+    pub file_bytes: u64,
+    /// The size of the disk that it holds.
+    pub virtual_bytes: u64,
+}
+
+impl ImageContent {
+    /// Returns the size of the smallest disk that it fits on, in MiB.
+    pub fn disk_mib_min(&self) -> u64 {
+        self.virtual_bytes.div_ceil(1024 * 1024)
+    }
+}
+
+/// An uploaded image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OsImage {
+    /// Names its file on the nodes.
+    pub uuid: Uuid,
+    pub name: OsName,
+    pub content: ImageContent,
+    /// Milliseconds since 1970.
+    pub created_ms: u64,
+}

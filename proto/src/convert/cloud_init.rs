@@ -1,0 +1,81 @@
+//! Converts cloud-init settings between protobuf and core types.
+
+use muster_core::cloud_init::{CloudInit, CloudInitChange, SSH_KEYS_MAX, SshKey, UserData};
+
+use super::{
+    WireError, fields,
+    message::{Field, read_list, write_list},
+};
+use crate::v1;
+
+impl Field for SshKey {
+    type Wire = String;
+    fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
+        SshKey::parse(&wire).map_err(|source| WireError::CloudInit { field, source })
+    }
+    fn write(self) -> String {
+        self.into()
+    }
+}
+
+impl Field for UserData {
+    type Wire = String;
+    fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
+        UserData::parse(&wire).map_err(|source| WireError::CloudInit { field, source })
+    }
+    fn write(self) -> String {
+        self.expose().to_owned()
+    }
+}
+
+/// Reads the keys of an instance or of the cluster.
+pub(super) fn read_keys(
+    field: &'static str,
+    wire: Option<v1::TextList>,
+) -> Result<Option<Vec<SshKey>>, WireError> {
+    let count = wire.as_ref().map_or(0, |list| list.items.len());
+    fields::count(field, count, SSH_KEYS_MAX, "expected at most 32 keys")?;
+    read_list(field, wire)
+}
+
+impl Field for CloudInitChange {
+    type Wire = Option<v1::CloudInitChange>;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        let v1::CloudInitChange { enabled, ssh_keys, user_data } = wire.unwrap_or_default();
+        Ok(CloudInitChange {
+            enabled,
+            ssh_keys: read_keys("cloud_init.ssh_keys", ssh_keys)?,
+            user_data: Field::read("cloud_init.user_data", user_data)?,
+        })
+    }
+    fn write(self) -> Self::Wire {
+        let CloudInitChange { enabled, ssh_keys, user_data } = self;
+        let wire =
+            v1::CloudInitChange { enabled, ssh_keys: write_list(ssh_keys), user_data: user_data.write() };
+        (wire != v1::CloudInitChange::default()).then_some(wire)
+    }
+}
+
+impl Field for CloudInit {
+    type Wire = v1::GuestCloudInit;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(CloudInit {
+            id: Field::read("guest.cloud_init.id", wire.id)?,
+            ssh_keys: Field::read("guest.cloud_init.ssh_keys", wire.ssh_keys)?,
+            user_data: Field::read("guest.cloud_init.user_data", wire.user_data)?,
+        })
+    }
+    fn write(self) -> Self::Wire {
+        let CloudInit { id, ssh_keys, user_data } = self;
+        v1::GuestCloudInit { id: id.write(), ssh_keys: ssh_keys.write(), user_data: user_data.write() }
+    }
+}
+
+/// Describes an instance's settings to readers, who see only the size of the user data.
+pub(super) fn info(seed: &CloudInit) -> v1::CloudInitInfo {
+    v1::CloudInitInfo {
+        instance_id: seed.id.to_string(),
+        ssh_keys: seed.ssh_keys.clone().write(),
+        user_data_bytes: u32::try_from(seed.user_data.expose().len()).unwrap_or(u32::MAX),
+    }
+}

@@ -1,0 +1,156 @@
+//! Converts uploaded images and the inputs of OS definitions between protobuf and core types.
+
+use muster_core::{
+    calls::{NodeCall, OsContext},
+    names::{InstanceName, OsName},
+    os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
+    params::{OsParams, Overrides, SecretOsParams},
+    spec::GuestSpec,
+};
+use uuid::Uuid;
+
+use super::{WireError, fields, guest, message::Field, params};
+use crate::v1;
+
+impl From<ImageContent> for v1::ImageContent {
+    fn from(ImageContent { sha256, format, file_bytes, virtual_bytes }: ImageContent) -> Self {
+        v1::ImageContent {
+            sha256: sha256.to_string(),
+            format: format.as_str().to_owned(),
+            file_bytes,
+            virtual_bytes,
+        }
+    }
+}
+
+impl TryFrom<v1::ImageContent> for ImageContent {
+    type Error = WireError;
+
+    fn try_from(wire: v1::ImageContent) -> Result<Self, WireError> {
+        let v1::ImageContent { sha256, format, file_bytes, virtual_bytes } = wire;
+        let no_digest = || WireError::wrong("content.sha256", &sha256, "expected 64 hexadecimal digits");
+        let no_format = || WireError::wrong("content.format", &format, "expected raw or qcow2");
+        Ok(ImageContent {
+            sha256: Sha256Hex::parse(&sha256).ok_or_else(no_digest)?,
+            format: ImageFormat::parse(&format).ok_or_else(no_format)?,
+            file_bytes,
+            virtual_bytes,
+        })
+    }
+}
+
+impl Field for ImageContent {
+    type Wire = Option<v1::ImageContent>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        wire.ok_or(WireError::Missing { field })?.try_into()
+    }
+    fn write(self) -> Self::Wire {
+        Some(self.into())
+    }
+}
+
+impl From<OsImage> for v1::OsImage {
+    fn from(OsImage { uuid, name, content, created_ms }: OsImage) -> Self {
+        v1::OsImage { uuid: uuid.write(), name: name.write(), content: content.write(), created_ms }
+    }
+}
+
+impl TryFrom<v1::OsImage> for OsImage {
+    type Error = WireError;
+
+    fn try_from(v1::OsImage { uuid, name, content, created_ms }: v1::OsImage) -> Result<Self, WireError> {
+        Ok(OsImage {
+            uuid: Field::read("image.uuid", uuid)?,
+            name: Field::read("image.name", name)?,
+            content: Field::read("image.content", content)?,
+            created_ms,
+        })
+    }
+}
+
+impl Field for SecretOsParams {
+    type Wire = std::collections::HashMap<String, String>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        fields::params(field, Overrides::from_pairs(params::bounded(field, wire)?)).map(SecretOsParams)
+    }
+    fn write(self) -> Self::Wire {
+        params::map(self.0.iter())
+    }
+}
+
+impl Field for Box<OsContext> {
+    type Wire = Option<v1::OsContext>;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        let v1::OsContext { image, private_params, secret_params, nodes, created_ms, modified_ms } =
+            wire.unwrap_or_default();
+        Ok(Box::new(OsContext {
+            image: image.map(TryInto::try_into).transpose()?,
+            private: fields::params("context.private_params", Overrides::from_pairs(private_params))?,
+            secret: SecretOsParams(fields::params(
+                "context.secret_params",
+                Overrides::from_pairs(secret_params),
+            )?),
+            nodes: Field::read("context.nodes", nodes)?,
+            created_ms,
+            modified_ms,
+        }))
+    }
+    fn write(self) -> Self::Wire {
+        let OsContext { image, private, secret, nodes, created_ms, modified_ms } = *self;
+        Some(v1::OsContext {
+            image: image.map(Into::into),
+            private_params: private.to_map(),
+            secret_params: secret.0.to_map(),
+            nodes: nodes.write(),
+            created_ms,
+            modified_ms,
+        })
+    }
+}
+
+pub(super) fn write_create(guest: GuestSpec, reinstall: bool, context: Box<OsContext>) -> v1::OsCreate {
+    v1::OsCreate { guest: Some(guest.into()), reinstall, context: context.write() }
+}
+
+pub(super) fn read_create(wire: v1::OsCreate) -> Result<NodeCall, WireError> {
+    let (guest, context) = (guest::required(wire.guest)?, Field::read("context", wire.context)?);
+    Ok(NodeCall::OsCreate { guest, reinstall: wire.reinstall, context })
+}
+
+pub(super) fn write_rename(
+    guest: GuestSpec,
+    old_name: InstanceName,
+    context: Box<OsContext>,
+) -> v1::OsRename {
+    v1::OsRename { guest: Some(guest.into()), old_name: old_name.into(), context: context.write() }
+}
+
+pub(super) fn read_rename(wire: v1::OsRename) -> Result<NodeCall, WireError> {
+    let (guest, context) = (guest::required(wire.guest)?, Field::read("context", wire.context)?);
+    Ok(NodeCall::OsRename { guest, old_name: Field::read("old_name", wire.old_name)?, context })
+}
+
+pub(super) fn write_verify(
+    os: OsName,
+    params: &Overrides<OsParams>,
+    context: Box<OsContext>,
+) -> v1::OsVerify {
+    v1::OsVerify { os: os.into(), params: params.to_map(), context: context.write() }
+}
+
+pub(super) fn read_verify(wire: v1::OsVerify) -> Result<NodeCall, WireError> {
+    Ok(NodeCall::OsVerify {
+        os: Field::read("os", wire.os)?,
+        params: fields::params("params", Overrides::from_pairs(wire.params))?,
+        context: Field::read("context", wire.context)?,
+    })
+}
+
+pub(super) fn write_publish(upload: Uuid, image: OsImage) -> v1::ImagePublish {
+    v1::ImagePublish { upload_uuid: upload.write(), image: Some(image.into()) }
+}
+
+pub(super) fn read_publish(wire: v1::ImagePublish) -> Result<NodeCall, WireError> {
+    let image = wire.image.ok_or(WireError::Missing { field: "image" })?.try_into()?;
+    Ok(NodeCall::ImagePublish { upload: Field::read("upload_uuid", wire.upload_uuid)?, image })
+}

@@ -1,0 +1,1 @@
+//! Real guests with UEFI, CD-ROM drives and user-mode networking.

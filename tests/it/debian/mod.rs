@@ -1,0 +1,1 @@
+//! A full Debian guest: cloud image, UEFI, debootstrap and ISO.

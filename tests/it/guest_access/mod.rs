@@ -1,0 +1,1 @@
+//! The screen, the logs and the agent of real guests.

@@ -1,0 +1,1 @@
+//! The options for cloud-init and for private OS parameters.
