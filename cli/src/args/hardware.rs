@@ -10,8 +10,9 @@ use muster_core::{
 };
 
 use super::{
+    cloud_init::CloudInitFlags,
     ganeti::{self, NoConflictsCheck, NoNameChecks, NoPrompt},
-    params::{BeFlag, HvFlag, OsFlag, device_help},
+    params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, device_help},
     values::{self, Placement},
 };
 
@@ -39,6 +40,10 @@ pub(crate) struct InstanceParameters {
     pub(crate) hv: HvFlag,
     #[command(flatten)]
     pub(crate) os: OsFlag,
+    #[command(flatten)]
+    pub(crate) private: PrivateOsFlag,
+    #[command(flatten)]
+    pub(crate) seed: CloudInitFlags,
     /// Accept a variant that the OS definition does not list
     #[arg(long)]
     pub(crate) force_variant: bool,
@@ -96,12 +101,13 @@ pub(crate) struct NewInstance {
 /// Arguments of `gnt-instance modify`.
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-    ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "offline", "online"]
-))]
+    ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "offline", "online",
+        "os_parameters_private"]
+).args(CloudInitFlags::IDS))]
 pub(crate) struct InstanceChanges {
-    /// The instance
-    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-    pub(crate) name: InstanceName,
+    /// The instances, one job each; a change of disks or NICs takes one instance
+    #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
+    pub(crate) names: Vec<InstanceName>,
     /// Add, change or remove a disk, for example add:size=10G or 1:remove; a removed disk's data is lost
     #[arg(long = "disk", value_name = "CHANGE", value_parser = DeviceChange::<DiskSettings>::parse, allow_hyphen_values = true)]
     #[arg(long_help = device_help::<DiskSettings>(&format!("Add, change or remove a disk; a removed disk's data is lost\n\n{CHANGES}")))]
@@ -112,7 +118,7 @@ pub(crate) struct InstanceChanges {
     pub(crate) nics: Vec<DeviceChange<NicSettings>>,
     #[command(flatten)]
     pub(crate) parameters: InstanceParameters,
-    /// OS definition; nothing is reinstalled
+    /// Image or OS definition; nothing is reinstalled
     #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
     pub(crate) os: Option<OsName>,
     /// Convert all disks between file and mirror

@@ -51,10 +51,10 @@ pub(super) const HINTS: &[Hint] = &[
         "each node's noded.toml sets the directories for disk files",
     ),
     (
-        &["instance add", "backup import", "instance modify", "instance reinstall", "os modify"],
-        &["--os-parameters-private", "--os-parameters-secret"],
-        "private and secret OS parameters are not supported yet; the values of `-O name=value` are visible in jobs \
-         and to hooks",
+        &["backup import", "instance modify", "os modify"],
+        &["--os-parameters-secret"],
+        "secret OS parameters are not stored, so only an installation takes them; \
+         `--os-parameters-private name=value` stores a value without showing it",
     ),
     (&["instance add"], &["--forthcoming", "--commit"], "reservations are not supported; use `--no-install`"),
     (
@@ -82,7 +82,7 @@ pub(super) const HINTS: &[Hint] = &[
     (
         START,
         &["--paused"],
-        "starting a guest paused is not supported; its console.log has the output from the start",
+        "starting a guest paused is not supported; `gnt-instance console --log web1` prints its output from the start",
     ),
     (
         &["instance reboot"],

@@ -1,17 +1,19 @@
 //! Arguments of `gnt-instance`.
 
-use clap::{ArgGroup, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
     names::{InstanceName, NodeName, OsName},
 };
 
 use super::{
+    cloud_init::CloudInitFlags,
     common::{OperationFlags, ShutdownTimeout},
+    console::ConsoleArgs,
     ganeti::{self, NoMigrationChecks, NoNameChecks, NoPolicyCheck, NoPrompt},
     hardware::{InstanceChanges, NewInstance},
     list::InstanceQuery,
-    params::{BeFlag, HvFlag, OsFlag},
+    params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, SecretOsFlag},
     selection::SelectionFlags,
     tags::TagsVerb,
     values::{self, Placement},
@@ -28,15 +30,8 @@ pub(crate) enum InstanceVerb {
     Relocate(RelocateVerb),
     #[command(flatten)]
     Query(InstanceQuery),
-    /// Connect to an instance's serial console; Ctrl-] and then q disconnects
-    Console {
-        /// The instance
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        /// Print the command that connects, instead of running it
-        #[arg(long)]
-        show_cmd: bool,
-    },
+    /// Connect to an instance's serial console (Ctrl-] and then q disconnects) or its screen, or print its logs
+    Console(ConsoleArgs),
     #[command(flatten)]
     Tags(TagsVerb),
     #[command(flatten)]
@@ -49,35 +44,29 @@ pub(crate) enum InstanceOperation {
     /// Create an instance
     #[command(after_help = "Examples:
   gnt-instance add -t mirror -n node1:node2 -s 10G -m 2G -p 2 -o none web1
+  gnt-instance add -t file -n node1 -s 20G -o debian13 --net 0:network=lan,ip=pool --ssh-key ~/.ssh/id_ed25519.pub web2
   gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G --net 0:link=br0 -B memory=2G -o debian db1")]
     Add {
         #[command(flatten)]
         new: Box<NewInstance>,
-        /// OS definition to install; none leaves the disks empty
+        /// Image or OS definition to install; none leaves the disks empty
         #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
         os: OsName,
         /// Leave the disks empty and the instance down
         #[arg(long)]
         no_install: bool,
         #[command(flatten)]
+        secret: SecretOsFlag,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Reinstall an instance; everything on its disks is lost
     Reinstall {
-        /// The instance; it must be down
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        /// OS definition to install instead of the current one
-        #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
-        os: Option<OsName>,
+        #[command(flatten)]
+        install: Box<Reinstallation>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
-        #[command(flatten)]
-        os_params: OsFlag,
-        /// Accept a variant that the OS definition does not list
-        #[arg(long)]
-        force_variant: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -96,7 +85,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change disks, NICs or parameters; most changes take effect at the next start
+    /// Change disks, NICs, parameters or the cloud-init seed; most changes take effect at the next start
     #[command(visible_alias = "set")]
     Modify {
         #[command(flatten)]
@@ -117,6 +106,28 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// Arguments of `gnt-instance reinstall`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Reinstallation {
+    /// The instance; it must be down
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    /// Image or OS definition to install instead of the current one
+    #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
+    pub(crate) os: Option<OsName>,
+    #[command(flatten)]
+    pub(crate) public: OsFlag,
+    #[command(flatten)]
+    pub(crate) private: PrivateOsFlag,
+    #[command(flatten)]
+    pub(crate) secret: SecretOsFlag,
+    /// Accept a variant that the OS definition does not list
+    #[arg(long)]
+    pub(crate) force_variant: bool,
+    #[command(flatten)]
+    pub(crate) seed: CloudInitFlags,
 }
 
 /// Verbs of `gnt-instance` that start or stop a selection of instances.

@@ -6,8 +6,10 @@
 mod amounts;
 mod any_case;
 mod backup;
+mod cloud_init;
 mod cluster;
 mod common;
+mod console;
 mod ganeti;
 mod group;
 mod hardware;
@@ -26,6 +28,7 @@ mod os;
 mod params;
 mod policy_setting;
 mod program;
+mod redact;
 mod selection;
 mod since;
 mod site;
@@ -38,11 +41,13 @@ use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcomma
 
 pub(crate) use amounts::{Age, duration, size as size_mib};
 pub(crate) use backup::{BackupOperation, BackupVerb};
+pub(crate) use cloud_init::{CloudInitFlags, DefaultKeyFlags};
 pub(crate) use cluster::{
     BackupStoreFlags, ClientCertVerb, ClusterOperation, ClusterVerb, GuestParameters, HookParameters,
     MasterParameters, NewCluster, QueueVerb, VerifyFlags,
 };
 pub(crate) use common::{AsJson, ConnectionFlags, ListFlags, OperationFlags, Units};
+pub(crate) use console::ConsoleArgs;
 pub(crate) use ganeti::NoConflictsCheck;
 pub(crate) use group::{GroupOperation, GroupVerb};
 pub(crate) use hardware::{InstanceChanges, InstanceParameters, NewInstance};
@@ -52,7 +57,7 @@ pub(crate) use hook_policy::{PolicyOperation, PolicyVerb};
 pub(crate) use hook_runs::ScriptPath;
 pub(crate) use hook_runs::{HistoryFlags, RunFlags};
 pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFlag};
-pub(crate) use instance::{DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, RelocateVerb};
+pub(crate) use instance::{DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, Reinstallation, RelocateVerb};
 pub(crate) use job::JobVerb;
 pub(crate) use list::{
     BackupQuery, FieldsFlags, GroupQuery, InstanceQuery, JobQuery, JobStateFlags, NetworkQuery, NodeQuery,
@@ -118,7 +123,7 @@ pub(crate) enum Group {
     /// Networks: manage the address pools of instances
     #[command(subcommand)]
     Network(NetworkVerb),
-    /// OS definitions: list and check them, set their parameters
+    /// Images and OS definitions: add, list and check them, set their parameters
     #[command(subcommand)]
     Os(OsVerb),
     /// Hook scripts: list, explain, check and distribute them
@@ -199,7 +204,7 @@ pub(crate) fn parse(argv: Vec<OsString>) -> Result<CommandLine, clap::Error> {
     if let Some(line) = parse_in_group(&argv) {
         return Ok(line);
     }
-    parse_utf8(&argv).map_err(|error| hints::explained(error, &argv))
+    parse_utf8(&argv).map_err(|error| hints::explained(redact::redacted(error, &argv), &argv))
 }
 
 /// A correct command line, by its own group's parser alone: to build those of all groups takes longer than most commands do.
@@ -238,7 +243,9 @@ fn utf8_check(argv: &[OsString]) -> Result<(), clap::Error> {
     match argv.iter().enumerate().find(|(_, argument)| argument.to_str().is_none()) {
         None => Ok(()),
         Some((index, argument)) => {
-            let text = format!("argument {index} is not valid UTF-8: {argument:?}");
+            let is_private = redact::private_indexes(argv).contains(&index);
+            let shown = if is_private { String::new() } else { format!(": {argument:?}") };
+            let text = format!("argument {index} is not valid UTF-8{shown}");
             Err(Gnt::command().error(ErrorKind::InvalidUtf8, text))
         }
     }

@@ -15,7 +15,7 @@ use super::{
     ganeti::{NoConflictsCheck, NoPrompt},
     list::NetworkQuery,
     tags::TagsVerb,
-    values::{self, NicParameters},
+    values::{self, NameServers, NicParameters},
 };
 
 /// Verbs of `gnt-network`.
@@ -44,9 +44,9 @@ pub(crate) enum NetworkOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change a network's gateways, IPv6 addresses, MAC prefix or reserved addresses
+    /// Change a network's gateways, IPv6 addresses, MAC prefix, name servers or reserved addresses
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-        ["gateway", "network6", "gateway6", "mac_prefix", "add_reserved_ips", "remove_reserved_ips"]
+        ["gateway", "network6", "gateway6", "mac_prefix", "dns", "add_reserved_ips", "remove_reserved_ips"]
     ))]
     Modify {
         #[command(flatten)]
@@ -127,6 +127,9 @@ pub(crate) struct NewNetwork {
     /// The first three octets of its instances' MAC addresses, for example aa:00:55
     #[arg(short, long, value_name = "PREFIX", value_parser = values::mac_prefix)]
     pub(crate) mac_prefix: Option<MacPrefix>,
+    /// Name servers that cloud-init configures in its instances, separated by commas
+    #[arg(long, value_name = "IPS", value_parser = values::name_servers)]
+    pub(crate) dns: Option<NameServers>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,
@@ -153,6 +156,9 @@ pub(crate) struct NetworkChanges {
     /// New MAC prefix, or none; applies to instances that are connected from now on
     #[arg(short, long, value_name = "PREFIX", value_parser = values::or_none(values::mac_prefix))]
     pub(crate) mac_prefix: Option<Change<MacPrefix>>,
+    /// New name servers, separated by commas, or none; cloud-init applies them at each instance's next start
+    #[arg(long, value_name = "IPS", value_parser = values::name_servers)]
+    pub(crate) dns: Option<NameServers>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,

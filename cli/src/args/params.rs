@@ -8,10 +8,13 @@ use muster_core::{
     disk_template::DiskTemplate,
     ipolicy::PolicyChange,
     params::{
-        BeParams, DiskParams, HvParams, NicParams, OsParams, ParamChange, ParamError, ParamSet, Params,
-        syntax,
+        BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, ParamChange, ParamError, ParamSet,
+        Params, PrivateOsParams, RESET, SecretOsParams,
+        syntax::{self, Item},
     },
 };
+
+use super::cloud_init::DefaultKeyFlags;
 
 const SYNTAX: &str =
     "LIST is NAME=VALUE,...; the value default removes a setting, and \\, is a comma within a value.";
@@ -41,6 +44,18 @@ fn disk_list(text: &str) -> Result<ParamChange<DiskParams>, ParamError> {
         }
         (_, list) => ParamChange::parse(list),
     }
+}
+
+/// Parses a list of private or secret OS parameters. An item without a value is refused: it is probably the rest of a
+/// value with a comma, and would be shown as a name.
+pub(super) fn private_os_params(text: &str) -> Result<ParamChange<PrivateOsParams>, ParamError> {
+    let change = ParamChange::parse(text)?;
+    if syntax::items(text)?.iter().any(|(_, item)| matches!(item, Item::On | Item::Off)) {
+        return Err(ParamError(
+            "an item has no value: expected NAME=VALUE,... with \\, for a comma in a value".to_owned(),
+        ));
+    }
+    Ok(change)
 }
 
 /// Combines the occurrences of a flag.
@@ -88,6 +103,35 @@ pub(crate) struct OsFlag {
     pub(crate) os_params: Vec<ParamChange<OsParams>>,
 }
 
+/// The `--os-parameters-private` flag.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct PrivateOsFlag {
+    /// OS parameters that are stored, but whose values only the OS definition's scripts see
+    #[arg(long, value_name = "LIST", value_parser = private_os_params, allow_hyphen_values = true)]
+    pub(crate) os_parameters_private: Vec<ParamChange<PrivateOsParams>>,
+}
+
+/// The `--os-parameters-secret` flag.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct SecretOsFlag {
+    /// OS parameters for this installation only, which are neither shown nor stored
+    #[arg(long, value_name = "LIST", value_parser = private_os_params, allow_hyphen_values = true)]
+    os_parameters_secret: Vec<ParamChange<PrivateOsParams>>,
+}
+
+impl SecretOsFlag {
+    /// Combines the occurrences of the flag.
+    pub(crate) fn params(&self) -> Result<SecretOsParams, ParamError> {
+        let change = merged(&self.os_parameters_secret)?;
+        if let Some((name, _)) = change.iter().find(|(_, value)| *value == RESET) {
+            return Err(ParamError(format!(
+                "secret OS parameter {name} is not stored, so it cannot be removed"
+            )));
+        }
+        Overrides::default().changed(&change).map(SecretOsParams)
+    }
+}
+
 /// The defaults that instances inherit from the cluster.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Instance defaults")]
@@ -113,12 +157,14 @@ pub(crate) struct DefaultsFlags {
     #[arg(long, value_name = "LIST")]
     pub(crate) ipolicy_std_specs: Option<String>,
     #[command(flatten)]
+    pub(crate) keys: DefaultKeyFlags,
+    #[command(flatten)]
     pub(crate) policy: PolicyFlags,
 }
 
 impl DefaultsFlags {
     /// The IDs of the flags, without those of the policy.
-    pub(super) const IDS: [&str; 7] = [
+    pub(super) const IDS: [&str; 9] = [
         "hv",
         "be",
         "nic_parameters",
@@ -126,6 +172,8 @@ impl DefaultsFlags {
         "vg_name",
         "enabled_disk_templates",
         "ipolicy_std_specs",
+        "default_ssh_key",
+        "no_default_ssh_keys",
     ];
 
     /// Returns the change of the cluster's instance policy.

@@ -89,6 +89,20 @@ pub(super) fn ipv6(text: &str) -> Result<Ipv6Addr, String> {
     text.parse().map_err(|_| "it must be an IPv6 address, for example 2001:db8::10".to_owned())
 }
 
+/// Parses name servers, separated by commas, or `none`.
+pub(super) fn name_servers(text: &str) -> Result<NameServers, String> {
+    if is_none(text) {
+        return Ok(NameServers::default());
+    }
+    let servers = text.split(',').map(|server| server.trim().parse()).collect::<Result<_, _>>();
+    let why = "it must be IP addresses separated by commas, for example 192.0.2.53,2001:db8::53, or none";
+    servers.map(NameServers).map_err(|_| why.to_owned())
+}
+
+/// The value of `--dns`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NameServers(pub(crate) Vec<IpAddr>);
+
 /// A range of IPv4 addresses.
 pub(super) fn subnet(text: &str) -> Result<Subnet, String> {
     Subnet::parse(text).map_err(|error| error.why().to_owned())

@@ -11,13 +11,13 @@ use muster_core::{
         CertificatesRenew, ClusterDestroy, ClusterInit, ClusterModify, ClusterRename, ClusterVerify,
         DefaultsChange, HookLimitsChange, Op,
     },
-    params::ParamValue,
+    params::{NicMode, NicParams, Overrides, ParamValue, resolve},
 };
 use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, SetQueueRequest};
 use serde_json::json;
 
 use super::{
-    backup_store, client_cert, master_failover, node_command,
+    backup_store, client_cert, cloud_init, master_failover, node_command,
     operation::{self, OperationBatch},
     tags, verify, warn_if_given,
 };
@@ -30,6 +30,9 @@ use crate::{
     exit::Failure,
     output::{cluster as render, note, print, print_json},
 };
+
+const USER_MODE_NOTE: &str = "note: NICs are in user mode by default, in which guests reach the local services of \
+                              their node; change this with gnt-cluster modify -N mode=bridged,link=BRIDGE or -N restrict=true";
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Result<(), Failure> {
     match verb {
@@ -74,6 +77,15 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         }
         ClusterVerb::Operation(ClusterOperation::MasterFailover { force, operation, .. }) => {
             master_failover::by_votes(connection, force, operation).await
+        }
+        ClusterVerb::Operation(ClusterOperation::Init { new, operation: flags }) => {
+            let init = init(*new)?;
+            let is_noted = guests_reach_nodes(&init) && !flags.dry_run;
+            operation::carry_out(connection, OperationBatch::one(init, flags)).await?;
+            if is_noted {
+                note(USER_MODE_NOTE);
+            }
+            Ok(())
         }
         ClusterVerb::Operation(verb) => {
             let expected = if let ClusterOperation::Modify { guests, .. } = &verb {
@@ -170,6 +182,13 @@ fn init(new: NewCluster) -> Result<ClusterInit, Failure> {
     })
 }
 
+/// Whether a new cluster's default NIC lets real guests reach their node's loopback addresses.
+fn guests_reach_nodes(init: &ClusterInit) -> bool {
+    let none = Overrides::default();
+    let nic: NicParams = resolve(&[&init.defaults.nic.apply(&none, &none).unwrap_or_default()]);
+    init.hypervisor == HypervisorKind::Qemu && nic.mode == NicMode::User && !nic.restrict
+}
+
 /// Combines the lists of parameters with their shorthands.
 fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<DefaultsChange, Failure> {
     let accel = short.accel.map(|accel| ("accel", accel.show()));
@@ -181,7 +200,7 @@ fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<Def
         nic: with_shorthand(&merged(&flags.nic_parameters)?, "--nic", nic)?,
         disk: with_shorthand(&merged(&flags.disk_parameters)?, "--vg-name", vg)?,
         ipolicy: flags.policy_change()?,
-        ssh_keys: Default::default(),
+        ssh_keys: cloud_init::default_keys(&flags.keys)?,
     })
 }
 

@@ -4,12 +4,15 @@ use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
     names::OsName,
-    ops::{Change, ImportSource, InstanceAdd, InstanceModify, IpChange},
-    params::{BeParams, ParamChange, ParamError},
+    ops::{Change, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange},
+    params::{BeParams, ParamChange, ParamError, SecretOsParams},
 };
 
-use super::warn_of_conflicts_check;
-use crate::args::{InstanceChanges, InstanceParameters, NewInstance, merged, with_shorthand};
+use super::{cloud_init, warn_of_conflicts_check};
+use crate::{
+    args::{InstanceChanges, InstanceParameters, NewInstance, Reinstallation, merged, with_shorthand},
+    exit::Failure,
+};
 
 /// Returns `-B` together with `-m` and `-p`.
 fn backend(given: &InstanceParameters) -> Result<ParamChange<BeParams>, ParamError> {
@@ -51,7 +54,7 @@ fn new_disks(new: &NewInstance) -> Result<Vec<DiskSettings>, ParamError> {
     Ok(DiskSettings::from_short_form(new.disk_size, new.swap_size).into_iter().map(unless_absent).collect())
 }
 
-fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, ParamError> {
+fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
     warn_of_conflicts_check(new.parameters.conflicts);
     Ok(InstanceAdd {
         disks: new_disks(&new)?,
@@ -59,6 +62,9 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Par
         hv: merged(&new.parameters.hv.hv)?,
         be: backend(&new.parameters)?,
         os_params: merged(&new.parameters.os.os_params)?,
+        os_params_private: merged(&new.parameters.private.os_parameters_private)?,
+        os_params_secret: SecretOsParams::default(),
+        cloud_init: cloud_init::change(&new.parameters.seed)?,
         name: new.name,
         primary: new.node.primary,
         secondary: new.node.secondary,
@@ -72,20 +78,17 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Par
         no_wait_for_sync: new.no_wait_for_sync,
         tags: new.tags.into_iter().collect(),
         source: None,
-        cloud_init: Default::default(),
-        os_params_private: Default::default(),
-        os_params_secret: Default::default(),
     })
 }
 
 /// Builds the operation of `gnt-instance add`.
-pub(super) fn add(new: NewInstance, os: OsName) -> Result<InstanceAdd, ParamError> {
+pub(super) fn add(new: NewInstance, os: OsName) -> Result<InstanceAdd, Failure> {
     let add = new_instance(new, Some(os))?;
     let unsized_disk = add.disks.iter().position(|disk| disk.size_mib.is_none());
     match unsized_disk.or(add.disks.is_empty().then_some(0)) {
         Some(index) if add.template != DiskTemplate::Diskless => {
             let short = if index == 0 { ", or -s (--os-size)" } else { "" };
-            Err(ParamError(format!("disk {index} has no size: specify --disk {index}:size=SIZE{short}")))
+            Err(Failure::Usage(format!("disk {index} has no size: specify --disk {index}:size=SIZE{short}")))
         }
         Some(_) | None => Ok(add),
     }
@@ -96,10 +99,23 @@ pub(super) fn import(
     new: NewInstance,
     os: Option<OsName>,
     mut source: ImportSource,
-) -> Result<InstanceAdd, ParamError> {
+) -> Result<InstanceAdd, Failure> {
     source.omitted.network = new.parameters.network == Some(Change::Clear);
     source.omitted.ip = new.parameters.ip == Some(IpChange::Clear);
     Ok(InstanceAdd { source: Some(source), ..new_instance(new, os)? })
+}
+
+/// Builds the operation of `gnt-instance reinstall`.
+pub(super) fn reinstall(given: Reinstallation) -> Result<InstanceReinstall, Failure> {
+    Ok(InstanceReinstall {
+        os: given.os,
+        os_params: merged(&given.public.os_params)?,
+        os_params_private: merged(&given.private.os_parameters_private)?,
+        os_params_secret: given.secret.params()?,
+        cloud_init: cloud_init::change(&given.seed)?,
+        force_variant: given.force_variant,
+        ..InstanceReinstall::new(given.name)
+    })
 }
 
 /// Adds the shorthands' settings to the first change of NIC 0, or else as a change of their own.
@@ -119,21 +135,23 @@ fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>
     Ok(changes)
 }
 
-/// Builds the operation of `gnt-instance modify`.
-pub(super) fn modify(given: InstanceChanges) -> Result<InstanceModify, ParamError> {
+/// Builds the operations of `gnt-instance modify`, one for each instance.
+pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Failure> {
+    let first = given.names.first().expect("clap requires an instance");
     if given.hotplug {
-        return Err(ParamError(format!(
+        return Err(Failure::Usage(format!(
             "--hotplug: hotplug is not supported yet; without this flag, the change takes effect at the next start \
-             (gnt-instance reboot -t full {})",
-            given.name
+             (gnt-instance reboot -t full {first})"
         )));
     }
     warn_of_conflicts_check(given.parameters.conflicts);
-    Ok(InstanceModify {
+    let change = InstanceModify {
         nics: nic_changes(&given)?,
         hv: merged(&given.parameters.hv.hv)?,
         be: backend(&given.parameters)?,
         os_params: merged(&given.parameters.os.os_params)?,
+        os_params_private: merged(&given.parameters.private.os_parameters_private)?,
+        cloud_init: cloud_init::change(&given.parameters.seed)?,
         disks: given.disks,
         os: given.os,
         force_variant: given.parameters.force_variant,
@@ -142,6 +160,14 @@ pub(super) fn modify(given: InstanceChanges) -> Result<InstanceModify, ParamErro
         secondary: given.node,
         no_wait_for_sync: given.no_wait_for_sync,
         offline: (given.offline || given.online).then_some(given.offline),
-        ..InstanceModify::new(given.name)
-    })
+        ..InstanceModify::new(first.clone())
+    };
+    // In `--disk remove 1 web1`, the 1 is not an instance, and the last disk is not the one to remove.
+    if given.names.len() > 1 && !(change.disks.is_empty() && change.nics.is_empty()) {
+        let names = super::texts(given.names).join(", ");
+        return Err(Failure::Usage(format!(
+            "a change of disks or NICs takes one instance, not several: {names}"
+        )));
+    }
+    Ok(given.names.into_iter().map(|instance| InstanceModify { instance, ..change.clone() }).collect())
 }

@@ -4,7 +4,7 @@ use muster_core::{
     names::NodeName,
     ops::{
         DiskGrow, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover, InstanceMigrate, InstanceMove,
-        InstanceReinstall, InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
+        InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
     },
 };
 
@@ -28,10 +28,7 @@ const FORCE_MULTIPLE: &str = "--force-multiple";
 pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Result<(), Failure> {
     match verb {
         InstanceVerb::Query(query) => show::instances(connection, query).await,
-        InstanceVerb::Console { name, show_cmd: false } => console::run(connection, name.into()).await,
-        InstanceVerb::Console { name, show_cmd: true } => {
-            console::show_command(connection, name.into()).await
-        }
+        InstanceVerb::Console(args) => console::run(connection, args).await,
         InstanceVerb::Tags(verb) => tags::run(connection, "instance", verb).await,
         InstanceVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
         InstanceVerb::Power(verb) => operation::carry_out(connection, power(verb)?).await,
@@ -43,7 +40,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: InstanceVerb) -> Result<Option<OperationBatch>, Failure> {
     Ok(match verb {
-        InstanceVerb::Query(_) | InstanceVerb::Console { .. } => None,
+        InstanceVerb::Query(_) | InstanceVerb::Console(_) => None,
         InstanceVerb::Tags(verb) => tags::asked("instance", verb),
         InstanceVerb::Operation(verb) => Some(operation(verb)?),
         InstanceVerb::Power(verb) => Some(power(verb)?),
@@ -59,8 +56,12 @@ fn next(target: &Option<NodeName>) -> String {
 
 fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
-        InstanceOperation::Add { new, os, no_install, operation } => {
-            OperationBatch::one(InstanceAdd { no_install, ..hardware::add(*new, os)? }, operation)
+        InstanceOperation::Add { new, os, no_install, secret, operation } => {
+            let os_params_secret = secret.params()?;
+            OperationBatch::one(
+                InstanceAdd { no_install, os_params_secret, ..hardware::add(*new, os)? },
+                operation,
+            )
         }
         InstanceOperation::Remove { name, force, timeout, operation } => {
             let subject = Subject::Instance(name.clone());
@@ -68,24 +69,15 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
             let remove = InstanceRemove { instance: name, shutdown_timeout_s: timeout.seconds };
             OperationBatch::one(remove, operation).after(question, force).about(subject)
         }
-        InstanceOperation::Reinstall { name, os, force, os_params, force_variant, operation } => {
-            let subject = Subject::Instance(name.clone());
-            let question = format!("This reinstalls instance {name}; all data on its disks is lost.");
-            let os_params = merged(&os_params.os_params)?;
-            let reinstall = InstanceReinstall {
-                instance: name,
-                os,
-                after_shutdown: false,
-                os_params,
-                force_variant,
-                cloud_init: Default::default(),
-                os_params_private: Default::default(),
-                os_params_secret: Default::default(),
-            };
+        InstanceOperation::Reinstall { install, force, operation } => {
+            let subject = Subject::Instance(install.name.clone());
+            let question =
+                format!("This reinstalls instance {}; all data on its disks is lost.", install.name);
+            let reinstall = hardware::reinstall(*install)?;
             OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }
         InstanceOperation::Modify { changes, operation } => {
-            OperationBatch::one(hardware::modify(*changes)?, operation)
+            OperationBatch::all(hardware::modify(*changes)?, operation)
         }
         InstanceOperation::Rename { name, new_name, checks: _, prompt: _, operation } => {
             OperationBatch::one(InstanceRename { instance: name, new_name }, operation)

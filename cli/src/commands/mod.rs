@@ -3,6 +3,7 @@
 mod backup;
 mod backup_store;
 mod client_cert;
+mod cloud_init;
 mod cluster;
 mod confirm;
 mod console;

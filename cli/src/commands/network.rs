@@ -73,7 +73,7 @@ fn add(new: NewNetwork) -> NetworkAdd {
         mac_prefix: new.mac_prefix,
         reserved: new.add_reserved_ips,
         tags: new.tags.into_iter().collect(),
-        dns: Default::default(),
+        dns: new.dns.unwrap_or_default().0,
     }
 }
 
@@ -86,6 +86,6 @@ fn modify(change: NetworkChanges) -> NetworkModify {
         mac_prefix: change.mac_prefix,
         reserve: change.add_reserved_ips,
         release: change.remove_reserved_ips,
-        dns: Default::default(),
+        dns: change.dns.map(|servers| servers.0),
     }
 }

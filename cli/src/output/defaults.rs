@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use muster_client::fields::hypervisor;
-use muster_core::params::{BeParams, DiskParams, HvParams, Layer, NicParams, Params};
+use muster_core::params::{BeParams, DiskParams, HvParams, Layer, NicParams, Params, REDACTED};
 use muster_proto::{
     convert::params::policy as parse_policy,
     v1::{ClusterInfo, OsDefaults, Parameter},
@@ -17,6 +17,11 @@ fn under<T: Params>(key: &str, values: &[Parameter]) -> Yaml {
     Yaml::map([(key, Yaml::map(params::plain::<T>(values, Layer::Cluster)))])
 }
 
+/// Returns the private parameters of an OS, whose values the master does not send.
+fn redacted(os: &OsDefaults) -> HashMap<String, String> {
+    os.os_params_private.iter().map(|name| (name.clone(), REDACTED.to_owned())).collect()
+}
+
 pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
     let hypervisor = hypervisor(&cluster.hypervisor);
     let by_os = |part: fn(&OsDefaults) -> &HashMap<String, String>| {
@@ -24,6 +29,8 @@ pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
         set.map(move |os| (os.os.as_str(), params::overrides(part(os))))
     };
     let os_hv = by_os(|os| &os.hv_params).map(|(os, values)| (os, Yaml::map([(hypervisor, values)])));
+    let private = cluster.os_defaults.iter().filter(|os| !os.os_params_private.is_empty());
+    let private = private.map(|os| (os.os.as_str(), params::overrides(&redacted(os))));
     Yaml::map([
         ("Cluster name", Yaml::text(&cluster.name)),
         ("Cluster UUID", Yaml::text(&cluster.uuid)),
@@ -33,6 +40,8 @@ pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
         ("Hypervisor parameters", under::<HvParams>(hypervisor, &cluster.hv_params)),
         ("OS-specific hypervisor parameters", Yaml::map(os_hv)),
         ("OS parameters", Yaml::map(by_os(|os| &os.os_params))),
+        ("Private OS parameters", Yaml::map(private)),
+        ("Default SSH keys", Yaml::texts(&cluster.ssh_keys)),
         ("Default instance parameters", under::<BeParams>("default", &cluster.be_params)),
         ("Default nic parameters", under::<NicParams>("default", &cluster.nic_params)),
         ("Default disk parameters", under::<DiskParams>("default", &cluster.disk_params)),
@@ -41,13 +50,16 @@ pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
 }
 
 pub(super) fn json(cluster: &ClusterInfo) -> Json {
-    let of_os = |os: &OsDefaults| (os.os.clone(), json!({ "hv": os.hv_params, "os": os.os_params }));
+    let of_os = |os: &OsDefaults| {
+        (os.os.clone(), json!({ "hv": os.hv_params, "os": os.os_params, "os_private": redacted(os) }))
+    };
     json!({
         "hv": params::json::<HvParams>(&cluster.hv_params),
         "be": params::json::<BeParams>(&cluster.be_params),
         "nic": params::json::<NicParams>(&cluster.nic_params),
         "disk": params::json::<DiskParams>(&cluster.disk_params),
         "os": cluster.os_defaults.iter().map(of_os).collect::<Json>(),
+        "ssh_keys": cluster.ssh_keys,
         "ipolicy": policy::json(&parse_policy(&cluster.ipolicy)),
     })
 }

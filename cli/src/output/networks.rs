@@ -19,7 +19,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] =
     &["name", "network", "gateway", "mac_prefix", "group_list", "tags"];
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "pool_count";
+pub(crate) const OWN: &str = "pool_count dns";
 
 /// All fields of a network.
 pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
@@ -43,6 +43,8 @@ pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
         Value::text(network.mac_prefix.as_deref().unwrap_or_default())
     })
     .about(Kind::Text, "First three octets of generated MAC addresses"),
+    field("dns", "DNS", |network: &NetworkInfo| Value::List(network.dns.clone()))
+        .about(Kind::Other, "Name servers that cloud-init configures"),
     field("group_cnt", "GroupCount", |network: &NetworkInfo| Value::number(network.groups.len()))
         .about(Kind::Number, "Number of connected groups"),
     field("group_list", "Groups", |network: &NetworkInfo| {
