@@ -18,8 +18,8 @@ use std::{
 };
 
 use muster_host::{
-    Config, FileError, MODE_PUBLIC, OpenFiles, Process, failed, find_program, make_dir, make_private_dir,
-    read_text, remove_file, spawn_detached, write_whole,
+    Config, FileError, MODE_PRIVATE, MODE_PUBLIC, OpenFiles, Process, failed, find_program, make_dir,
+    make_private_dir, read_text, remove_file, spawn_detached, write_whole,
 };
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use uuid::Uuid;
@@ -33,6 +33,7 @@ const UIDS: [RangeInclusive<u32>; 2] = [2_010_000_000..=2_109_999_999, 61_184..=
 const UID_MAP: &str = "/proc/self/uid_map";
 /// Guests must pass through the directory of disks, and through those above it.
 const DISKS_MODE: u32 = 0o711;
+
 /// How long the files of a guest with small disks may get: it has logs, too.
 const FILE_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
@@ -51,7 +52,7 @@ pub enum GuestUserError {
     /// A directory above the daemon's own keeps guests out.
     #[error("guests do not run as root and must be able to traverse {path}: run `chmod o+x {path}`")]
     Closed { path: PathBuf },
-    /// Only root can read a kernel or an initial RAM disk.
+    /// Only root can read a kernel, an initial RAM disk or an ISO image.
     #[error("guests do not run as root and must be able to read {path}: run `chmod o+r {path}`")]
     Unreadable { path: PathBuf },
 }
@@ -119,6 +120,12 @@ impl GuestUsers {
     /// Makes an empty file that only a guest can use.
     pub(crate) fn make(&self, guest: Uuid, path: &Path) -> Result<(), GuestUserError> {
         File::create(path).map_err(failed("create", path))?;
+        self.give(guest, path)
+    }
+
+    /// Writes a file that only a guest can read.
+    pub(crate) fn write(&self, guest: Uuid, path: &Path, content: &[u8]) -> Result<(), GuestUserError> {
+        write_whole(path, content, MODE_PRIVATE)?;
         self.give(guest, path)
     }
 

@@ -5,6 +5,7 @@
 
 mod bridged;
 mod connect;
+mod node_addresses;
 mod program;
 mod routed;
 mod site_script;
@@ -12,5 +13,6 @@ mod tap;
 
 pub use connect::NetworkError;
 pub(crate) use connect::{add_deferred_routes, connect};
+pub(crate) use node_addresses::{check_ssh_ports, interface_address};
 pub(crate) use routed::Routing;
 pub(crate) use site_script::configure_site_script;

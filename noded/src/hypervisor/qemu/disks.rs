@@ -7,7 +7,12 @@ use muster_core::spec::{DiskSpec, GuestSpec};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{super::HypervisorError, Qemu, argv, ask, file_error, graph, guest::Guest};
+use super::{
+    super::HypervisorError,
+    Qemu, argv, ask, file_error,
+    graph::{self, DiskKey},
+    guest::Guest,
+};
 use crate::{guest_users::raise_file_limit, process, storage::DiskAddress};
 
 impl Qemu {
@@ -37,7 +42,13 @@ impl Qemu {
                 tracing::debug!(guest = %guest.instance, %error, "cannot raise QEMU's file size limit");
             }
             let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
-            ask(guest, &client, "blockdev-add", argv::disks::block_node(&hv, disk, &address)).await?;
+            ask(
+                guest,
+                &client,
+                "blockdev-add",
+                argv::disks::block_node(&hv, &DiskKey::of(disk.volume.name), &address),
+            )
+            .await?;
         }
         self.change_spec(guest, |spec| {
             if spec.disks.iter().all(|open| open.volume.name != disk.volume.name) {

@@ -37,6 +37,14 @@ pub(crate) struct GuestFiles {
     /// A second control socket, for people.
     pub(crate) operator: PathBuf,
     pub(crate) console: PathBuf,
+    /// The socket of the guest agent's port.
+    pub(crate) agent: PathBuf,
+    /// Holds `ADDRESS:PORT` if the guest has a VNC port.
+    pub(crate) vnc_address: PathBuf,
+    /// The cloud-init seed.
+    pub(crate) seed: PathBuf,
+    /// The UEFI variables of a guest that has no volume for them.
+    pub(crate) efivars: PathBuf,
 }
 
 impl GuestFiles {
@@ -56,12 +64,17 @@ impl GuestFiles {
             control: socket("q"),
             operator: socket("o"),
             console: socket("c"),
+            agent: socket("a"),
+            vnc_address: folder.join("vnc_address"),
+            seed: folder.join("seed.img"),
+            efivars: folder.join("efivars.fd"),
             folder,
         }
     }
+
     /// All sockets; each path must fit into an address.
-    pub(crate) fn sockets(&self) -> [&Path; 3] {
-        [&self.control, &self.operator, &self.console]
+    pub(crate) fn sockets(&self) -> [&Path; 4] {
+        [&self.control, &self.operator, &self.console, &self.agent]
     }
 
     /// Keeps the console's log small: what is too much becomes the old log, in place of an older one. A guest can write

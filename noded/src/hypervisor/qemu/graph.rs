@@ -10,11 +10,15 @@ use crate::qmp::Qmp;
 
 /// The QOM path of the devices that have an id.
 const DEVICES: &str = "/machine/peripheral";
+/// The QOM path of the flash chip with the UEFI variables, which is a part of the machine.
+const FLASH_DEVICE: &str = "/machine/system.flash1";
+/// The key of the volume in that chip.
+const FLASH_KEY: &str = "efivars";
 /// The name of a block node has at most 31 characters, which leaves this many for a [`DiskKey`].
 const KEY_DIGITS: usize = 20;
 
 /// The part that the names of a disk's block nodes, device and jobs have in common: the end of its volume's UUID, or
-/// its index in a guest that a release before 0.2.0 started.
+/// its index in a guest that a release before 0.2.0 started, or [`FLASH_KEY`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DiskKey(String);
 
@@ -22,6 +26,15 @@ impl DiskKey {
     pub(super) fn of(volume: Uuid) -> Self {
         let digits = volume.simple().to_string();
         DiskKey(digits[digits.len() - KEY_DIGITS..].to_owned())
+    }
+
+    /// Returns the key of a UEFI variable store that the guest uses.
+    pub(super) fn flash() -> Self {
+        DiskKey(FLASH_KEY.to_owned())
+    }
+
+    pub(super) fn is_flash(&self) -> bool {
+        self.0 == FLASH_KEY
     }
 
     pub(super) fn node(&self) -> String {
@@ -47,7 +60,8 @@ impl fmt::Display for DiskKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DiskNode {
     pub(super) key: DiskKey,
-    /// False for a disk that was added while the guest runs. The guest cannot write to it.
+    /// False for a disk that was added while the guest runs, and for the variable store of a BIOS guest. The guest cannot
+    /// write to it.
     pub(super) has_device: bool,
     /// What QEMU has opened.
     address: String,
@@ -80,14 +94,19 @@ fn parse_disks(nodes: &Value, devices: &Value) -> Vec<DiskNode> {
     let disk = |node: &Value| {
         let key =
             DiskKey(node["node-name"].as_str()?.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
-        let has_device = items(devices).any(|device| device["name"] == key.device());
+        let has_device = key.is_flash() || items(devices).any(|device| device["name"] == key.device());
         Some(DiskNode { key, has_device, address: node["file"].as_str()?.to_owned() })
     };
     items(nodes).filter_map(disk).collect()
 }
 
 fn drive(disk: &DiskNode) -> Value {
-    json!({ "path": format!("{DEVICES}/{}", disk.key.device()), "property": "drive" })
+    let path = if disk.key.is_flash() {
+        FLASH_DEVICE.to_owned()
+    } else {
+        format!("{DEVICES}/{}", disk.key.device())
+    };
+    json!({ "path": path, "property": "drive" })
 }
 
 async fn graph(guest: &Guest, client: &Qmp) -> Result<Value, HypervisorError> {
@@ -180,6 +199,15 @@ mod tests {
         let found: Vec<_> = disks.iter().map(|disk| (disk.key.node(), disk.has_device)).collect();
         assert_eq!(found, [("disk00000000000000000002".to_owned(), false), ("disk1".to_owned(), true)]);
         assert!(disks[0].is(other) && disks[1].is(one) && !disks[1].is(other));
+    }
+
+    #[test]
+    fn the_variable_store_is_a_disk_and_media_are_not() {
+        let nodes = ["seed", "cdrom0", "ovmf-code", "ovmf-vars", "#block123", "diskefivars-file"]
+            .map(|name| json!({ "node-name": name, "file": "/s/x" }));
+        let disks = parse_disks(&json!(nodes), &json!([]));
+        assert_eq!((disks.len(), disks[0].has_device), (1, true));
+        assert_eq!(drive(&disks[0])["path"], FLASH_DEVICE);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Starts QEMU as the guest's own user, passing it open descriptors for everything that it may not open itself.
 
-use std::{fs, os::fd::OwnedFd, path::Path, sync::Arc, time::Duration};
+use std::{fs, os::fd::OwnedFd, sync::Arc, time::Duration};
 
 use muster_core::{
     params::Accel,
@@ -10,13 +10,14 @@ use muster_host::{OpenFiles, Process};
 use tokio::time::sleep;
 
 use super::{
-    super::{Boot, HypervisorError, StartRequest},
+    super::{HypervisorError, StartRequest},
     PROGRAM, Qemu, SOCKET_PATH_BYTES_MAX,
     argv::{self, Resources, Sockets, StartMode, nics::TapFds},
     file_error,
     files::GuestFiles,
-    host_files, probe,
+    probe,
     record::Record,
+    vnc,
 };
 use crate::{
     cancel::Cancel,
@@ -76,6 +77,8 @@ impl Qemu {
     ) -> Result<(Record, Process), HypervisorError> {
         let guest = &request.guest;
         let instance = guest.uuid;
+        let refused = |words| HypervisorError::Start { instance, words };
+        argv::check(guest).and_then(|()| network::check_ssh_ports(guest)).map_err(refused)?;
         let disks = guest.disks.iter().map(|disk| self.give_disk(instance, disk));
         let (disks, sizes): (Vec<_>, Vec<u64>) = disks.collect::<Result<_, _>>()?;
         for path in [&files.pid, &files.console_log] {
@@ -86,10 +89,15 @@ impl Qemu {
             control: listen(&files.control, &mut open)?,
             operator: listen(&files.operator, &mut open)?,
             console: listen(&files.console, &mut open)?,
+            agent: guest.hv.use_guest_agent.then(|| listen(&files.agent, &mut open)).transpose()?,
         };
         let kernel = self.lend_kernel(request, &mut open)?;
+        let cdroms = self.lend_cdroms(guest, &mut open)?;
+        let vnc = vnc::prepare(guest, files, &mut open).await?;
+        self.write_seed(guest, files)?;
+        self.prepare_firmware(guest, begin, files)?;
         let taps = connect_nics(guest, begin, &mut open).await?;
-        let resources = Resources { files, sockets, disks, taps, kernel };
+        let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc };
         let arguments = argv::arguments(guest, &machine, &resources, begin);
         let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
         let spec = Some(Arc::new(GuestSpec { machine: Some(machine), ..guest.clone() }));
@@ -108,29 +116,6 @@ impl Qemu {
         };
         let process = self.users.spawn(instance, program);
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))
-    }
-
-    /// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.
-    fn lend_kernel(
-        &self,
-        request: &StartRequest,
-        open: &mut OpenFiles,
-    ) -> Result<Option<Boot>, HypervisorError> {
-        let guest = &request.guest;
-        let Some(boot) = argv::boot::kernel(&guest.hv, request.boot.as_ref()) else { return Ok(None) };
-        let mut lend = |parameter: &str, path: &Path| -> Result<_, HypervisorError> {
-            if guest.hv.kernel_path.is_none() {
-                return Ok(self.users.lend(path, open)?);
-            }
-            let file = host_files::open(path, &guest.path_roots).map_err(|why| HypervisorError::Start {
-                instance: guest.uuid,
-                words: format!("cannot use {parameter}={}: {why}", path.display()),
-            })?;
-            Ok(self.users.lend_open(file, path, open)?)
-        };
-        let kernel = lend("kernel_path", &boot.kernel)?;
-        let initrd = boot.initrd.as_ref().map(|initrd| lend("initrd_path", initrd)).transpose()?;
-        Ok(Some(Boot { kernel, initrd, append: boot.append }))
     }
 }
 

@@ -139,7 +139,7 @@ fn reconstruct(
         os: OsName::parse("none").ok()?,
         os_params: Default::default(),
         be,
-        hv: HvParams::default(),
+        hv: HvParams::default().without_new_devices(),
         once: Default::default(),
         ports: PORTS,
         disks,
@@ -207,6 +207,7 @@ mod tests {
         assert_eq!(spec.slots().collect::<Vec<_>>(), [5, 6, 7].map(Slot::Bus));
         assert_eq!((spec.disks[0].volume.name, spec.disks[1].volume.name), (sda, sdb));
         assert_eq!(spec.disks[1].id, Uuid::new_v5(&spec.uuid, b"sdb"));
+        assert_eq!(spec.hv, HvParams::default().without_new_devices());
         assert_eq!(spec.nics[0].params.short_form(), "bridge:br0");
         assert_eq!(spec.nics[0].mac.to_string(), "aa:00:00:00:00:01");
         let machine = spec.machine.unwrap();

@@ -1,12 +1,12 @@
-//! The choice of what a guest boots: `kernel_path`, the network, the kernel of its OS definition, or its disks, in
-//! this order of precedence.
+//! The choice of what a guest boots: `kernel_path`, the CD-ROM or the network, the kernel of its OS definition, or its
+//! disks, in this order of precedence.
 
 use muster_core::{
-    params::{BootOrder, HostPath, HvParams},
+    params::{BootOrder, Firmware, HostPath, HvParams},
     spec::GuestSpec,
 };
 
-use super::{super::super::Boot, Line, text};
+use super::{super::super::Boot, Line, disks, text};
 
 /// Returns the kernel that QEMU loads, if any. `of_os` is the kernel of the OS definition.
 pub(in super::super) fn kernel(hv: &HvParams, of_os: Option<&Boot>) -> Option<Boot> {
@@ -18,8 +18,8 @@ pub(in super::super) fn kernel(hv: &HvParams, of_os: Option<&Boot>) -> Option<Bo
         return Some(Boot { kernel: path(kernel), initrd: hv.initrd_path.as_ref().map(path), append });
     }
     let mut boot = match hv.boot_order {
-        BootOrder::Disk | BootOrder::Cdrom => of_os?.clone(),
-        BootOrder::Network => return None,
+        BootOrder::Disk => of_os?.clone(),
+        BootOrder::Cdrom | BootOrder::Network => return None,
     };
     if hv.kernel_args != HvParams::default().kernel_args {
         boot.append = joined(&[&boot.append, &hv.kernel_args.0]);
@@ -34,17 +34,37 @@ fn joined(parts: &[&str]) -> String {
 /// Returns the `bootindex` of a disk, by its position among those with a device. QEMU gives 0 to a kernel.
 pub(super) fn disk_index(guest: &GuestSpec, position: usize) -> usize {
     match guest.hv.boot_order {
-        BootOrder::Disk | BootOrder::Cdrom => position + 1,
+        BootOrder::Disk => position + 1,
+        BootOrder::Cdrom => position + 2,
         BootOrder::Network => guest.nics.len() + position + 1,
     }
 }
 
-/// Returns the `bootindex` of a NIC, if the guest boots from the network.
+/// Returns the `bootindex` of the first CD-ROM drive, if the guest boots from it.
+pub(super) fn cdrom_index(hv: &HvParams) -> Option<usize> {
+    match hv.boot_order {
+        BootOrder::Cdrom => Some(1),
+        BootOrder::Disk | BootOrder::Network => None,
+    }
+}
+
+/// Returns the `bootindex` of a NIC, if it needs one.
 pub(super) fn nic_index(guest: &GuestSpec, index: usize) -> Option<usize> {
     match guest.hv.boot_order {
-        BootOrder::Disk | BootOrder::Cdrom => None,
+        // SeaBIOS tries the network last, and media must not change that.
+        BootOrder::Disk | BootOrder::Cdrom => {
+            is_strict(guest).then(|| disk_index(guest, disks::attached(guest).count() + index))
+        }
         BootOrder::Network => Some(index + 1),
     }
+}
+
+/// Whether SeaBIOS must be kept from devices without a `bootindex`: the seed and CD-ROM drives. OVMF skips them anyway.
+pub(super) fn is_strict(guest: &GuestSpec) -> bool {
+    let hv = &guest.hv;
+    let has_media =
+        guest.cloud_init.is_some() || hv.cdrom_image_path.is_some() || hv.cdrom2_image_path.is_some();
+    has_media && hv.firmware == Firmware::Bios
 }
 
 pub(super) fn add(line: &mut Line, boot: &Boot) {

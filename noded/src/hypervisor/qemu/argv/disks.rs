@@ -2,7 +2,7 @@
 
 use muster_core::{
     devices::Slot,
-    params::{Chipset, DiskCache, DiskType, HvParams, ScsiController},
+    params::{Chipset, DiskCache, DiskType, Firmware, HvParams, ScsiController},
     spec::{DiskSpec, GuestSpec},
 };
 use serde_json::{Value, json};
@@ -15,17 +15,22 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, addresses: &[DiskAddress])
         line.json("-device", &scsi_controller(guest.hv.scsi_controller_type));
     }
     for (disk, address) in guest.disks.iter().zip(addresses) {
-        line.json("-blockdev", &block_node(&guest.hv, disk, address));
+        let is_flash = disk.is_firmware_store() && guest.hv.firmware == Firmware::Uefi;
+        let key = if is_flash { DiskKey::flash() } else { DiskKey::of(disk.volume.name) };
+        line.json("-blockdev", &block_node(&guest.hv, &key, address));
     }
-    let attached = guest.disks.iter().filter_map(|disk| Some((disk, disk.slot?)));
-    for (position, (disk, slot)) in attached.enumerate() {
+    for (position, (disk, slot)) in attached(guest).enumerate() {
         line.json("-device", &device(guest, disk, slot, position));
     }
 }
 
+/// Iterates over the disks that have a disk device.
+pub(super) fn attached(guest: &GuestSpec) -> impl Iterator<Item = (&DiskSpec, Slot)> {
+    guest.data_disks().filter_map(|disk| Some((disk, disk.slot?)))
+}
+
 /// Describes a disk's block node, with the node of its file inside, so that one command adds or deletes both.
-pub(in super::super) fn block_node(hv: &HvParams, disk: &DiskSpec, address: &DiskAddress) -> Value {
-    let key = DiskKey::of(disk.volume.name);
+pub(in super::super) fn block_node(hv: &HvParams, key: &DiskKey, address: &DiskAddress) -> Value {
     let mut file = objects::disk(&key.file_node(), address);
     file["aio"] = json!(hv.disk_aio.as_str());
     file["discard"] = json!(hv.disk_discard.as_str());
@@ -47,18 +52,21 @@ fn scsi_controller(model: ScsiController) -> Value {
     pci::on_root_bus(json!({ "driver": driver, "id": "scsi" }), pci::SCSI_CONTROLLER_SLOT)
 }
 
+/// Describes a device at a position of the chipset's IDE or AHCI controller.
+pub(super) fn on_ide(driver: &str, position: usize, hv: &HvParams) -> Value {
+    let (bus, unit) = match hv.machine_version.chipset() {
+        Chipset::Q35 => (position, 0),
+        Chipset::Pc => (position / 2, position % 2),
+    };
+    json!({ "driver": driver, "bus": format!("ide.{bus}"), "unit": unit })
+}
+
 /// Describes a disk's device. `position` counts the disks that have one.
 fn device(guest: &GuestSpec, disk: &DiskSpec, slot: Slot, position: usize) -> Value {
     let hv = &guest.hv;
     let mut device = match hv.disk_type {
         DiskType::Paravirtual => pci::at(json!({ "driver": "virtio-blk-pci" }), slot, hv),
-        DiskType::Ide => {
-            let (bus, unit) = match hv.machine_version.chipset() {
-                Chipset::Q35 => (position, 0),
-                Chipset::Pc => (position / 2, position % 2),
-            };
-            json!({ "driver": "ide-hd", "bus": format!("ide.{bus}"), "unit": unit })
-        }
+        DiskType::Ide => on_ide("ide-hd", position, hv),
         DiskType::ScsiHd => json!({ "driver": "scsi-hd", "bus": "scsi.0", "scsi-id": position, "lun": 0 }),
     };
     let key = DiskKey::of(disk.volume.name);

@@ -1,11 +1,18 @@
 //! The options of the machine as a whole: its type, CPU, memory, clock and sockets.
 
+use std::os::fd::RawFd;
+
 use muster_core::{
     params::{HvParams, RebootBehavior},
     spec::{GuestSpec, Machine},
 };
+use serde_json::json;
 
-use super::{Line, Resources, Sockets, text};
+use super::{
+    Line, Resources, Sockets, firmware,
+    pci::{self, Onboard},
+    text,
+};
 
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resources: &Resources<'_>) {
     // No `..`: a new row of the table must be used here, or listed with the place that uses it.
@@ -21,6 +28,21 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         kvm_flag: _,
         machine_version: _,
         cpu_type: _,
+        // It decides whether `resources` has a socket for the agent.
+        use_guest_agent: _,
+        // firmware.rs
+        firmware: _,
+        // media.rs
+        cdrom_image_path: _,
+        cdrom2_image_path: _,
+        cdrom_disk_type: _,
+        // screen.rs
+        vga: _,
+        keymap: _,
+        usb_mouse: _,
+        // Resolved into `resources.vnc`.
+        vnc_bind_address: _,
+        vnc_password_file: _,
         // pci.rs
         kvm_pci_reservations: _,
         // boot.rs
@@ -43,14 +65,15 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         // The master sends their current values with each migration.
         migration_bandwidth: _,
         migration_downtime: _,
-        .. // PLACEHOLDER
     } = &guest.hv;
     let name = escaped(guest.name.as_str());
     line.option("-name", format!("guest={name},debug-threads=on"));
     line.option("-uuid", guest.uuid.to_string());
     // Lets a guest read its name (`product_serial`), since several may boot the same system.
     line.option("-smbios", format!("type=1,manufacturer=Muster,serial={name}"));
-    line.option("-machine", format!("{},accel={}", escaped(&machine.machine_type), machine.accel.as_str()));
+    let (machine_type, firmware) =
+        (escaped(&machine.machine_type), firmware::machine_properties(guest, resources));
+    line.option("-machine", format!("{machine_type},accel={}{firmware}", machine.accel.as_str()));
     line.option("-cpu", &machine.cpu);
     line.option("-m", format!("size={}M", guest.be.memory_mib()));
     line.option("-smp", topology([guest.be.vcpus.0, cpu_sockets.0, cpu_cores.0, cpu_threads.0]));
@@ -65,6 +88,9 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     monitors(line, resources.sockets);
     if *serial_console {
         console(line, resources);
+    }
+    if let Some(fd) = resources.sockets.agent {
+        agent_port(line, &guest.hv, fd);
     }
 }
 
@@ -97,6 +123,18 @@ fn console(line: &mut Line, resources: &Resources<'_>) {
         format!("socket,id=console,fd={fd},server=on,wait=off,logfile={log},logappend=on"),
     );
     line.option("-serial", "chardev:console");
+}
+
+fn agent_port(line: &mut Line, hv: &HvParams, fd: RawFd) {
+    line.option("-chardev", format!("socket,id=agent,fd={fd},server=on,wait=off"));
+    // Port 0 is reserved for a console. Each further port would cost the guest two queues.
+    let controller = json!({ "driver": "virtio-serial-pci", "id": "agent-serial", "max_ports": 2 });
+    line.json("-device", &pci::onboard(controller, Onboard::AgentSerial, hv));
+    let port = json!({
+        "driver": "virtserialport", "id": "agent-port", "bus": "agent-serial.0", "nr": 1, "chardev": "agent",
+        "name": "org.qemu.guest_agent.0",
+    });
+    line.json("-device", &port);
 }
 
 /// Escapes a value in a list of `name=value`: QEMU reads a doubled comma as one.

@@ -8,18 +8,24 @@
 
 pub(super) mod boot;
 pub(super) mod disks;
+pub(super) mod firmware;
 pub(super) mod machine;
+pub(super) mod media;
 pub(super) mod nics;
 mod pci;
+pub(super) mod screen;
 #[cfg(test)]
 mod tests;
 
-use std::{os::fd::RawFd, path::Path};
+use std::{
+    os::fd::RawFd,
+    path::{Path, PathBuf},
+};
 
 use muster_core::spec::{GuestSpec, Machine};
 use serde_json::{Value, json};
 
-use self::nics::TapFds;
+use self::{nics::TapFds, screen::VncPort};
 use super::{super::Boot, files::GuestFiles};
 use crate::storage::DiskAddress;
 
@@ -34,6 +40,9 @@ pub(super) struct Resources<'a> {
     pub(super) taps: Vec<Option<TapFds>>,
     /// The result of [`boot::kernel`], with the paths under which QEMU can open the files.
     pub(super) kernel: Option<Boot>,
+    /// The paths under which QEMU can open the images of the two CD-ROM drives.
+    pub(super) cdroms: [Option<PathBuf>; 2],
+    pub(super) vnc: Option<VncPort>,
 }
 
 /// The file descriptors of the sockets on which QEMU listens.
@@ -44,6 +53,8 @@ pub(super) struct Sockets {
     /// A second control socket, for manual use: each serves one client.
     pub(super) operator: RawFd,
     pub(super) console: RawFd,
+    /// `None` without `use_guest_agent`.
+    pub(super) agent: Option<RawFd>,
 }
 
 /// The mode in which a guest starts.
@@ -53,6 +64,11 @@ pub(super) enum StartMode {
     Paused,
     /// Waits for a migration, and stays paused after it.
     Incoming,
+}
+
+/// Refuses a guest whose devices do not fit its machine.
+pub(super) fn check(guest: &GuestSpec) -> Result<(), String> {
+    media::check(guest)
 }
 
 /// Returns all arguments, without the program's name. `machine` is the resolved [`GuestSpec::machine`].
@@ -72,6 +88,12 @@ pub(super) fn arguments(
     line.json("-object", &json!({ "qom-type": "rng-random", "id": "rng0", "filename": "/dev/urandom" }));
     let rng = json!({ "driver": "virtio-rng-pci", "rng": "rng0" });
     line.json("-device", &pci::on_root_bus(rng, guest.rng_slot().into()));
+    firmware::add(&mut line, guest, resources);
+    screen::add(&mut line, &guest.hv, resources.vnc);
+    media::add(&mut line, guest, resources);
+    if boot::is_strict(guest) {
+        line.option("-boot", "strict=on");
+    }
     if let Some(kernel) = &resources.kernel {
         boot::add(&mut line, kernel);
     }
@@ -102,6 +124,15 @@ impl Line {
 
     fn json(&mut self, name: &str, value: &Value) {
         self.option(name, value.to_string());
+    }
+
+    /// Adds a block node for a file that is only read. Its format is never probed, and it takes no lock.
+    fn read_only_node(&mut self, name: &str, path: &str) {
+        let file = json!({ "driver": "file", "filename": path, "locking": "off" });
+        self.json(
+            "-blockdev",
+            &json!({ "driver": "raw", "node-name": name, "read-only": true, "file": file }),
+        );
     }
 }
 

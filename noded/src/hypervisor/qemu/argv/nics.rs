@@ -3,7 +3,7 @@
 use std::os::fd::RawFd;
 
 use muster_core::{
-    params::{HvParams, NicType},
+    params::{HvParams, NicParams, NicType},
     spec::GuestSpec,
 };
 use serde_json::{Value, json};
@@ -33,7 +33,10 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, taps: &[Option<TapFds>]) {
     for (index, tap) in taps.iter().enumerate() {
         let mut backend = match tap {
             Some(tap) => tap_backend(tap),
-            None => user_backend(taps[..index].iter().filter(|tap| tap.is_none()).count()),
+            None => user_backend(
+                &guest.nics[index].params,
+                taps[..index].iter().filter(|tap| tap.is_none()).count(),
+            ),
         };
         backend["id"] = json!(format!("net{index}"));
         line.json("-netdev", &backend);
@@ -42,8 +45,16 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, taps: &[Option<TapFds>]) {
 }
 
 /// Describes a user-mode network. Each gets its own subnet, or DHCP would give all NICs the same address.
-fn user_backend(position: usize) -> Value {
-    json!({ "type": "user", "net": format!("10.0.{}.0/24", USER_SUBNET_FIRST + position) })
+fn user_backend(params: &NicParams, position: usize) -> Value {
+    let mut backend = json!({ "type": "user", "net": format!("10.0.{}.0/24", USER_SUBNET_FIRST + position) });
+    if params.restrict {
+        backend["restrict"] = json!(true);
+    }
+    if let Some(port) = params.ssh_port {
+        // Without a guest address, QEMU forwards to the one that its DHCP server gives out first.
+        backend["hostfwd"] = json!([{ "str": format!("tcp:127.0.0.1:{}-:22", port.0) }]);
+    }
+    backend
 }
 
 fn tap_backend(tap: &TapFds) -> Value {

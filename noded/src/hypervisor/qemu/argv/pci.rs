@@ -2,35 +2,66 @@
 //!
 //! | root bus slot | q35 | pc |
 //! |---|---|---|
-//! | 1 to 4 | root ports 0 to 3 | chipset (1) |
+//! | 1 | root port 0 | chipset |
+//! | 2 to 4 | root ports 1 to 3 | display adapter, agent's serial controller, bridge to the [`MediaSlot`]s |
 //! | 5 to 9 | [`Slot::Bus`] devices, then the random number generator | the same |
+//! | 10 | USB controller | the same |
 //! | 11 | SCSI controller | the same |
+//! | 12, 13 | display adapter, agent's serial controller | |
 //! | 16 to 19 | root ports 4 to 31, eight functions each | |
+//! | 20 to 22 | root ports of the [`MediaSlot`]s | |
 //! | from `kvm_pci_reservations` (12 or more) | | [`Slot::Port`] devices |
+//!
+//! Linux enumerates the root bus first, and then the buses behind it in the order of their bridges. Media are behind the
+//! last bridges, so they change neither the names of disks nor the bus numbers from which NICs get their names.
 
 use muster_core::{
-    devices::Slot,
-    params::{Chipset, HvParams, NicType},
+    devices::{PORTS_MAX, Slot},
+    params::{Chipset, Firmware, HvParams, NicType},
     spec::GuestSpec,
 };
 use serde_json::{Value, json};
+
+use super::Line;
 
 pub(super) const SCSI_CONTROLLER_SLOT: u32 = 11;
 /// The root ports that have a slot each, as in releases before 0.2.0.
 const SINGLE_PORTS: u8 = 4;
 const MULTIFUNCTION_SLOT_FIRST: u8 = 16;
 const FUNCTIONS_PER_SLOT: u8 = 8;
+const MEDIA_PORT_SLOT_FIRST: u8 = 20;
+const MEDIA_BRIDGE_SLOT: u32 = 4;
 
-/// Describes the root ports of a guest.
+/// A device with a slot of its own on the root bus.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Onboard {
+    Display,
+    AgentSerial,
+    Usb,
+}
+
+/// The address of a read-only virtio device, in the order of enumeration.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MediaSlot {
+    /// The first CD-ROM drive, or the SCSI controller of both.
+    Cdrom,
+    Cdrom2,
+    Seed,
+}
+
+/// Describes the root ports for a guest's disks and NICs.
 pub(super) fn root_ports(guest: &GuestSpec) -> Vec<Value> {
     match guest.hv.machine_version.chipset() {
-        Chipset::Q35 => (0..guest.ports).map(|number| root_port(number, guest.hv.nic_type)).collect(),
+        Chipset::Q35 => (0..guest.ports).map(|number| root_port(guest, number)).collect(),
         Chipset::Pc => Vec::new(),
     }
 }
 
-fn root_port(number: u8, nic_type: NicType) -> Value {
+fn root_port(guest: &GuestSpec, number: u8) -> Value {
     let mut port = json!({ "driver": "pcie-root-port", "id": format!("rp{number}"), "chassis": number + 1 });
+    if !has_io_window(guest, number) {
+        port["io-reserve"] = json!(0);
+    }
     let Some(rest) = number.checked_sub(SINGLE_PORTS) else {
         return on_root_bus(port, u32::from(number) + 1);
     };
@@ -39,12 +70,66 @@ fn root_port(number: u8, nic_type: NicType) -> Value {
     if function == 0 {
         port["multifunction"] = json!(true);
     }
-    match nic_type {
-        // The I/O space holds the windows of only 15 bridges, and virtio devices behind a root port need none.
-        NicType::Paravirtual => port["io-reserve"] = json!(0),
-        NicType::E1000 | NicType::Rtl8139 => {}
-    }
     port
+}
+
+/// Whether a root port may get I/O space. That holds the windows of only 15 bridges, or 9 with OVMF, which also gives
+/// them to empty ports. Virtio devices behind a root port need none.
+fn has_io_window(guest: &GuestSpec, number: u8) -> bool {
+    let nics_need_io = match guest.hv.nic_type {
+        NicType::Paravirtual => false,
+        NicType::E1000 | NicType::Rtl8139 => true,
+    };
+    match guest.hv.firmware {
+        Firmware::Bios => nics_need_io || number < SINGLE_PORTS,
+        Firmware::Uefi => nics_need_io && guest.nics.iter().any(|nic| nic.slot == Slot::Port(number)),
+    }
+}
+
+/// Places an onboard device.
+pub(super) fn onboard(device: Value, kind: Onboard, hv: &HvParams) -> Value {
+    let (q35, pc) = match kind {
+        Onboard::Display => (12, 2),
+        Onboard::AgentSerial => (13, 3),
+        Onboard::Usb => (10, 10),
+    };
+    match hv.machine_version.chipset() {
+        Chipset::Q35 => on_root_bus(device, q35),
+        Chipset::Pc => on_root_bus(device, pc),
+    }
+}
+
+/// Adds the bridge that [`add_medium`] needs on `pc`, where disks and NICs may fill the root bus.
+pub(super) fn add_media_bridge(line: &mut Line, hv: &HvParams) {
+    match hv.machine_version.chipset() {
+        Chipset::Q35 => {}
+        Chipset::Pc => {
+            let bridge = json!({ "driver": "pci-bridge", "id": "media", "chassis_nr": 1, "shpc": false });
+            line.json("-device", &on_root_bus(bridge, MEDIA_BRIDGE_SLOT));
+        }
+    }
+}
+
+/// Adds a device in a media slot, with its root port on q35.
+pub(super) fn add_medium(line: &mut Line, mut device: Value, slot: MediaSlot, hv: &HvParams) {
+    let number: u8 = match slot {
+        MediaSlot::Cdrom => 0,
+        MediaSlot::Cdrom2 => 1,
+        MediaSlot::Seed => 2,
+    };
+    match hv.machine_version.chipset() {
+        Chipset::Q35 => {
+            let (id, chassis) = (format!("media{number}"), PORTS_MAX + 1 + number);
+            let port = json!({ "driver": "pcie-root-port", "id": id, "chassis": chassis, "io-reserve": 0 });
+            line.json("-device", &on_root_bus(port, (MEDIA_PORT_SLOT_FIRST + number).into()));
+            device["bus"] = json!(id);
+        }
+        Chipset::Pc => {
+            device["bus"] = json!("media");
+            device["addr"] = json!(format!("{:02x}.0", number + 1));
+        }
+    }
+    line.json("-device", &device);
 }
 
 /// Places a device in a slot of the root bus.
@@ -57,7 +142,8 @@ pub(super) fn on_root_bus(mut device: Value, slot: u32) -> Value {
 pub(super) fn at(mut device: Value, slot: Slot, hv: &HvParams) -> Value {
     match (slot, hv.machine_version.chipset()) {
         (Slot::Bus(number), Chipset::Q35 | Chipset::Pc) => on_root_bus(device, number.into()),
-        (Slot::Firmware, _) => device, // PLACEHOLDER
+        // The flash chip is a part of the machine, and has no PCI address.
+        (Slot::Firmware, Chipset::Q35 | Chipset::Pc) => device,
         (Slot::Port(number), Chipset::Pc) => {
             on_root_bus(device, hv.kvm_pci_reservations.0 + u32::from(number))
         }

@@ -1,8 +1,12 @@
 //! The command lines of typical guests, and the effect of each hypervisor parameter.
 
+use std::{collections::BTreeSet, net::IpAddr};
+
 use muster_core::{
+    cloud_init::CloudInit,
     devices::Slot,
-    params::{Accel, Applies, HvParams, Overrides, Params, Support, ValueKind, resolve},
+    params::{Accel, Applies, HvParams, Overrides, ParamValue, Params, Support, ValueKind, resolve},
+    spec::{DiskSpec, NicSpec},
 };
 use uuid::Uuid;
 
@@ -42,10 +46,22 @@ fn lines(guest: &GuestSpec, mode: StartMode) -> String {
     let tap = || TapFds { queues: fds(6), vhost: if vhost { fds(20) } else { Vec::new() } };
     let resources = Resources {
         files: &GuestFiles::of(Path::new("/state,"), Path::new("/run"), guest.uuid),
-        sockets: Sockets { control: 3, operator: 4, console: 5 },
-        disks: ["/srv/a,b.raw", "/srv/c.raw"].map(|path| DiskAddress::File(path.into())).into(),
+        sockets: Sockets {
+            control: 3,
+            operator: 4,
+            console: 5,
+            agent: guest.hv.use_guest_agent.then_some(40),
+        },
+        disks: ["/srv/a,b.raw", "/srv/c.raw", "/srv/vars.raw"]
+            .map(|path| DiskAddress::File(path.into()))
+            .into(),
         taps: guest.nics.iter().map(|nic| nic.params.mode.has_tap().then(tap)).collect(),
         kernel: boot::kernel(&guest.hv, Some(&of_os)),
+        cdroms: ["/first.iso", "/second.iso"].map(|path| Some(path.into())),
+        vnc: guest.hv.vnc_bind_address.as_ref().map(|bind| VncPort {
+            address: (bind.show().parse::<IpAddr>().unwrap(), 11_000).into(),
+            password: guest.hv.vnc_password_file.as_ref().map(|_| 41),
+        }),
     };
     let machine_type = guest.hv.machine_version.as_str().to_owned();
     let machine = Machine { accel: Accel::Tcg, machine_type, cpu: "qemu64".to_owned(), host_cpu: None };
@@ -69,9 +85,27 @@ fn bridged(hv: &str) -> GuestSpec {
     guest
 }
 
+/// Returns a new guest that also has a seed and a UEFI variable store.
+fn equipped(hv: &str) -> GuestSpec {
+    let mut guest = GuestSpec { cloud_init: Some(CloudInit::new(Uuid::nil())), ..new_guest(hv) };
+    let mut store = DiskSpec { slot: Some(Slot::Firmware), ..guest.disks[0].clone() };
+    store.volume.name = Uuid::from_u128(3);
+    guest.disks.push(store);
+    guest
+}
+
 #[test]
 fn whole_command_lines() {
-    let released = guest([5, 6, 7].map(Slot::Bus), 4);
+    let hv = HvParams::default().without_new_devices();
+    let released = GuestSpec { hv, ..guest([5, 6, 7].map(Slot::Bus), 4) };
+    let uefi = equipped(
+        "firmware=uefi boot_order=cdrom cdrom_image_path=/1 cdrom2_image_path=/2 vnc_bind_address=192.0.2.1 \
+         vnc_password_file=/p keymap=de",
+    );
+    let media =
+        equipped("machine_version=pc cdrom_image_path=/1 cdrom2_image_path=/2 cdrom_disk_type=paravirtual");
+    assert_eq!(lines(&uefi, StartMode::Running), include_str!("golden/uefi.txt"));
+    assert_eq!(lines(&media, StartMode::Running), include_str!("golden/pc_media.txt"));
     assert_eq!(lines(&new_guest(""), StartMode::Running), include_str!("golden/q35.txt"));
     assert_eq!(lines(&new_guest("machine_version=pc"), StartMode::Running), include_str!("golden/pc.txt"));
     assert_eq!(lines(&released, StartMode::Running), include_str!("golden/released.txt"));
@@ -154,10 +188,66 @@ fn nic_parameters() {
 }
 
 #[test]
+fn user_nic_parameters() {
+    let mut guest = new_guest("");
+    guest.nics[0].params.set("restrict", "True");
+    guest.nics[0].params.set("ssh_port", "2222");
+    check(&guest, &["'restrict':true", "'hostfwd':[{'str':'tcp:127.0.0.1:2222-:22'}]"]);
+}
+
+#[test]
+fn firmware_parameters() {
+    check(&new_guest("firmware=uefi"), &["pflash1=ovmf-vars\n", "/efivars.fd'", "-kernel"]);
+    check(&equipped("disk_type=ide"), &["'node-name':'disk00000000000000000003'", "!pflash", "!ide.2"]);
+    check(&new_guest("boot_order=network"), &["accel=tcg,graphics=off\n"]);
+    check(&new_guest("boot_order=network serial_console=false"), &["!graphics"]);
+    check(&new_guest("firmware=uefi nic_type=e1000"), &["'id':'rp1','io-reserve':0}", "'id':'rp2'}"]);
+}
+
+#[test]
+fn cdrom_parameters() {
+    let with = |hv: &str| new_guest(&format!("cdrom_image_path=/1 cdrom2_image_path=/2 {hv}"));
+    check(&with(""), &["{'bus':'ide.2'", "{'bus':'ide.3'", "-boot strict=on", "-kernel", "usb-tablet"]);
+    let order =
+        ["'bootindex':1,'bus':'ide.2'", "'bootindex':2,'bus':'rp0'", "'bootindex':4,'bus':'rp2'", "!-kernel"];
+    check(&with("boot_order=cdrom"), &order);
+    check(&with("boot_order=cdrom cdrom_disk_type=paravirtual"), &[order[0], "{'bus':'media1'", "!media0"]);
+    check(&with("cdrom_disk_type=scsi-cd"), &["'id':'cdrom-scsi'", "'id':'vd-cdrom1','lun':0,'scsi-id':1"]);
+    let mut full = with("machine_version=pc disk_type=ide");
+    check(&full, &["'id':'vd-cdrom0','unit':0", "'id':'vd-cdrom1','unit':1", "!pci-bridge"]);
+    assert_eq!(super::check(&full), Ok(()));
+    full.disks.push(full.disks[0].clone());
+    assert!(super::check(&full).unwrap_err().contains("are 5 IDE devices, but the controller takes 4"));
+}
+
+#[test]
+fn screen_parameters() {
+    check(&new_guest("vga=none keymap=de"), &["!-vnc", "!-k ", "!'vga'"]);
+    check(&new_guest("vnc_bind_address=::1"), &["-vnc [::1]:5100\n", "usb-tablet", "!secret"]);
+    check(&new_guest("vnc_password_file=/p usb_mouse=mouse"), &["-vnc none\n", "usb-mouse", "!secret"]);
+}
+
+#[test]
+fn no_two_devices_share_an_address() {
+    let all = "disk_type=scsi-hd cdrom_image_path=/1 cdrom2_image_path=/2 cdrom_disk_type=paravirtual";
+    for (machine, ports) in [("q35", 32), ("pc", 20)] {
+        let mut guest = GuestSpec { ports, ..equipped(&format!("{all} machine_version={machine}")) };
+        let slots = (5..=8).map(Slot::Bus).chain((0..ports).map(Slot::Port));
+        guest.nics = slots.map(|slot| NicSpec { slot, ..guest.nics[0].clone() }).collect();
+        let mut taken = BTreeSet::new();
+        for device in lines(&guest, StartMode::Running).lines().filter_map(|it| it.strip_prefix("-device ")) {
+            let parsed: Value = serde_json::from_str(device).unwrap();
+            let address = ["bus", "addr", "scsi-id"].map(|key| parsed[key].to_string());
+            assert!(address != ["null"; 3] && taken.insert(address), "{machine}: {device}");
+        }
+    }
+}
+
+#[test]
 fn every_switch_and_choice_changes_the_command_line() {
     // Both are resolved into `Machine` before.
     let is_tested = |name: &str| !["accel", "kvm_flag"].contains(&name);
-    let base = bridged("disk_type=scsi-hd");
+    let base = bridged("disk_type=scsi-hd cdrom2_image_path=/2 cdrom_disk_type=ide vga=std");
     for (def, current) in base.hv.entries().filter(|(def, _)| is_tested(def.name)) {
         let values = match def.kind {
             ValueKind::Bool => &["True", "False"],

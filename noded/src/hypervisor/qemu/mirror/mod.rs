@@ -232,6 +232,13 @@ async fn disk_node(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<Di
     found.ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
 }
 
+/// Whether a disk is the UEFI variable store. A start may have initialised it before any mirror ran, so its replica is
+/// never taken to be identical.
+fn is_firmware_store(guest: &Guest, disk: &DiskNode) -> bool {
+    let volume = guest.spec().and_then(|spec| Some(spec.firmware_store()?.volume.name));
+    disk.key.is_flash() || volume.is_some_and(|volume| disk.is(volume))
+}
+
 impl Qemu {
     /// Ends the mirrors of a guest that stands still because it moves; as [`GuestMirrors::end_all`].
     pub(super) async fn end_mirrors_of(&self, guest: &Guest) -> Result<Vec<Uuid>, HypervisorError> {
@@ -347,7 +354,8 @@ impl Qemu {
             self.records.put(*copy, known)?;
             let peer =
                 Peer { name: &target.peer, address: target.address, port, certificates: &certificates };
-            job::begin(guest, client, &node, *copy, &peer, target.sync == Sync::Full).await?;
+            let is_full = target.sync == Sync::Full || is_firmware_store(guest, &node);
+            job::begin(guest, client, &node, *copy, &peer, is_full).await?;
         }
         Ok(())
     }

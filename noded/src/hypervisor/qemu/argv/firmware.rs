@@ -1,0 +1,43 @@
+//! The firmware of a guest: its flash chips, and its messages on the serial port.
+
+use muster_core::{params::Firmware, spec::GuestSpec};
+use serde_json::json;
+
+use super::{super::graph::DiskKey, Line, Resources, text};
+
+pub(in super::super) const OVMF_CODE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
+const CODE_NODE: &str = "ovmf-code";
+const TEMPORARY_STORE_NODE: &str = "ovmf-vars";
+
+/// Returns the firmware's properties of `-machine`, each after a comma.
+pub(super) fn machine_properties(guest: &GuestSpec, resources: &Resources<'_>) -> String {
+    match guest.hv.firmware {
+        // SeaBIOS then copies the screen to the serial port. It also takes the port's input and resets the terminal,
+        // which is not worth it when QEMU loads a kernel, because SeaBIOS has no boot device to report on.
+        Firmware::Bios if guest.hv.serial_console && resources.kernel.is_none() => ",graphics=off".to_owned(),
+        Firmware::Bios => String::new(),
+        // OVMF always uses the serial port.
+        Firmware::Uefi => {
+            let store =
+                guest.firmware_store().map_or(TEMPORARY_STORE_NODE.to_owned(), |_| DiskKey::flash().node());
+            format!(",pflash0={CODE_NODE},pflash1={store}")
+        }
+    }
+}
+
+/// Adds the block nodes of the flash chips, except that of a store's volume, which is among the disks.
+pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>) {
+    match guest.hv.firmware {
+        Firmware::Bios => {}
+        Firmware::Uefi => {
+            line.read_only_node(CODE_NODE, OVMF_CODE);
+            if guest.firmware_store().is_none() {
+                let file = json!({ "driver": "file", "filename": text(&resources.files.efivars) });
+                line.json(
+                    "-blockdev",
+                    &json!({ "driver": "raw", "node-name": TEMPORARY_STORE_NODE, "file": file }),
+                );
+            }
+        }
+    }
+}
