@@ -69,6 +69,39 @@ for module in virtio_pci virtio_blk virtio_net virtio_rng button evdev; do
     add "$module"
 done
 
+# Debian's guest agent, with the libraries of this host, which QEMU needs too. It stays packed until the command `agent`
+# starts it, so that other tests pay neither time nor memory for it.
+add virtio_console
+unpack qemu-guest-agent qga
+mkdir -p agent/bin agent/sbin
+cp qga/usr/sbin/qemu-ga agent/bin/
+for library in $(ldd agent/bin/qemu-ga | grep -o '/[^ ]*'); do
+    cp -L --parents "$library" agent
+done
+find root/modules -name '*-virtio_console.ko' -exec mv {} agent/virtio_console.ko ';'
+cat >agent/sbin/shutdown <<'END'
+#!/bin/sh
+echo "GUEST DOWN BY AGENT" >/dev/console
+sync
+poweroff -f
+END
+chmod 755 agent/sbin/shutdown
+tar -C agent -czf root/agent.tar.gz .
+cat >root/bin/agent <<'END'
+#!/bin/sh
+# Starts the guest agent with the given options, and prints AGENT READY when it has opened its port.
+if [ ! -e /bin/qemu-ga ]; then
+    tar -C / -xzf /agent.tar.gz
+    [ ! -e /virtio_console.ko ] || insmod /virtio_console.ko
+fi
+until name=$(grep -ls org.qemu.guest_agent.0 /sys/class/virtio-ports/*/name); do sleep 0.1; done
+port=/dev/$(basename "${name%/name}")
+setsid qemu-ga --path "$port" --statedir / "$@" </dev/null &
+until ls -l /proc/$!/fd | grep -q "$port"; do sleep 0.1; done
+echo "AGENT READY"
+END
+chmod 755 root/bin/agent
+
 mkdir guest
 # The kernel without the part that unpacks it. Where QEMU translates, unpacking is a fifth of a boot, and more than half of a
 # reboot, which writes it over code that was translated already. A kernel that is not packed with LZ4 is taken as it is.
