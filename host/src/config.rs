@@ -20,6 +20,9 @@ use crate::{FileError, UserFile, UserFileError, failed};
 pub const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// The name, in a node's directory, of the link to its data certificate.
 pub const DATA_CERTIFICATES: &str = "data";
+/// The directories in which Debian's build of Ganeti looks for OS definitions. Upstream's default is the first one.
+const GANETI_OS_DIRS: [&str; 4] =
+    ["/srv/ganeti/os", "/usr/local/lib/ganeti/os", "/usr/lib/ganeti/os", "/usr/share/ganeti/os"];
 /// The host's name as the kernel knows it.
 const HOST_NAME_FILE: &str = "/proc/sys/kernel/hostname";
 
@@ -61,6 +64,7 @@ struct Written {
     storage_dir: Option<String>,
     shared_storage_dir: Option<String>,
     os_dir: Option<String>,
+    os_search_path: Option<Vec<String>>,
     export_dir: Option<String>,
     tap_script: Option<String>,
     host_root: Option<String>,
@@ -125,6 +129,8 @@ pub struct Config {
     pub shared_storage_dir: Option<PathBuf>,
     /// OS definitions.
     pub os_dir: PathBuf,
+    /// Further directories with OS definitions, which are searched in this order after `os_dir`.
+    pub os_search_path: Vec<PathBuf>,
     /// Exports.
     pub export_dir: PathBuf,
     /// The site's script that sets up tap devices, if it is executable.
@@ -185,6 +191,10 @@ impl Config {
             storage_dir: directory("storage_dir", &written.storage_dir, "/srv/muster/storage")?,
             shared_storage_dir: optional("shared_storage_dir", &written.shared_storage_dir)?,
             os_dir: directory("os_dir", &written.os_dir, "/srv/muster/os")?,
+            os_search_path: match &written.os_search_path {
+                Some(texts) => check.paths("os_search_path", texts)?,
+                None => GANETI_OS_DIRS.map(PathBuf::from).into(),
+            },
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
             tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
             host_root: directory("host_root", &written.host_root, "/")?,
@@ -233,6 +243,11 @@ impl Config {
         self.state_dir.join("data")
     }
 
+    /// Iterates over all directories with OS definitions, in the order in which they are searched.
+    pub fn os_dirs(&self) -> impl Iterator<Item = &Path> {
+        std::iter::once(&self.os_dir).chain(&self.os_search_path).map(PathBuf::as_path)
+    }
+
     /// The master's socket.
     pub fn master_socket(&self) -> PathBuf {
         self.run_dir.join("master.sock")
@@ -261,6 +276,10 @@ impl Check<'_> {
         parsed: Result<T, E>,
     ) -> Result<T, ConfigError> {
         parsed.map_err(|why| self.wrong(key, text, why.to_string()))
+    }
+
+    fn paths(&self, key: &'static str, texts: &[String]) -> Result<Vec<PathBuf>, ConfigError> {
+        texts.iter().map(|text| self.value(key, text, parse_path(text))).collect()
     }
 
     fn wrong(&self, key: &'static str, text: &str, why: String) -> ConfigError {
@@ -360,6 +379,15 @@ mod tests {
     }
 
     #[test]
+    fn the_os_search_path_follows_os_dir() {
+        let dirs = |text| std::env::join_paths(parse(text).unwrap().os_dirs()).unwrap();
+        let ganeti = "/srv/ganeti/os:/usr/local/lib/ganeti/os:/usr/lib/ganeti/os:/usr/share/ganeti/os";
+        assert_eq!(dirs("os_dir = '/a'"), format!("/a:{ganeti}").as_str());
+        assert_eq!(dirs("os_search_path = ['/c', '/b']"), "/srv/muster/os:/c:/b");
+        assert_eq!(dirs("os_search_path = []"), "/srv/muster/os");
+    }
+
+    #[test]
     fn a_wrong_value_is_named_with_its_key() {
         let long = format!("run_dir = '/{}'", "x".repeat(120));
         for (text, why) in [
@@ -371,6 +399,7 @@ mod tests {
             ("advertise = '192.0.2.1:1810'", "without a port"),
             ("state_dir = 'state'", "an absolute path"),
             ("os_dir = ''", "an absolute path"),
+            ("os_search_path = ['/a', 'os']", "\"os\": expected an absolute path"),
             ("hooks_source = 'hooks'", "an absolute path"),
             ("log = 'stderr'", "an absolute path"),
             ("guest_uids = 'nobody'", "a range of user IDs"),

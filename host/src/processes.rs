@@ -17,6 +17,9 @@ use serde::{Deserialize, Serialize};
 
 /// Between TERM and KILL (hook rule X8).
 pub const GRACE: Duration = Duration::from_secs(2);
+/// Between TERM and KILL for a script that has to unmount file systems and detach loop devices. A node waits 10 s for a
+/// canceled call.
+const CLEANUP_GRACE: Duration = Duration::from_secs(8);
 /// Longest wait for the end after KILL: only a process stuck in the kernel takes longer than an instant.
 const KILL_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How often `/proc` is read while an end is awaited; short against the grace, long against the reading.
@@ -63,6 +66,7 @@ pub struct Status {
     /// What its program is called.
     pub name: String,
     alive: bool,
+    is_stopped: bool,
     parent: i32,
     group: i32,
     session: i32,
@@ -86,6 +90,7 @@ impl Status {
             pid,
             name,
             alive: !matches!(*fields.first()?, "Z" | "X" | "x"),
+            is_stopped: *fields.first()? == "T",
             parent: fields.get(1)?.parse().ok()?,
             group: fields.get(2)?.parse().ok()?,
             session: fields.get(3)?.parse().ok()?,
@@ -201,24 +206,63 @@ pub fn end_session(leader: Pid) -> Result<(), SurvivedKill> {
     if ended_by(&mut family, Signal::TERM, GRACE) {
         return Ok(());
     }
+    kill(&mut family)
+}
+
+/// Ends all processes of a script so that its traps can release what it holds. Blocks up to [`CLEANUP_GRACE`] and
+/// [`KILL_WAIT_MAX`].
+///
+/// The script is paused until its children have exited, for at most [`GRACE`]. A shell runs its exit trap at once, and
+/// could not unmount a file system that a child still uses.
+///
+/// # Errors
+/// When some process outlives KILL.
+pub(crate) fn end_script_session(leader: Pid) -> Result<(), SurvivedKill> {
+    let (mut family, begun) = (Family::of(leader), Instant::now());
+    if family.living().is_empty() {
+        return Ok(());
+    }
+    let _may_be_gone = rustix::process::kill_process(leader, Signal::STOP);
+    // A pending TERM would be delivered before a pending STOP.
+    let is_running = || Status::read(leader.as_raw_pid()).is_some_and(|it| it.alive && !it.is_stopped);
+    wait_until(KILL_AGAIN, || !is_running());
+    signal_all(&mut family, Signal::TERM);
+    wait_until(GRACE, || family.living().iter().all(|process| process.pid == leader.as_raw_pid()));
+    let _may_be_gone = rustix::process::kill_process(leader, Signal::CONT);
+    if wait_until(CLEANUP_GRACE.saturating_sub(begun.elapsed()), || family.living().is_empty()) {
+        return Ok(());
+    }
+    kill(&mut family)
+}
+
+fn kill(family: &mut Family) -> Result<(), SurvivedKill> {
     let deadline = Instant::now() + KILL_WAIT_MAX;
     while Instant::now() < deadline {
-        if ended_by(&mut family, Signal::KILL, KILL_AGAIN) {
+        if ended_by(family, Signal::KILL, KILL_AGAIN) {
             return Ok(());
         }
     }
-    Err(SurvivedKill { session: leader.as_raw_pid(), count: family.living().len() })
+    Err(SurvivedKill { session: family.leader, count: family.living().len() })
 }
 
 /// Sends a signal to every group of a program's processes and waits for all to be gone; false if some are not.
 fn ended_by(family: &mut Family, signal: Signal, limit: Duration) -> bool {
+    signal_all(family, signal);
+    wait_until(limit, || family.living().is_empty())
+}
+
+fn signal_all(family: &mut Family, signal: Signal) {
     let groups: BTreeSet<i32> = family.living().iter().map(|process| process.group).collect();
     for group in groups.into_iter().filter_map(Pid::from_raw) {
         let _may_be_gone = rustix::process::kill_process_group(group, signal);
     }
+}
+
+/// Polls a condition; false if it does not hold within the limit.
+fn wait_until(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + limit;
     loop {
-        if family.living().is_empty() {
+        if holds() {
             return true;
         }
         if Instant::now() >= deadline {
@@ -231,16 +275,9 @@ fn ended_by(family: &mut Family, signal: Signal, limit: Duration) -> bool {
 /// Waits until no process is left that was started with this argument, 5 s at most. A process that is about to become a
 /// script has its parent's command line still: so long it can't be found by where it writes.
 pub fn await_without_argument(argument: &OsStr) -> bool {
-    let deadline = Instant::now() + KILL_WAIT_MAX;
-    loop {
-        if !all().iter().any(|process| process.alive && has_argument(process.pid, argument)) {
-            return true;
-        }
-        if Instant::now() >= deadline {
-            return false;
-        }
-        std::thread::sleep(POLL);
-    }
+    wait_until(KILL_WAIT_MAX, || {
+        !all().iter().any(|process| process.alive && has_argument(process.pid, argument))
+    })
 }
 
 fn has_argument(pid: i32, argument: &OsStr) -> bool {
@@ -257,10 +294,7 @@ fn has_argument(pid: i32, argument: &OsStr) -> bool {
 pub fn end_remains(recorded: Option<&ProcessId>, output_dir: Option<&Path>) -> Result<(), SurvivedKill> {
     let mut sessions: BTreeSet<i32> =
         recorded.filter(|process| is_current(process)).map(|p| p.pid).into_iter().collect();
-    if let Some(dir) = output_dir {
-        let own = Status::read(rustix::process::getpid().as_raw_pid()).map(|status| status.session);
-        sessions.extend(writers(dir).into_iter().filter(|session| Some(*session) != own));
-    }
+    sessions.extend(output_dir.map(writers).unwrap_or_default());
     for leader in sessions.into_iter().filter_map(Pid::from_raw) {
         end_session(leader)?;
     }
@@ -274,8 +308,9 @@ fn is_current(recorded: &ProcessId) -> bool {
         && Status::read(recorded.pid).is_none_or(|status| status.start_ticks == recorded.start_ticks)
 }
 
-/// The sessions of living processes whose descriptor 1 or 2 is a file in the directory.
-fn writers(dir: &Path) -> BTreeSet<i32> {
+/// The other sessions with a living process whose descriptor 1 or 2 is a file in the directory, even a deleted one.
+pub(crate) fn writers(dir: &Path) -> BTreeSet<i32> {
+    let own = Status::read(getpid().as_raw_pid()).map(|status| status.session);
     let is_within = |process: &Status| {
         [1, 2].iter().any(|descriptor| {
             fs::read_link(format!("/proc/{}/fd/{descriptor}", process.pid))
@@ -284,7 +319,7 @@ fn writers(dir: &Path) -> BTreeSet<i32> {
     };
     all()
         .into_iter()
-        .filter(|process| process.alive && is_within(process))
+        .filter(|process| process.alive && Some(process.session) != own && is_within(process))
         .map(|process| process.session)
         .collect()
 }
@@ -300,6 +335,7 @@ mod tests {
             pid: 42,
             name: "a) (b c".to_owned(),
             alive: true,
+            is_stopped: false,
             parent: 1,
             group: 40,
             session: 39,

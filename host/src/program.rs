@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use crate::{
-    processes::{self, SurvivedKill, end_session},
+    processes::{self, SurvivedKill, end_script_session, end_session},
     spawn::{Exit, Process, Program, file_number, spawn},
     unexecutable,
 };
@@ -181,11 +181,33 @@ impl Process {
         limits: &Limits<'_>,
         cancelled: impl Future<Output = ()>,
     ) -> io::Result<(End, Option<SurvivedKill>)> {
+        self.finish_by(end_session, limits, cancelled).await
+    }
+
+    /// Works as [`Process::finish`], for a script that needs time to clean up: its children are ended first, and the grace
+    /// is 8 s.
+    ///
+    /// # Errors
+    /// When the script can't be watched; it is ended then as well.
+    pub async fn finish_script(
+        &mut self,
+        limits: &Limits<'_>,
+        cancelled: impl Future<Output = ()>,
+    ) -> io::Result<(End, Option<SurvivedKill>)> {
+        self.finish_by(end_script_session, limits, cancelled).await
+    }
+
+    async fn finish_by(
+        &mut self,
+        end: fn(Pid) -> Result<(), SurvivedKill>,
+        limits: &Limits<'_>,
+        cancelled: impl Future<Output = ()>,
+    ) -> io::Result<(End, Option<SurvivedKill>)> {
         let leader = self.pid();
         let reached = self.until_limit(limits, cancelled).await;
         let mut still_there = None;
         if !matches!(reached, Ok(None)) || limits.leftovers == Leftovers::End {
-            still_there = end(leader).await?;
+            still_there = spawn_blocking(move || end(leader).err()).await?;
         }
         match reached? {
             Some(limit) => {
@@ -231,10 +253,6 @@ impl Process {
     }
 }
 
-async fn end(leader: Pid) -> io::Result<Option<SurvivedKill>> {
-    Ok(spawn_blocking(move || end_session(leader).err()).await?)
-}
-
 /// What a program says within a limit, whatever its exit status.
 ///
 /// # Errors
@@ -273,6 +291,14 @@ pub async fn output_of(program: &Path, arguments: &[String], limit: Duration) ->
 /// When some process outlives KILL.
 pub fn end_writers(directory: &Path) -> Result<(), SurvivedKill> {
     processes::end_remains(None, Some(directory))
+}
+
+/// Works as [`end_writers`], with the time to clean up that [`Process::finish_script`] gives.
+///
+/// # Errors
+/// When some process outlives KILL.
+pub fn end_writing_scripts(directory: &Path) -> Result<(), SurvivedKill> {
+    processes::writers(directory).into_iter().filter_map(Pid::from_raw).try_for_each(end_script_session)
 }
 
 #[cfg(test)]

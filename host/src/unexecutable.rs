@@ -1,8 +1,10 @@
 //! Explains why a script could not be executed, and names its interpreter (hook rule X9).
 
-use std::fs::File;
+use std::ffi::OsStr;
+use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
 /// How much of the first line is looked at; the kernel itself takes 255 bytes.
@@ -43,6 +45,39 @@ pub fn reason(path: &Path, error: &io::Error) -> String {
         Ok(_) | Err(_) => "it could not be executed".to_owned(),
     };
     format!("{what}: {error}")
+}
+
+/// Checks, without executing a file, that it has an interpreter. A relative one is looked for in the file's directory.
+///
+/// # Errors
+/// With the reason why an exec would fail.
+pub fn check_interpreter(path: &Path) -> Result<(), String> {
+    let fail = |number| Err(reason(path, &io::Error::from_raw_os_error(number)));
+    // A binary can be executed without the permission to read it.
+    let Ok(line) = first_line(path) else { return Ok(()) };
+    let interpreter = if line.starts_with(b"#!") {
+        script_interpreter(&line).to_vec()
+    } else if let Some(loader) = line.starts_with(b"\x7fELF").then(|| elf_loader(path)) {
+        let Some(loader) = loader else { return Ok(()) };
+        loader
+    } else {
+        // The kernel may have a handler for another binary format.
+        return if line.contains(&0) { Ok(()) } else { fail(libc::ENOEXEC) };
+    };
+    match fs::metadata(path.with_file_name("").join(OsStr::from_bytes(&interpreter))) {
+        Err(_) => fail(libc::ENOENT),
+        Ok(found) if !found.is_file() || found.permissions().mode() & 0o111 == 0 => fail(libc::EACCES),
+        Ok(_) => Ok(()),
+    }
+}
+
+/// Returns the program that a script's first line runs with `#!/usr/bin/env PROGRAM`.
+pub fn env_program(path: &Path) -> Option<String> {
+    let line = String::from_utf8(first_line(path).ok()?).ok()?;
+    let words: Vec<&str> =
+        line.strip_prefix("#!")?.split([' ', '\t']).filter(|word| !word.is_empty()).collect();
+    let [env, program] = words[..] else { return None };
+    (env.ends_with("/env") && !program.starts_with('-')).then(|| program.to_owned())
 }
 
 /// The first bytes of a file, to the end of its first line.

@@ -42,6 +42,9 @@ enum Verb {
         /// Start the daemons without creating a cluster.
         #[arg(long)]
         bare: bool,
+        /// Let the nodes use this host's OS definitions in Ganeti's directories, such as /usr/share/ganeti/os.
+        #[arg(long)]
+        ganeti_os: bool,
         /// Run each node as a separate host: `DIR/nodeK/netns` names its network namespace, in which it has the address HOSTS.K.
         #[arg(long, hide = true)]
         hosts: Option<String>,
@@ -119,11 +122,11 @@ fn run(args: Args) -> Result<String, DevclusterError> {
     let open = || Layout::open(&args.dir);
     let done = |result: Result<(), DevclusterError>| result.map(|()| String::new());
     match args.verb {
-        Verb::Up { nodes, hypervisor, masters, isolate, bare, hosts, owner } => {
+        Verb::Up { nodes, hypervisor, masters, isolate, bare, ganeti_os, hosts, owner } => {
             check(nodes, masters)?;
             let hypervisor = hypervisor.word();
             let hosts = hosts.as_deref();
-            let wanted = UpOptions { nodes, masters, isolate, hypervisor, bare, hosts, owner };
+            let wanted = UpOptions { nodes, masters, isolate, hypervisor, bare, ganeti_os, hosts, owner };
             let layout = up::up(&args.dir, wanted)?;
             let what = if bare { "daemons are running" } else { "cluster dev is up" };
             Ok(format!("{what} in {0}; to use it: . {0}/env\n", layout.dir().display()))

@@ -20,6 +20,8 @@ pub(super) struct UpOptions<'a> {
     pub(super) hypervisor: &'static str,
     /// Start the daemons and make no cluster.
     pub(super) bare: bool,
+    /// Keep the default `os_search_path`, which has directories of the host.
+    pub(super) ganeti_os: bool,
     /// First three numbers of the addresses, where nodes have network namespaces of their own.
     pub(super) hosts: Option<&'a str>,
     /// The process with which the cluster ends.
@@ -77,7 +79,7 @@ fn make(layout: &Layout, record: &Record, wanted: UpOptions<'_>) -> Result<(), D
     let shared = layout.shared_storage();
     fs::create_dir_all(&shared).map_err(DevclusterError::file("create", shared))?;
     for daemon in record.daemons() {
-        prepare(layout, record, daemon)?;
+        prepare(layout, daemon, &config(layout, record, daemon, wanted))?;
     }
     env_file::write(layout, record.masters)?;
     let started: Result<Vec<_>, _> =
@@ -99,7 +101,7 @@ fn let_guests_pass(dir: &Path) -> Result<(), DevclusterError> {
 }
 
 /// A daemon's directories and its configuration file.
-fn prepare(layout: &Layout, record: &Record, daemon: Daemon) -> Result<(), DevclusterError> {
+fn prepare(layout: &Layout, daemon: Daemon, config: &toml::Table) -> Result<(), DevclusterError> {
     let make_dir = |path: &Path| fs::create_dir_all(path).map_err(DevclusterError::file("create", path));
     if let Daemon::Node(number) = daemon {
         let node = layout.node(number);
@@ -118,11 +120,11 @@ fn prepare(layout: &Layout, record: &Record, daemon: Daemon) -> Result<(), Devcl
     let log = layout.log(daemon);
     make_dir(log.parent().expect("a log has a directory"))?;
     fs::write(&log, "").map_err(DevclusterError::file("write", log))?;
-    let config = layout.config(daemon);
-    fs::write(&config, config_text(layout, record, daemon)).map_err(DevclusterError::file("write", config))
+    let path = layout.config(daemon);
+    fs::write(&path, config.to_string()).map_err(DevclusterError::file("write", path))
 }
 
-fn config_text(layout: &Layout, record: &Record, daemon: Daemon) -> String {
+fn config(layout: &Layout, record: &Record, daemon: Daemon, wanted: UpOptions<'_>) -> toml::Table {
     let (number, port) = match daemon {
         Daemon::Node(number) => (number, 1811),
         Daemon::Master(number) => (number, 1810),
@@ -153,7 +155,10 @@ fn config_text(layout: &Layout, record: &Record, daemon: Daemon) -> String {
         let source = layout.hooks_source().display().to_string();
         table.insert("hooks_source".to_owned(), source.into());
     }
-    table.to_string()
+    if matches!(daemon, Daemon::Node(_)) && !wanted.ganeti_os {
+        table.insert("os_search_path".to_owned(), toml::Value::Array(Vec::new()));
+    }
+    table
 }
 
 /// Initialises the cluster and adds all other nodes.
@@ -214,11 +219,24 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path()).unwrap();
         let record = Record { net: "127.64.9".to_owned(), nodes: 3, masters: 1, isolate: false };
-        let node: toml::Table = config_text(&layout, &record, Daemon::Node(3)).parse().unwrap();
+        let wanted = UpOptions {
+            nodes: 3,
+            masters: 1,
+            isolate: false,
+            hypervisor: "fake",
+            bare: false,
+            ganeti_os: false,
+            hosts: None,
+            owner: None,
+        };
+        let node = config(&layout, &record, Daemon::Node(3), wanted);
+        assert_eq!(node["os_search_path"].as_array(), Some(&Vec::new()));
+        let with_host = config(&layout, &record, Daemon::Node(3), UpOptions { ganeti_os: true, ..wanted });
+        assert!(with_host.get("os_search_path").is_none());
         assert_eq!(node["name"].as_str(), Some("node3"));
         assert_eq!(node["listen"].as_str(), Some("127.64.9.3:1811"));
         assert_eq!(node["hooks_dir"].as_str(), layout.node(3).join("hooks").to_str());
-        let master: toml::Table = config_text(&layout, &record, Daemon::Master(1)).parse().unwrap();
+        let master = config(&layout, &record, Daemon::Master(1), wanted);
         assert_eq!(master["listen"].as_str(), Some("127.64.9.1:1810"));
         assert_eq!(master["hooks_source"].as_str(), layout.hooks_source().to_str());
         assert!(node.get("hooks_source").is_none());
