@@ -38,16 +38,29 @@ pub(crate) fn last_lines(log: &Path) -> String {
     read(log).unwrap_or_default()
 }
 
-fn read(log: &Path) -> io::Result<String> {
-    let mut file = File::open(log)?;
-    let length = file.metadata()?.len();
-    let from = length.saturating_sub(TAIL_BYTES_MAX);
-    file.seek(SeekFrom::Start(from))?;
+/// Returns the last whole lines of a text, as [`last_lines`] does for a log.
+pub(crate) fn last_lines_of(text: &str) -> &str {
+    let from = text.len().saturating_sub(usize::try_from(TAIL_BYTES_MAX).expect("the limit is small"));
+    let end = (from..text.len()).find_map(|from| text.get(from..)).unwrap_or_default();
+    whole_lines(end, from > 0)
+}
+
+/// Reads the end of a log, and says whether there is more before it.
+pub(crate) fn read_end(mut log: &File, bytes_max: u64) -> io::Result<(String, bool)> {
+    let from = log.metadata()?.len().saturating_sub(bytes_max);
+    log.seek(SeekFrom::Start(from))?;
     let mut bytes = Vec::new();
-    file.take(TAIL_BYTES_MAX).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let whole = if from == 0 { &text } else { text.split_once('\n').map_or(&*text, |(_, lines)| lines) };
-    Ok(whole.trim().to_owned())
+    log.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok((String::from_utf8_lossy(&bytes).into_owned(), from > 0))
+}
+
+fn read(log: &Path) -> io::Result<String> {
+    let (text, is_cut) = read_end(&File::open(log)?, TAIL_BYTES_MAX)?;
+    Ok(whole_lines(&text, is_cut).to_owned())
+}
+
+fn whole_lines(text: &str, is_cut: bool) -> &str {
+    text.split_once('\n').filter(|_| is_cut).map_or(text, |(_, lines)| lines).trim()
 }
 
 #[cfg(test)]

@@ -1,25 +1,40 @@
-//! OS definitions: directories below `os_dir` that define how an operating system is installed on an instance's disks
-//! and how it boots.
+//! OS definitions: directories that define how an operating system is installed on an instance's disks and how it boots.
 //!
-//! There are two kinds: executables (`create` and others, following Ganeti's OS interface so that existing definitions
-//! work), and `os.toml`, which names a disk image and a kernel.
+//! A definition has scripts that follow Ganeti's OS interface, an `os.toml` that names a disk image and a kernel, or
+//! scripts and an `os.toml` with a kernel.
 
+mod boot_check;
 mod definition;
 mod environment;
 mod install;
+mod interface;
+mod os_toml;
+mod problem;
 mod script;
+mod secrets;
+#[cfg(test)]
+mod tests;
 
-use std::{fs, io, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{Mutex, atomic::AtomicU64},
+};
 
-use muster_core::names::{OsName, nearest};
-use muster_host::{FileError, SurvivedKill, end_writers, error_chain, failed};
+use muster_core::{
+    names::{OsName, nearest},
+    params::ParamError,
+};
+use muster_host::{Config, FileError, SurvivedKill, end_writing_scripts, error_chain, failed};
 use tokio::runtime::Handle;
 
-use self::definition::{Declared, Definition, Problem};
+use self::{definition::Definition, interface::Declared, problem::Problem};
 use crate::{
     cancel::ENDED,
+    guest_users::{GuestUserError, GuestUsers},
     hypervisor::Boot,
-    image::ImageError,
+    images::ImageFileError,
     storage::{StorageError, names},
 };
 
@@ -28,10 +43,18 @@ const KNOWN_MAX: usize = 20;
 
 /// The OS definitions of this node.
 pub(crate) struct Oses {
-    /// Holds a directory for each definition.
-    folder: PathBuf,
-    /// Holds what scripts say, a directory for each instance.
+    /// The directories that hold definitions. The first with a name has the definition of that name.
+    folders: Vec<PathBuf>,
+    /// Holds the output of scripts, in a directory for each run.
     work: PathBuf,
+    /// Takes the place of `work` for scripts whose output may contain secrets.
+    secret_work: PathBuf,
+    /// The permission bits without which guests cannot read a kernel.
+    kernel_mode: u32,
+    /// Numbers the runs of `verify`, which belong to no instance.
+    verify_count: AtomicU64,
+    /// Held while the output of a failed script is stored.
+    failed_log: Mutex<()>,
     runtime: Handle,
 }
 
@@ -68,18 +91,24 @@ pub(crate) enum OsError {
     /// The guest is up.
     #[error("instance {0} is running: its disks are in use")]
     Runs(String),
-    /// An image has nowhere to go.
-    #[error("OS definition {name} contains a disk image, but instance {instance} has no disk")]
-    NoDisk { name: OsName, instance: String },
+    /// The values of secret parameters were lost.
+    #[error(transparent)]
+    LostSecret(#[from] ParamError),
+    /// No script would read a secret parameter.
+    #[error("unknown secret parameter {parameter} of OS {name}: gnt-os info {name} lists its parameters")]
+    UnlistedSecret { name: OsName, parameter: String },
+    /// The users of guests are not available.
+    #[error(transparent)]
+    Users(#[from] GuestUserError),
     /// A disk can't be used.
     #[error("could not use a disk of the instance")]
     Disk(#[from] StorageError),
-    /// The image could not be copied.
-    #[error("could not copy the image of OS definition {name}")]
+    /// The image could not be installed.
+    #[error("could not install the image of OS definition {name}")]
     Image {
         name: OsName,
         #[source]
-        source: ImageError,
+        source: Box<ImageFileError>,
     },
     /// A script did not succeed.
     #[error("{script} of OS definition {name} {ended}{said}")]
@@ -104,196 +133,132 @@ pub(crate) enum OsError {
     Cancelled,
 }
 
+impl OsError {
+    fn broken(os: &OsName) -> impl FnOnce(Problem) -> Self {
+        move |source| OsError::Broken { name: os.base(), source }
+    }
+}
+
 impl Oses {
-    /// The definitions below `folder`; scripts that an earlier daemon began are ended, since their calls are carried out
-    /// again or undone. Blocks, some seconds where there are such. Must be called within a runtime.
-    pub(crate) fn open(folder: PathBuf, work: PathBuf) -> Result<Self, OsError> {
+    /// Opens the definitions in the configured directories. Scripts that an earlier daemon started are ended, because their
+    /// calls are repeated or undone; that blocks for some seconds. Must be called within a runtime.
+    pub(crate) fn open(config: &Config, work: PathBuf) -> Result<Self, OsError> {
         fs::create_dir_all(&work).map_err(failed("create", &work))?;
-        if let Err(error) = end_writers(&work) {
-            tracing::error!(%error, "cannot kill an OS script that a previous daemon left running");
+        let secret_work = config.run_dir.join("os");
+        for folder in [&work, &secret_work].into_iter().filter(|folder| folder.exists()) {
+            if let Err(error) = end_writing_scripts(folder) {
+                tracing::error!(%error, "cannot kill an OS script that a previous daemon left running");
+            }
         }
-        Ok(Oses { folder, work, runtime: Handle::current() })
+        Ok(Oses {
+            folders: config.os_dirs().map(Path::to_owned).collect(),
+            work,
+            secret_work,
+            kernel_mode: if GuestUsers::open(config)?.are_others() { 0o004 } else { 0 },
+            verify_count: AtomicU64::default(),
+            failed_log: Mutex::default(),
+            runtime: Handle::current(),
+        })
     }
 
-    /// All definitions, the broken ones too, by name.
+    /// Reports all definitions by name, including the invalid ones.
     pub(crate) fn list(&self) -> Result<Vec<OsReport>, OsError> {
-        let mut reports = Vec::new();
-        for name in self.names()? {
-            let path = self.folder.join(&name);
-            let read = definition::read(&path);
-            let kind = definition::kind(&path);
-            let (problem, declared) = match (OsName::parse(&name), read) {
-                (Err(error), _) => (Some(error.to_string()), Declared::default()),
-                (Ok(os), _) if os.variant().is_some() => (
-                    Some("its name contains a +, which introduces a variant".to_owned()),
-                    Declared::default(),
-                ),
-                (Ok(_), Err(problem)) => (Some(error_chain(&problem)), Declared::default()),
-                (Ok(_), Ok(Definition::Image(_))) => (None, Declared::default()),
-                (Ok(_), Ok(Definition::Scripts(scripts))) => (None, scripts.declared),
+        let report = |(name, path): (String, PathBuf)| {
+            let (problem, declared) = match self.declared(&name, &path) {
+                Ok(declared) => (None, declared),
+                Err(problem) => (Some(problem), Declared::default()),
             };
-            reports.push(OsReport { name, path, kind, problem, declared });
-        }
-        Ok(reports)
+            OsReport { name, kind: definition::kind(&path), path, problem, declared }
+        };
+        Ok(self.paths()?.into_iter().map(report).collect())
     }
 
-    /// What a guest of this definition boots where that is not what is on its first disk. Who forces a start gets along
-    /// without a definition.
+    /// Validates a definition, and returns its lists.
+    fn declared(&self, name: &str, path: &Path) -> Result<Declared, String> {
+        let os = OsName::parse(name).map_err(|error| error.to_string())?;
+        if os.variant().is_some() {
+            return Err("its name contains a +, which introduces a variant".to_owned());
+        }
+        if os.is_none() {
+            return Err("its name is reserved: -o none creates empty disks".to_owned());
+        }
+        let definition = Definition::read(path).map_err(|problem| error_chain(&problem))?;
+        definition.check(self.kernel_mode).map_err(|problem| error_chain(&problem))?;
+        Ok(definition.scripts().map(|scripts| scripts.declared.clone()).unwrap_or_default())
+    }
+
+    /// Returns the kernel of a definition, if it names one. Its image and scripts are not needed, and with `force` neither
+    /// is the definition.
     pub(crate) fn boot(&self, name: &OsName, force: bool) -> Result<Option<Boot>, OsError> {
         if name.is_none() {
             return Ok(None);
         }
-        match self.definition(name) {
-            Ok(Definition::Image(image)) => Ok(image.boot),
-            Ok(Definition::Scripts(_)) => Ok(None),
+        let read = |path: &Path| {
+            let boot = os_toml::read(path)?.and_then(|toml| toml.boot);
+            // The hypervisor checks the permissions, if it uses this kernel.
+            boot.iter().try_for_each(|boot| os_toml::check_boot(boot, 0)).map(|()| boot.clone())
+        };
+        match self.path(name).and_then(|path| read(&path).map_err(OsError::broken(name))) {
             Err(error) if force => {
                 tracing::warn!(error = error_chain(&error), "booting the guest from its first disk instead");
                 Ok(None)
             }
-            Err(error) => Err(error),
+            boot => boot,
         }
     }
 
     /// Reads the definition of an OS, whatever its variant.
     fn definition(&self, os: &OsName) -> Result<Definition, OsError> {
-        let name = &os.base();
-        let path = self.folder.join(name.as_str());
-        if !path.is_dir() {
-            return Err(OsError::Unknown { name: name.clone(), hint: self.hint(name)? });
-        }
-        definition::read(&path).map_err(|source| OsError::Broken { name: name.clone(), source })
+        Definition::read(&self.path(os)?).map_err(OsError::broken(os))
     }
 
-    /// What was meant instead of a name that is not known.
+    /// Finds the directory of a definition.
+    fn path(&self, os: &OsName) -> Result<PathBuf, OsError> {
+        let name = os.base();
+        match self.folders.iter().map(|folder| folder.join(name.as_str())).find(|path| path.is_dir()) {
+            Some(path) => Ok(path),
+            None => Err(OsError::Unknown { hint: self.hint(&name)?, name }),
+        }
+    }
+
+    /// Suggests what was meant by an unknown name.
     fn hint(&self, name: &OsName) -> Result<String, OsError> {
-        let known = self.names()?;
+        let known: Vec<String> = self.paths()?.into_keys().collect();
         if let Some(near) = nearest(name.as_str(), known.iter().map(String::as_str)) {
             return Ok(format!("did you mean {near}?"));
         }
         let shown = known.iter().take(KNOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
         Ok(match known.len() {
-            0 => format!("there are none in {}", self.folder.display()),
+            0 => {
+                let folders: Vec<_> = self.folders.iter().map(|folder| folder.to_string_lossy()).collect();
+                format!("there are none in {}", folders.join(", "))
+            }
             count if count > KNOWN_MAX => format!("available: {shown} and {} more", count - KNOWN_MAX),
             _ => format!("available: {shown}"),
         })
     }
 
-    /// The names of all directories; hidden ones are left out.
-    fn names(&self) -> Result<Vec<String>, OsError> {
-        match names(&self.folder) {
-            Ok(mut names) => {
-                names.retain(|name| !name.starts_with('.') && self.folder.join(name).is_dir());
-                Ok(names)
+    /// Finds the directories of all definitions by name; hidden ones are left out.
+    fn paths(&self) -> Result<BTreeMap<String, PathBuf>, OsError> {
+        let mut paths = BTreeMap::new();
+        for (index, folder) in self.folders.iter().enumerate() {
+            let names = match names(folder) {
+                Ok(names) => names,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                // The directories after `os_dir` belong to other software.
+                Err(error) if index > 0 => {
+                    tracing::warn!(%error, directory = %folder.display(), "cannot list OS definitions");
+                    continue;
+                }
+                Err(error) => return Err(failed("list", folder)(error).into()),
+            };
+            for name in names.into_iter().filter(|name| !name.starts_with('.')) {
+                let path = folder.join(&name);
+                if path.is_dir() {
+                    paths.entry(name).or_insert(path);
+                }
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(failed("list", &self.folder)(error).into()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
-    use super::*;
-
-    fn name(text: &str) -> OsName {
-        OsName::parse(text).unwrap()
-    }
-
-    struct Bench(tempfile::TempDir);
-
-    impl Bench {
-        fn new() -> Self {
-            Bench(tempfile::tempdir().unwrap())
-        }
-
-        fn write(&self, path: &str, text: &str, mode: u32) {
-            let path = self.0.path().join("os").join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(&path, text).unwrap();
-            fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
-        }
-
-        fn scripts(&self, os: &str) {
-            for script in ["create", "import", "export", "rename"] {
-                self.write(&format!("{os}/{script}"), "#!/bin/sh\n", 0o755);
-            }
-            self.write(&format!("{os}/ganeti_api_version"), "15\n20\n", 0o644);
-        }
-
-        fn oses(&self) -> Oses {
-            Oses::open(self.0.path().join("os"), self.0.path().join("work")).unwrap()
-        }
-    }
-
-    #[tokio::test]
-    async fn all_definitions_are_told_and_what_is_wrong_with_them() {
-        let bench = Bench::new();
-        assert_eq!(bench.oses().list().unwrap(), vec![], "no directory is no definition");
-        bench.scripts("good");
-        bench.scripts("lame");
-        bench.write("lame/create", "#!/bin/sh\n", 0o644);
-        bench.scripts("old");
-        bench.write("old/ganeti_api_version", "3\n", 0o644);
-        bench.write("part/create", "#!/bin/sh\n", 0o755);
-        bench.write("part/ganeti_api_version", "20\n", 0o644);
-        bench.write("empty/README", "", 0o644);
-        bench.write("Upper/os.toml", "image = \"i\"\n", 0o644);
-        bench.write("disk/os.toml", "image = \"i.raw\"\n", 0o644);
-        bench.write("disk/i.raw", "x", 0o644);
-        bench.write("typo/os.toml", "imgae = \"i.raw\"\n", 0o644);
-        bench.write("void/os.toml", "append = \"quiet\"\n", 0o644);
-        bench.write("away/os.toml", "kernel = \"/nonexistent/vmlinuz\"\n", 0o644);
-        bench.write(".hidden/os.toml", "", 0o644);
-        bench.write("file", "", 0o644);
-        let told: Vec<String> = (bench.oses().list().unwrap().into_iter())
-            .map(|os| format!("{} {} {}", os.name, os.kind, os.problem.unwrap_or_else(|| "good".to_owned())))
-            .collect();
-        let expected = [
-            ("Upper image ", "Upper"),
-            ("away image ", "kernel /nonexistent/vmlinuz"),
-            ("disk image ", "good"),
-            ("empty scripts ", "ganeti_api_version"),
-            ("good scripts ", "good"),
-            ("lame scripts ", "create is not executable"),
-            ("old scripts ", "versions 3"),
-            ("part scripts ", "import"),
-            ("typo image ", "imgae"),
-            ("void image ", "neither an image nor a kernel"),
-        ];
-        assert_eq!(told.len(), expected.len(), "{told:#?}");
-        for (told, (begin, part)) in told.iter().zip(expected) {
-            assert!(told.starts_with(begin) && told.contains(part), "{told}: {part}");
-        }
-    }
-
-    #[tokio::test]
-    async fn an_unknown_definition_is_told_with_what_was_meant() {
-        let bench = Bench::new();
-        let unknown = |os: &str| bench.oses().boot(&name(os), false).unwrap_err().to_string();
-        assert!(unknown("debian").contains("there are none in"));
-        bench.scripts("debian-12");
-        bench.scripts("alpine");
-        assert!(unknown("debian-13").ends_with("did you mean debian-12?"), "{}", unknown("debian-13"));
-        assert!(unknown("windows").ends_with("available: alpine, debian-12"));
-        assert_eq!(bench.oses().boot(&name("windows"), true).unwrap(), None);
-        assert_eq!(bench.oses().boot(&name("none"), false).unwrap(), None);
-        assert_eq!(bench.oses().boot(&name("alpine"), false).unwrap(), None);
-        assert_eq!(bench.oses().boot(&name("alpine+edge"), false).unwrap(), None);
-    }
-
-    #[tokio::test]
-    async fn a_kernel_is_found_beside_its_definition() {
-        let bench = Bench::new();
-        bench.write("tiny/os.toml", "kernel = \"vmlinuz\"\ninitrd = \"i.gz\"\nappend = \"quiet\"\n", 0o644);
-        bench.write("tiny/vmlinuz", "", 0o644);
-        let broken = bench.oses().boot(&name("tiny"), false).unwrap_err();
-        assert!(error_chain(&broken).contains("initrd"), "{broken:?}");
-        bench.write("tiny/i.gz", "", 0o644);
-        let place = bench.0.path().join("os/tiny");
-        let (initrd, append) = (Some(place.join("i.gz")), "quiet".to_owned());
-        let expected = Boot { kernel: place.join("vmlinuz"), initrd, append };
-        assert_eq!(bench.oses().boot(&name("tiny"), false).unwrap(), Some(expected));
+        Ok(paths)
     }
 }

@@ -1,6 +1,6 @@
 //! OS definitions and disks from outside.
 
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use muster_proto::v1::{DiskCreate, DiskResize, ListOsesRequest, OsCreate, OsRename, node_call::Call};
 
@@ -62,7 +62,10 @@ async fn definitions_are_told_with_what_is_wrong() {
     let program = Program::start().await;
     let list = async || {
         let request = ListOsesRequest { context: context() };
-        program.node().await.list_oses(request).await.unwrap().into_inner().oses
+        let mut oses = program.node().await.list_oses(request).await.unwrap().into_inner().oses;
+        // The host may have definitions in Ganeti's directories.
+        oses.retain(|os| Path::new(&os.path).starts_with(program.path("os_dir")));
+        oses
     };
     assert_eq!(list().await, vec![]);
     definition(&program, "exit 0");
