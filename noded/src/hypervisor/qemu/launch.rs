@@ -78,7 +78,9 @@ impl Qemu {
         let guest = &request.guest;
         let instance = guest.uuid;
         let refused = |words| HypervisorError::Start { instance, words };
-        argv::check(guest).and_then(|()| network::check_ssh_ports(guest)).map_err(refused)?;
+        argv::check(guest, request.boot.as_ref())
+            .and_then(|()| network::check_ssh_ports(guest))
+            .map_err(refused)?;
         let disks = guest.disks.iter().map(|disk| self.give_disk(instance, disk));
         let (disks, sizes): (Vec<_>, Vec<u64>) = disks.collect::<Result<_, _>>()?;
         for path in [&files.pid, &files.console_log] {

@@ -1,13 +1,30 @@
 //! The firmware of a guest: its flash chips, and its messages on the serial port.
 
-use muster_core::{params::Firmware, spec::GuestSpec};
+use muster_core::{
+    params::{DiskType, Firmware, ScsiController},
+    spec::GuestSpec,
+};
 use serde_json::json;
 
-use super::{super::graph::DiskKey, Line, Resources, text};
+use super::{super::graph::DiskKey, Line, Resources, disks, text};
 
 pub(in super::super) const OVMF_CODE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
 const CODE_NODE: &str = "ovmf-code";
 const TEMPORARY_STORE_NODE: &str = "ovmf-vars";
+
+/// Refuses disks that the firmware cannot see. An installer would succeed on them, and its system would not boot.
+pub(super) fn check_boot_disks(guest: &GuestSpec) -> Result<(), String> {
+    let hv = &guest.hv;
+    let ovmf_has_driver =
+        hv.disk_type != DiskType::ScsiHd || hv.scsi_controller_type == ScsiController::Virtio;
+    if hv.firmware == Firmware::Bios || ovmf_has_driver || disks::attached(guest).next().is_none() {
+        return Ok(());
+    }
+    Err(format!(
+        "firmware=uefi cannot boot from disks on scsi_controller_type={}; set scsi_controller_type=virtio-scsi-pci",
+        hv.scsi_controller_type.as_str()
+    ))
+}
 
 /// Returns the firmware's properties of `-machine`, each after a comma.
 pub(super) fn machine_properties(guest: &GuestSpec, resources: &Resources<'_>) -> String {

@@ -125,7 +125,7 @@ fn machine_parameters() {
     check(&new_guest("cpu_cores=2"), &["-smp cpus=2,cores=2\n"]);
     check(&new_guest("reboot_behavior=exit"), &["-action shutdown=pause,reboot=shutdown\n"]);
     check(&new_guest("use_localtime=true"), &["-rtc base=localtime\n"]);
-    check(&new_guest("serial_console=false"), &["!-serial", "!id=console"]);
+    check(&new_guest("serial_console=false"), &["!\n-serial", "!id=console"]);
     let pc = new_guest("machine_version=pc-i440fx-7.2 kvm_pci_reservations=20");
     check(&pc, &["'addr':'14.0'", "'addr':'16.0'", "!pcie-root-port"]);
     let last = "{'addr':'13.3','chassis':32,'driver':'pcie-root-port','id':'rp31','io-reserve':0}";
@@ -205,6 +205,16 @@ fn firmware_parameters() {
 }
 
 #[test]
+fn uefi_does_not_boot_from_a_controller_without_a_driver() {
+    let kernel = Boot { kernel: "/k".into(), initrd: None, append: String::new() };
+    let check =
+        |hv: &str, of_os| super::check(&new_guest(&format!("firmware=uefi disk_type=scsi-hd {hv}")), of_os);
+    assert!(check("", None).unwrap_err().contains("scsi_controller_type=lsi"));
+    assert_eq!(check("", Some(&kernel)), Ok(()));
+    assert_eq!(check("scsi_controller_type=virtio-scsi-pci", None), Ok(()));
+}
+
+#[test]
 fn cdrom_parameters() {
     let with = |hv: &str| new_guest(&format!("cdrom_image_path=/1 cdrom2_image_path=/2 {hv}"));
     check(&with(""), &["{'bus':'ide.2'", "{'bus':'ide.3'", "-boot strict=on", "-kernel", "usb-tablet"]);
@@ -215,9 +225,9 @@ fn cdrom_parameters() {
     check(&with("cdrom_disk_type=scsi-cd"), &["'id':'cdrom-scsi'", "'id':'vd-cdrom1','lun':0,'scsi-id':1"]);
     let mut full = with("machine_version=pc disk_type=ide");
     check(&full, &["'id':'vd-cdrom0','unit':0", "'id':'vd-cdrom1','unit':1", "!pci-bridge"]);
-    assert_eq!(super::check(&full), Ok(()));
+    assert_eq!(super::check(&full, None), Ok(()));
     full.disks.push(full.disks[0].clone());
-    assert!(super::check(&full).unwrap_err().contains("are 5 IDE devices, but the controller takes 4"));
+    assert!(super::check(&full, None).unwrap_err().contains("are 5 IDE devices, but the controller takes 4"));
 }
 
 #[test]
