@@ -19,9 +19,10 @@ use muster_proto::{
     v1::{
         GetClusterRequest, backup_service_client::BackupServiceClient,
         command_service_client::CommandServiceClient, hook_runs_service_client::HookRunsServiceClient,
-        hook_set_service_client::HookSetServiceClient, job_service_client::JobServiceClient,
-        master_service_client::MasterServiceClient, operation_service_client::OperationServiceClient,
-        query_service_client::QueryServiceClient, token_service_client::TokenServiceClient,
+        hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
+        job_service_client::JobServiceClient, master_service_client::MasterServiceClient,
+        operation_service_client::OperationServiceClient, query_service_client::QueryServiceClient,
+        token_service_client::TokenServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -307,6 +308,11 @@ impl Master {
     /// Brings the cluster's own hook set to the nodes.
     pub fn hook_sets(&self) -> HookSetServiceClient<Line> {
         HookSetServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client that uploads images.
+    pub fn images(&self) -> ImageServiceClient<Line> {
+        ImageServiceClient::new(self.line())
     }
 
     pub fn backups(&self) -> BackupServiceClient<Line> {

@@ -406,6 +406,8 @@ fn purpose(path: &str) -> Option<&'static str> {
         "BackupService/ExportKeys" => "exporting the cluster's keys",
         "CommandService/RunCommand" => "running a command on nodes",
         "CommandService/CopyFile" => "copying a file to nodes",
+        "ImageService/CheckImageName" | "ImageService/UploadImage" => "uploading an image",
+        "ImageService/DiscardUpload" => "discarding an upload",
         "MasterService/TakeOver" => "making another host the master",
         "HookSetService/SyncHookSet" => "syncing the hook set",
         "HookRunsService/RunAgain" => "rerunning hooks",

@@ -83,6 +83,8 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
         v1::ReadImageRequest { context: context.clone(), image: image(), job_id: 900 }
     );
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
+    let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };
+    ask!("NodeImageService/DeleteImage", delete);
     answers.extend(every_command(channel, &context).await);
     let start = v1::WriteImageStart { context, image: image(), job_id: 900 };
     ask!(

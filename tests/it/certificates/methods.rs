@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 74] = [
+const TABLE: [(&str, Callers); 81] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -63,6 +63,9 @@ const TABLE: [(&str, Callers); 74] = [
     ("/muster.v1.BackupService/ExportKeys", ADMINS),
     ("/muster.v1.CommandService/RunCommand", ADMINS),
     ("/muster.v1.CommandService/CopyFile", ADMINS),
+    ("/muster.v1.ImageService/CheckImageName", ADMINS),
+    ("/muster.v1.ImageService/UploadImage", ADMINS),
+    ("/muster.v1.ImageService/DiscardUpload", ADMINS),
     ("/muster.v1.HookSetService/SyncHookSet", ADMINS),
     ("/muster.v1.HookSetService/DiffHookSets", READERS),
     ("/muster.v1.HookRunsService/RunAgain", ADMINS),
@@ -98,6 +101,10 @@ const TABLE: [(&str, Callers); 74] = [
     ("/muster.v1.NodeService/Screen", MASTERS),
     ("/muster.v1.NodeService/ReadGuestLog", MASTERS),
     ("/muster.v1.NodeService/AskAgents", MASTERS),
+    ("/muster.v1.NodeImageService/StoreImage", MASTERS),
+    ("/muster.v1.NodeImageService/SendImage", MASTERS),
+    ("/muster.v1.NodeImageService/CheckImage", MASTERS),
+    ("/muster.v1.NodeImageService/DeleteImage", MASTERS),
     ("/muster.v1.NodeCommandService/Run", MASTERS),
     ("/muster.v1.NodeCommandService/PutFile", MASTERS),
 ];
@@ -162,7 +169,7 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
 
 /// Whether the method is one that a master calls on nodes.
 fn of_a_node(path: &str) -> bool {
-    ["AgentService", "HookService", "NodeService", "NodeCommandService"]
+    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService"]
         .iter()
         .any(|service| path.contains(service))
 }
