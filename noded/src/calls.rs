@@ -24,7 +24,8 @@ use crate::{
         StartRequest,
     },
     network::add_deferred_routes,
-    os::{OsError, Oses},
+    os::OsError,
+    os_sources::OsSources,
     progress::ProgressFn,
     serving::Serving,
     storage::{DiskStores, ExportStore},
@@ -54,7 +55,7 @@ pub(crate) type NodeCalls = CallRegistry<NodeProgress, NodeAnswer>;
 /// The backends available to a call.
 pub(crate) struct Targets<'a> {
     pub(crate) hypervisors: &'a Hypervisors,
-    pub(crate) oses: &'a Oses,
+    pub(crate) oses: &'a OsSources,
     pub(crate) disks: &'a DiskStores,
     pub(crate) exports: &'a dyn ExportStore,
     pub(crate) serving: &'a Serving,
@@ -112,19 +113,27 @@ pub(crate) fn perform(
             let limit = Duration::from_millis(*timeout_ms);
             done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
         }
-        NodeCall::OsCreate { guest, reinstall, context: _ } => {
+        NodeCall::OsCreate { guest, reinstall, context } => {
             is_down(on, guest)?;
             mark_copies_stale(on, guest.uuid)?;
-            done(on.oses.create(guest, *reinstall, on.disks, tell, cancel))
+            on.oses.create(guest, context, *reinstall, on.disks, tell, cancel).map(warned)
         }
-        NodeCall::OsRename { guest, old_name, context: _ } => {
+        NodeCall::OsRename { guest, old_name, context } => {
             is_down(on, guest)?;
             mark_copies_stale(on, guest.uuid)?;
-            done(on.oses.rename(guest, old_name, on.disks, cancel))
+            on.oses
+                .rename(guest, context, old_name, on.disks, cancel)
+                .map(warned)
+                .map_err(|error| error_chain(&error))
         }
-        NodeCall::OsVerify { .. } | NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => {
-            Err("PLACEHOLDER".to_owned())
-        }
+        NodeCall::OsVerify { os, params, context } => on
+            .oses
+            .definitions
+            .verify(os, params, context, cancel)
+            .map(warned)
+            .map_err(|error| error_chain(&error)),
+        NodeCall::ImagePublish { upload, image } => done(on.oses.images.publish(*upload, image, cancel)),
+        NodeCall::ImageRemove { image } => done(on.oses.images.remove(*image)),
         NodeCall::DiskAbsent { disk } => done(on.disks.of(*disk).absent(*disk)),
         NodeCall::DiskPresent { disk } => done(on.disks.of(*disk).size(*disk).map(drop)),
         NodeCall::DiskResize { disk, size_mib } => done(on.disks.of(*disk).resize(*disk, *size_mib)),
@@ -205,7 +214,7 @@ fn migrate(
         }
         MigrationCall::Receive { guest, ignore_cpu_mismatch, peer, listen } => {
             // Its kernel has booted already, and arrives with the guest's memory.
-            let boot = on.oses.boot(&guest.os, true).map_err(|error| error_chain(&error))?;
+            let boot = on.oses.boot(guest, true).map_err(|error| error_chain(&error))?;
             let request = StartRequest { guest: GuestSpec::clone(guest), boot, paused: true };
             let moves =
                 on.hypervisors.of_kind(guest.hypervisor).moves().map_err(|error| error_chain(&error))?;
@@ -231,6 +240,10 @@ fn migrate(
     }
 }
 
+fn warned(warnings: Vec<String>) -> Output {
+    Output { warnings, ..Output::default() }
+}
+
 fn done(result: Result<(), impl Error>) -> Result<Output, String> {
     result.map(|()| Output::default()).map_err(|error| error_chain(&error))
 }
@@ -244,7 +257,7 @@ fn start(
     cancel: &Cancel,
 ) -> Result<Output, String> {
     let boot = match guest.hypervisor.boots() {
-        true => on.oses.boot(&guest.os, force).map_err(|error| error_chain(&error))?,
+        true => on.oses.boot(guest, force).map_err(|error| error_chain(&error))?,
         false => None,
     };
     // What were copies for another node's guest are this one's disks now.

@@ -12,9 +12,11 @@ use crate::{
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
+    images::ImageStore,
     job_locks::JobLocks,
     network::configure_site_script,
     os::{OsError, Oses},
+    os_sources::OsSources,
     serving::{Serving, ServingError, UnservedDisks},
     storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
     transfers::Transfers,
@@ -47,7 +49,7 @@ pub enum NodeError {
 /// The backends of a node.
 pub(crate) struct Node {
     pub(crate) hypervisors: Hypervisors,
-    pub(crate) oses: Oses,
+    pub(crate) oses: OsSources,
     pub(crate) disks: DiskStores,
     pub(crate) exports: Arc<dyn ExportStore>,
     /// Copies that other nodes' guests write to.
@@ -87,9 +89,10 @@ impl Node {
         let serving = Arc::new(serving);
         let disks = DiskStores::new(Arc::new(UnservedDisks::new(own_disks, Arc::clone(&serving))))
             .with_shared(config.shared_storage_dir.as_deref().map(shared_file_disks));
+        let images = ImageStore::open(&config.storage_dir, &users);
         let places =
             HypervisorPaths { state: folder.clone(), run: config.run_dir.clone(), certificates, users };
-        let oses = open_oses(config.os_dir.clone(), folder.join("os")).await?;
+        let oses = OsSources { definitions: open_oses(config.clone(), folder.join("os")).await?, images };
         Ok(Node {
             hypervisors: Hypervisors::open(&places, &disks, Arc::new(changed)).await?,
             oses,
@@ -103,11 +106,16 @@ impl Node {
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,
         })
     }
+
+    /// Returns the uploaded images whose file this node has. The state report names a directory that cannot be read.
+    pub(crate) fn image_uuids(&self) -> Vec<String> {
+        self.oses.images.list().unwrap_or_default().iter().map(ToString::to_string).collect()
+    }
 }
 
 /// Ends what an earlier daemon left, which may take some seconds.
-async fn open_oses(folder: PathBuf, work: PathBuf) -> Result<Oses, NodeError> {
+async fn open_oses(config: Config, work: PathBuf) -> Result<Oses, NodeError> {
     let failed = |error: OsError| NodeError::Os(Box::new(error));
-    let opened = tokio::task::spawn_blocking(move || Oses::open(folder, work)).await;
+    let opened = tokio::task::spawn_blocking(move || Oses::open(&config, work)).await;
     opened.map_err(|error| NodeError::Os(Box::new(error)))?.map_err(failed)
 }

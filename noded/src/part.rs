@@ -8,13 +8,14 @@ use muster_host::error_chain;
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
 use muster_proto::{
     convert::encode_spec,
-    v1::{self, node_service_server::NodeServiceServer},
+    v1::{self, node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer},
 };
 use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
     hypervisor::{HypervisorError, MirrorReport, RunState},
+    images::{self, ImageGrpc},
     node::Node,
     service::NodeGrpc,
     storage::StorageError,
@@ -50,13 +51,14 @@ impl Node {
             generation: guest.generation,
             spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
             mirrors: reports(guest.instance).into_iter().map(mirror_state).collect(),
-            vnc_address: Default::default(),
+            vnc_address: guest.vnc_address.unwrap_or_default(),
         }));
         problems
     }
 
     fn report_disks(&self, state: &mut v1::NodeState) -> Result<(), StorageError> {
-        let listing = self.disks.own().list()?;
+        let mut listing = self.disks.own().list()?;
+        listing.unknown.retain(|name| name != images::DIRECTORY);
         add_unknown(state, listing.unknown);
         state.disks.extend(listing.own.into_iter().map(|disk| v1::DiskFile {
             uuid: disk.disk.to_string(),
@@ -113,6 +115,7 @@ impl NodePart for Node {
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         problems.extend(self.report_disks(state).err().map(|error| error_chain(&error)));
         problems.extend(self.report_exports(state).err().map(|error| error_chain(&error)));
+        problems.extend(self.oses.images.list().err().map(|error| error_chain(&error)));
         match self.serving.served() {
             Ok(served) => state.served_copies.extend(served.iter().map(Uuid::to_string)),
             Err(error) => problems.push(error_chain(&error)),
@@ -143,6 +146,10 @@ impl NodePart for Node {
     }
 
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes {
-        routes.add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))
+        let (store, transfers) = (self.oses.images.clone(), self.transfers.clone());
+        let images = ImageGrpc { agent: Arc::clone(agent), store, transfers };
+        routes
+            .add_service(NodeImageServiceServer::new(images))
+            .add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))
     }
 }

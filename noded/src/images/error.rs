@@ -1,0 +1,81 @@
+//! The reasons for which an image is refused, or cannot be stored or installed.
+
+use std::{io, path::PathBuf};
+
+use muster_host::FileError;
+
+use crate::{cancel::ENDED, guest_users::GuestUserError, image::ImageError, storage::StorageError};
+
+/// The reason why a file is not a usable image.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    #[error("the file is empty")]
+    Empty,
+    #[error("the file is {what}, not a raw or qcow2 image: {advice}")]
+    Foreign { what: &'static str, advice: &'static str },
+    #[error("the image refers to {0}: make it self-contained with qemu-img convert -O qcow2 FILE NEW")]
+    RefersTo(&'static str),
+    #[error("the image is encrypted: decrypt it with qemu-img convert")]
+    Encrypted,
+    #[error("the image is truncated: it has {length} bytes, but {what} needs {needed}; get a complete copy")]
+    Truncated { length: u64, what: &'static str, needed: u64 },
+    #[error("the image is corrupt: {0}")]
+    Corrupt(String),
+    #[error("the image uses {0}, which is not supported: rewrite it with qemu-img convert -O qcow2 FILE NEW")]
+    Unsupported(String),
+    #[error("could not read the image")]
+    Read(#[from] io::Error),
+}
+
+/// An error storing, validating or installing an image.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub(crate) enum ImageFileError {
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("wrong SHA-256 digest: expected {expected}, but the file has {found}")]
+    Digest { expected: String, found: String },
+    #[error("the transfer is invalid: {0}")]
+    Transfer(&'static str),
+    #[error("the image does not fit on disk 0: it needs {needed_mib} MiB, and the disk has {disk_mib} MiB")]
+    TooLarge { needed_mib: u64, disk_mib: u64 },
+    #[error("instance {0} has no disk for the image")]
+    NoDisk(String),
+    #[error("the file of the image is not on this node")]
+    NoImage,
+    #[error("the upload is not on this node, or has expired: run gnt-os add again")]
+    NoUpload,
+    #[error("the format or size of the upload differs from that in the operation")]
+    OtherContent,
+    #[error("qcow2 images need qemu-img, from the package qemu-utils")]
+    NoQemuImg(#[source] io::Error),
+    #[error("qemu-img {verb} {outcome}")]
+    QemuImg { verb: &'static str, outcome: String },
+    #[error("could not run qemu-img")]
+    Run(#[source] io::Error),
+    #[error("the file system of {} is full: free some space and try again", .0.display())]
+    Full(PathBuf),
+    #[error("{ENDED}")]
+    Cancelled,
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Users(#[from] GuestUserError),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Disk(#[from] ImageError),
+}
+
+impl ImageFileError {
+    /// Describes a failed write to a file in a directory.
+    pub(super) fn writing(directory: &std::path::Path) -> impl Fn(io::Error) -> Self {
+        move |error| {
+            if [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded].contains(&error.kind()) {
+                return ImageFileError::Full(directory.to_owned());
+            }
+            muster_host::failed("write a file in", directory)(error).into()
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Tests of the image parsers, on files that `qemu-img` writes.
+
+use std::{fs, process::Command};
+
+use super::{Origin, Refusal, check_tables, identify};
+use crate::image::bytes_u64;
+
+/// Returns a qcow2 image with some data, converted with these options.
+fn qcow2(options: &str) -> Vec<u8> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut raw = vec![0; 600 * 1024 + 512];
+    for (index, byte) in raw.iter_mut().enumerate().filter(|(index, _)| index / 70_000 % 2 == 0) {
+        *byte = u8::try_from(index * index / 1000 % 251).unwrap();
+    }
+    fs::write(folder.path().join("raw"), raw).unwrap();
+    let line = format!("convert -f raw -O qcow2 {options} raw image");
+    assert!(Command::new("qemu-img").args(line.split(' ')).current_dir(&folder).status().unwrap().success());
+    fs::read(folder.path().join("image")).unwrap()
+}
+
+fn tables(file: &[u8]) -> Result<(), Refusal> {
+    check_tables(&file, bytes_u64(file.len()))
+}
+
+#[test]
+fn every_cut_that_loses_data_is_refused() {
+    for options in [
+        "-o compat=0.10,cluster_size=4096",
+        "-o cluster_size=512",
+        "-o cluster_size=16384,extended_l2=on",
+        "-o cluster_size=4096,preallocation=metadata",
+        "-c -o cluster_size=4096",
+        "-c -o cluster_size=4096,compression_type=zstd",
+    ] {
+        let image = qcow2(options);
+        tables(&image).unwrap_or_else(|error| panic!("{options}: {error}"));
+        let end = image.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+        for length in (4..end).step_by(1999).chain([71, 72, 104, end - 512, end - 1]) {
+            let found = tables(&image[..length]);
+            assert!(matches!(found, Err(Refusal::Truncated { .. })), "{options}, {length} bytes: {found:?}");
+        }
+    }
+}
+
+#[test]
+fn raw_content_is_checked_strictly_only_for_uploads() {
+    let with = |parts: &[(usize, &[u8])]| {
+        let mut file = vec![0; 64 * 1024];
+        parts.iter().for_each(|(offset, bytes)| file[*offset..][..bytes.len()].copy_from_slice(bytes));
+        file
+    };
+    let boot: (usize, &[u8]) = (510, b"\x55\xaa");
+    for (file, expected) in [
+        (with(&[boot, (450, b"\x83\0\0\0\x01\0\0\0\x7f")]), ""),
+        (with(&[boot, (450, b"\x83\0\0\0\x01\0\0\0\x80")]), "its partition table needs 66048"),
+        (with(&[boot, (446, b"Remove disks or other media")]), ""),
+        (
+            with(&[boot, (450, b"\xee\0\0\0\x01\0\0\0\xff\xff\xff\xff"), (512, b"EFI PART"), (544, b"\x7f")]),
+            "",
+        ),
+        (
+            with(&[boot, (450, b"\xee"), (512, b"EFI PART"), (544, b"\x80")]),
+            "its partition table needs 66048",
+        ),
+        (with(&[boot, (0x8001, b"CD001")]), "cdrom_image_path"),
+        (with(&[boot, (65024, b"conectix")]), "a VHD disk"),
+        (with(&[boot, (257, b"ustar")]), "a tar archive"),
+    ] {
+        let refusal =
+            |origin| identify(&&file[..], bytes_u64(file.len()), origin).err().map(|it| it.to_string());
+        let text = refusal(Origin::Upload).unwrap_or_default();
+        assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{expected}: {text}");
+        assert_eq!(refusal(Origin::Definition), None);
+    }
+}

@@ -1,0 +1,70 @@
+//! The two sources of a guest's operating system: the node's OS definitions and the cluster's uploaded images.
+
+use std::sync::Arc;
+
+use muster_core::{calls::OsContext, names::InstanceName, spec::GuestSpec};
+use muster_host::error_chain;
+
+use crate::{
+    cancel::Cancel,
+    hypervisor::Boot,
+    images::{self, ImageStore},
+    os::{OsError, OsReport, Oses},
+    progress::ProgressFn,
+    storage::DiskStores,
+};
+
+/// The definitions and images of a node. A guest that uses an image ignores a definition of the same name.
+pub(crate) struct OsSources {
+    pub(crate) definitions: Oses,
+    pub(crate) images: Arc<ImageStore>,
+}
+
+impl OsSources {
+    /// Lists the definitions.
+    pub(crate) fn list(&self) -> Result<Vec<OsReport>, OsError> {
+        self.definitions.list()
+    }
+
+    /// Returns the kernel that a guest's definition supplies, if any.
+    pub(crate) fn boot(&self, guest: &GuestSpec, force: bool) -> Result<Option<Boot>, OsError> {
+        if guest.os_is_image { Ok(None) } else { self.definitions.boot(&guest.os, force) }
+    }
+
+    /// Installs a guest's operating system, and returns warnings.
+    pub(crate) fn create(
+        &self,
+        guest: &GuestSpec,
+        context: &OsContext,
+        reinstall: bool,
+        disks: &DiskStores,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, String> {
+        let Some(image) = &context.image else {
+            let created = self.definitions.create(guest, context, reinstall, disks, tell, cancel);
+            return created.map_err(|error| error_chain(&error));
+        };
+        let installed =
+            self.images.find(image.uuid).and_then(|path| images::install(&path, guest, disks, tell, cancel));
+        installed
+            .map(|()| Vec::new())
+            .map_err(|error| format!("cannot install image {}: {}", image.name, error_chain(&error)))
+    }
+
+    /// Runs the `rename` script of a guest's definition, and returns warnings.
+    pub(crate) fn rename(
+        &self,
+        guest: &GuestSpec,
+        context: &OsContext,
+        old_name: &InstanceName,
+        disks: &DiskStores,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, OsError> {
+        if guest.os_is_image {
+            Ok(Vec::new())
+        } else {
+            self.definitions.rename(guest, context, old_name, disks, cancel)
+        }
+    }
+}
