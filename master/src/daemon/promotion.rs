@@ -159,6 +159,7 @@ impl Promotion<'_> {
             enrolment,
             hook_sets,
             host_facts,
+            image_fetches: Default::default(),
             port: self.doors.port.clone(),
             address,
             advertised_ip: self.config.advertised_ip(),

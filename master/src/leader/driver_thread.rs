@@ -13,7 +13,7 @@ use muster_host::{error_chain, wall_clock_ms};
 use tokio::{runtime::Handle, sync::mpsc};
 use uuid::Uuid;
 
-use super::{commits, effects::Effects, master::Master};
+use super::{commits, effects::Effects, images, master::Master};
 use crate::{
     driver::{Clock, Command, Driver, Ids, Released, job_log::JobLog, view::View},
     store::{MasterStore, StoreError},
@@ -106,6 +106,7 @@ fn release(mut released: Released, master: &Arc<Master>, runtime: &Handle, effec
         master.term.handle.view.publish_cluster(released.cluster.take());
         runtime.block_on(commits::follow(master, &released.touched, released.is_news));
     }
+    released.jobs.iter().for_each(|job| images::discard_if_not_added(&master.term.handle, job, runtime));
     publish(&master.term.handle.view, &master.job_log, std::mem::take(&mut released.jobs));
     master.term.handle.view.finish_jobs(std::mem::take(&mut released.finished));
     master.term.handle.view.forget_jobs(&released.archived);

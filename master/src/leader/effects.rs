@@ -308,6 +308,8 @@ async fn stop_call(handle: ClusterHandle, own_calls: Arc<OwnCalls>, id: CallId, 
                 own_calls.stop(&id).await;
                 if let MasterCall::CopyImage { from_node, to_node, .. } = own {
                     end_on(&handle, [from_node, to_node], id.job, &[]).await?;
+                } else if let MasterCall::ImageFetch { node, .. } = own {
+                    end_on(&handle, [node], id.job, &[]).await?;
                 } else if let MasterCall::Fence { .. } = own {
                     end_on(&handle, [handle.nodes.local().name()], id.job, &[]).await?;
                 }

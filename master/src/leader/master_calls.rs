@@ -17,7 +17,7 @@ use muster_host::{error_chain, hex_bytes, wall_clock_ms};
 use muster_proto::{convert::host::node_facts, transport::Identity, v1};
 use uuid::Uuid;
 
-use super::{candidate_calls, state::LeaderState};
+use super::{candidate_calls, images, state::LeaderState};
 use crate::{
     nodes::{
         NodeClient, OnProgress,
@@ -42,7 +42,10 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
         MasterCall::CopyImage { from_node, from, to_node, to } => {
             return term.handle.nodes.copy_image(job, &from_node, &from, &to_node, &to, Some(progress)).await;
         }
-        MasterCall::ImageFetch { .. } | MasterCall::ImageDelete { .. } => Err("PLACEHOLDER".to_owned()),
+        MasterCall::ImageFetch { image, node } => {
+            images::fetch(&term.handle, &term.image_fetches, job, &image, &node, progress).await
+        }
+        MasterCall::ImageDelete { image } => images::delete(&term.handle, image.uuid).await,
         MasterCall::CaCreate { cluster } => {
             term.authority.create(cluster, wall_clock_ms()).await.map(|()| Output::default()).map_err(words)
         }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
-//! | `hookset`, `mirrors` | distribution of the hook set, and repair of mirrors |
+//! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
@@ -20,6 +20,7 @@ pub mod enrol;
 pub(crate) mod events;
 pub(crate) mod hookset;
 pub mod host_facts;
+pub(crate) mod images;
 pub mod master;
 pub(crate) mod master_address;
 pub(crate) mod master_calls;

@@ -5,6 +5,7 @@
 //! | `registry`, `shared` | [`NodeRegistry`]: the nodes of the committed configuration, by name; clones share everything |
 //! | `client`, `link`, `paced_channel` | [`NodeClient`]: one node, with at most one connection; each starts with a handshake |
 //! | `execute`, `copy`, `fence` | the steps of operations |
+//! | `images` | transfers of uploaded images |
 //! | `hooks`, `script`, `rehearse`, `hookset` | running and rehearsing hook scripts, and sending the hook set |
 //! | `phase_timeout`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
 //! | `agent`, `command`, `console`, `address` | the other calls |
@@ -29,6 +30,7 @@ mod facts;
 mod fence;
 mod hooks;
 mod hookset;
+pub(crate) mod images;
 pub(crate) mod inactive_scripts;
 mod limits;
 mod link;

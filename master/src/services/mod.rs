@@ -6,6 +6,7 @@
 //! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
 //! | `job` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `groups`, `oses`, `watch` | lists, details and change notifications |
+//! | `images` | uploads of images, and their verification |
 //! | `verify` | `gnt-cluster verify` |
 //! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
 //! | `hook_runs`, `history`, `hook_cases`, `rehearse` | `gnt-hooks run`, `history`, `cases` and `rehearse` |
@@ -22,6 +23,7 @@ mod history;
 mod hook_cases;
 mod hook_runs;
 mod hookset;
+mod images;
 mod job;
 mod operation;
 mod oses;
@@ -37,7 +39,7 @@ use std::sync::Arc;
 use muster_proto::v1::{
     backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
+    image_service_server::ImageServiceServer, job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
     query_service_server::QueryServiceServer,
 };
 use tonic::service::Routes;
@@ -60,6 +62,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
         .add_service(HookRunsServiceServer::new(hook_runs))
         .add_service(CommandServiceServer::new(command::Commands(handle.clone())))
+        .add_service(ImageServiceServer::new(images::Images(handle.clone())))
         .add_service(enrol::enrolment_server(&term.enrolment, &master.events))
         .add_service(enrol::token_server(&term.enrolment))
 }

@@ -10,11 +10,11 @@ pub(super) async fn node_oses(handle: &ClusterHandle, nodes: Vec<&Node>) -> Vec<
     // A node that only runs hooks has no instances and needs no definitions.
     let asked = nodes.into_iter().filter(|node| !node.hooks_only).map(|node| async move {
         let listed = handle.nodes.ask(node, async |client: NodeClient| client.list_oses().await).await;
-        let (oses, not_reached) = match listed {
-            Ok(listed) => (listed.oses, None),
-            Err(why) => (Vec::new(), Some(why)),
+        let (v1::ListOsesResponse { oses, image_uuids }, not_reached) = match listed {
+            Ok(listed) => (listed, None),
+            Err(why) => (Default::default(), Some(why)),
         };
-        v1::NodeOses { node: node.name.to_string(), oses, not_reached, image_uuids: Default::default() }
+        v1::NodeOses { node: node.name.to_string(), oses, not_reached, image_uuids }
     });
     futures::future::join_all(asked).await
 }

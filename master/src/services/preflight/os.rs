@@ -8,7 +8,7 @@ use muster_core::{
     model::{Cluster, Instance},
     names::{NodeName, OsName, nearest},
     ops::{InstanceAdd, Op, OsModify},
-    params::{OsParams, ParamChange, RESET},
+    params::{OsParams, ParamChange, PrivateOsParams, RESET, SecretOsParams},
 };
 use muster_proto::v1;
 use tokio::time::timeout;
@@ -30,6 +30,10 @@ struct OsUse {
     variant: Option<String>,
     /// The parameters that it must list.
     params: BTreeSet<String>,
+    /// The names of the private and secret parameters that it must list.
+    private: BTreeSet<String>,
+    /// Whether the OS is an uploaded image, which needs no definition and takes no parameters.
+    is_image: bool,
 }
 
 impl OsUse {
@@ -42,27 +46,46 @@ impl OsUse {
             is_required: false,
             variant,
             params: set.map(|(name, _)| name.to_owned()).collect(),
+            private: BTreeSet::new(),
+            is_image: false,
         }
+    }
+
+    /// Adds the names of the private and secret parameters that an operation sets.
+    fn with_private(mut self, private: &ParamChange<PrivateOsParams>, secret: &SecretOsParams) -> Self {
+        let set = private.iter().filter(|(_, value)| *value != RESET).chain(secret.0.iter());
+        self.private.extend(set.map(|(name, _)| name.to_owned()));
+        self
+    }
+
+    /// Notes whether the name means an image, which takes precedence over a definition.
+    fn resolved(self, cluster: &Cluster) -> Self {
+        OsUse { is_image: cluster.images.contains_key(&self.os.base()), ..self }
     }
 
     /// Describes the use of an instance's OS, which `new_os` replaces. Its present variant may have been forced.
     fn of(
+        cluster: &Cluster,
         instance: &Instance,
         new_os: Option<&OsName>,
         force_variant: bool,
         change: &ParamChange<OsParams>,
+        private: &ParamChange<PrivateOsParams>,
     ) -> Self {
         let os = new_os.unwrap_or(&instance.os);
-        let mut used = OsUse::named(os, force_variant || *os == instance.os, change);
+        let mut used = OsUse::named(os, force_variant || *os == instance.os, change).resolved(cluster);
+        used.is_image |= new_os.is_none() && instance.os_is_image;
         if os.base() != instance.os.base() && !os.is_none() {
             let kept = instance.params.os.iter().filter(|(name, _)| change.get(name).is_none());
             used.params.extend(kept.map(|(name, _)| name.to_owned()));
+            let kept = instance.params.os_private.iter().filter(|(name, _)| private.get(name).is_none());
+            used.private.extend(kept.map(|(name, _)| name.to_owned()));
         }
-        used
+        used.with_private(private, &SecretOsParams::default())
     }
 
     fn needs_lists(&self) -> bool {
-        self.variant.is_some() || !self.params.is_empty()
+        self.variant.is_some() || !self.params.is_empty() || !self.private.is_empty()
     }
 
     /// Checks the variant and the parameters against the lists of a definition. `place` is for example ` on node1`.
@@ -74,29 +97,29 @@ impl OsUse {
                 "unknown variant {variant} of OS {os}{place}: {listed}; --force-variant accepts any"
             ));
         }
-        match self
-            .params
-            .iter()
-            .find(|name| !known.parameters.keys().any(|key| key.eq_ignore_ascii_case(name)))
+        let is_unknown = |name: &&String| !known.parameters.keys().any(|key| key.eq_ignore_ascii_case(name));
+        let public = self.params.iter().find(is_unknown).map(|name| (name, "-O"));
+        match public
+            .or_else(|| self.private.iter().find(is_unknown).map(|name| (name, "--os-parameters-private")))
         {
-            Some(name) => {
+            Some((name, flag)) => {
                 let listed = expected(known.parameters.keys(), "it takes no parameters");
                 Err(format!(
-                    "unknown parameter {name} of OS {os}{place}: {listed}; -O {name}=default removes a stored one"
+                    "unknown parameter {name} of OS {os}{place}: {listed}; {flag} {name}=default removes a stored one"
                 ))
             }
             None => Ok(()),
         }
     }
 
-    fn check(&self, node: &NodeName, oses: &[v1::OsInfo]) -> Result<(), String> {
+    fn check(&self, node: &NodeName, oses: &[v1::OsInfo], images: &[&str]) -> Result<(), String> {
         let os = self.os.base();
         match oses.iter().find(|known| known.name == os.as_str()).map(|known| (known, &known.problem)) {
             Some((known, None)) => self.check_lists(known, &format!(" on {node}")),
             Some(_) | None if !self.is_required => Ok(()),
             Some((_, Some(problem))) => Err(format!("cannot use OS definition {os} on {node}: {problem}")),
             None => {
-                let names = oses.iter().map(|known| known.name.as_str());
+                let names = oses.iter().map(|known| known.name.as_str()).chain(images.iter().copied());
                 let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
                 Err(format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default()))
             }
@@ -125,9 +148,15 @@ fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd)
     };
     let used = match &add.os {
         Some(os) => OsUse::named(os, add.force_variant, &add.os_params),
-        None if add.os_params.is_empty() => return None,
+        None if add.os_params.is_empty()
+            && add.os_params_private.is_empty()
+            && add.os_params_secret.is_empty() =>
+        {
+            return None;
+        }
         None => OsUse::named(&imported()?, true, &add.os_params),
     };
+    let used = used.with_private(&add.os_params_private, &add.os_params_secret).resolved(cluster);
     Some(OsUse { is_required: add.source.is_none() && add.template.has_disks() && !add.no_install, ..used })
 }
 
@@ -135,11 +164,26 @@ fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd)
 fn of_instance<'a>(cluster: &'a Cluster, op: &Op) -> Option<(&'a NodeName, OsUse)> {
     if let Op::InstanceReinstall(op) = op {
         let before = cluster.instances.get(&op.instance).filter(|instance| !instance.disks.is_empty())?;
-        let used = OsUse::of(before, op.os.as_ref(), op.force_variant, &op.os_params);
+        let used = OsUse::of(
+            cluster,
+            before,
+            op.os.as_ref(),
+            op.force_variant,
+            &op.os_params,
+            &op.os_params_private,
+        );
+        let used = used.with_private(&ParamChange::default(), &op.os_params_secret);
         Some((&before.primary, OsUse { is_required: true, ..used }))
     } else if let Op::InstanceModify(op) = op {
         let before = cluster.instances.get(&op.instance)?;
-        let used = OsUse::of(before, op.os.as_ref(), op.force_variant, &op.os_params);
+        let used = OsUse::of(
+            cluster,
+            before,
+            op.os.as_ref(),
+            op.force_variant,
+            &op.os_params,
+            &op.os_params_private,
+        );
         Some((&before.primary, OsUse { is_required: op.os.is_some() && !op.force_variant, ..used }))
     } else {
         None
@@ -149,13 +193,28 @@ fn of_instance<'a>(cluster: &'a Cluster, op: &Op) -> Option<(&'a NodeName, OsUse
 /// Returns the use that a change of defaults makes of an OS. A variant that is in use, or whose defaults are only removed,
 /// need not be listed.
 fn of_defaults(cluster: &Cluster, op: &OsModify) -> OsUse {
-    let only_removes = op.hv.iter().chain(op.os_params.iter()).all(|(_, value)| value == RESET);
+    let only_removes = op
+        .hv
+        .iter()
+        .chain(op.os_params.iter())
+        .chain(op.os_params_private.iter())
+        .all(|(_, value)| value == RESET);
     let is_in_use = cluster.instances.values().any(|instance| instance.os == op.os);
     OsUse::named(&op.os, only_removes || is_in_use, &op.os_params)
+        .with_private(&op.os_params_private, &SecretOsParams::default())
+        .resolved(cluster)
 }
 
-async fn check_on(handle: &ClusterHandle, node: &NodeName, used: &OsUse) -> Result<(), String> {
-    if used.os.base().is_none() {
+async fn check_on(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    node: &NodeName,
+    used: &OsUse,
+) -> Result<(), String> {
+    if used.is_image && used.variant.is_some() {
+        return Err(format!("{} is an image, and has no variants", used.os.base()));
+    }
+    if used.is_image || used.os.base().is_none() {
         return used.check_lists(&v1::OsInfo::default(), "");
     }
     if !used.is_required && !used.needs_lists() {
@@ -165,7 +224,7 @@ async fn check_on(handle: &ClusterHandle, node: &NodeName, used: &OsUse) -> Resu
     let Ok(Ok(listed)) = timeout(OSES_LIMIT, client.list_oses()).await else { return Ok(()) };
     match outdated(handle, node).filter(|_| used.needs_lists()) {
         Some(info) => Err(info.needs_upgrade(node, "OS variants and parameters")),
-        None => used.check(node, &listed.oses),
+        None => used.check(node, &listed.oses, &Vec::from_iter(cluster.images.keys().map(OsName::as_str))),
     }
 }
 
@@ -181,7 +240,7 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) ->
     } else {
         Vec::from_iter(of_instance(cluster, op))
     };
-    let checked = join_all(uses.iter().map(|(node, used)| check_on(handle, node, used))).await;
+    let checked = join_all(uses.iter().map(|(node, used)| check_on(handle, cluster, node, used))).await;
     checked.into_iter().collect::<Result<(), _>>().map_err(Status::failed_precondition)
 }
 
@@ -202,7 +261,7 @@ mod tests {
             ..v1::OsInfo::default()
         };
         let oses = [info("debian", &["trixie", "sid"], &["Mirror"]), info("plain", &[], &[])];
-        used.check(&NodeName::parse("node1").unwrap(), &oses).err().unwrap_or_default()
+        used.check(&NodeName::parse("node1").unwrap(), &oses, &[]).err().unwrap_or_default()
     }
 
     fn named(os: &str, force_variant: bool, params: &str) -> OsUse {
@@ -239,6 +298,21 @@ mod tests {
         }
         let missing = check(&OsUse { is_required: true, ..named("debain+sid", false, "") });
         assert!(missing.starts_with("node1 has no OS definition debain; did you mean debian?"), "{missing}");
+    }
+
+    #[test]
+    fn private_and_secret_parameters_must_be_listed() {
+        let with = |private, secret: &[(&str, &str)]| {
+            let secret = SecretOsParams(Overrides::from_pairs(secret.iter().copied()).unwrap());
+            check(&named("debian", false, "").with_private(&ParamChange::parse(private).unwrap(), &secret))
+        };
+        assert_eq!(with("mirror=hunter2,-gone", &[("mirror", "hunter2")]), "");
+        for refusal in [with("pass=hunter2", &[]), with("mirror=x", &[("pass", "hunter2")])] {
+            assert!(
+                refusal.starts_with("unknown parameter pass of OS debian") && !refusal.contains("hunter2"),
+                "{refusal}"
+            );
+        }
     }
 
     #[test]

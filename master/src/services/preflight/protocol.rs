@@ -4,12 +4,16 @@ use muster_core::{
     calls::{Call, MasterCall},
     model::Cluster,
     names::NodeName,
-    ops::Op,
+    ops::{Op, Step, StepKind},
 };
 use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
 use tonic::Status;
 
-use crate::{leader::cluster_handle::ClusterHandle, nodes::NodeInfo, services::explain};
+use crate::{
+    leader::cluster_handle::ClusterHandle,
+    nodes::{NodeInfo, images},
+    services::explain,
+};
 
 /// Returns what a node said in its last handshake, if that was in protocol 2.
 pub(super) fn outdated(handle: &ClusterHandle, node: &NodeName) -> Option<NodeInfo> {
@@ -22,6 +26,8 @@ fn unsupported(call: &Call) -> Vec<(&NodeName, String)> {
         vec![(node, unsupported_call(call))]
     } else if let Call::Master(MasterCall::CopyImage { from_node, from, to_node, to }) = call {
         vec![(from_node, unsupported_image(from)), (to_node, unsupported_image(to))]
+    } else if let Call::Master(MasterCall::ImageFetch { node, .. }) = call {
+        vec![(node, Some(images::FEATURE.to_owned()))]
     } else {
         Vec::new()
     };
@@ -37,6 +43,14 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]
     }
     let prepared: Vec<_> = ops.iter().flat_map(|op| explain::prepared_now(handle, cluster, op)).collect();
     let steps = prepared.iter().flat_map(|prepared| &prepared.plan.steps);
+    // An image is added even if an outdated master candidate cannot take its copy.
+    let is_spare_copy = |step: &&Step| {
+        matches!(
+            (&step.call, &step.kind),
+            (Call::Master(MasterCall::ImageFetch { .. }), StepKind::Optional { .. })
+        )
+    };
+    let steps = steps.filter(|step| !is_spare_copy(step));
     let suspects: Vec<_> = steps.flat_map(|step| unsupported(&step.call)).collect();
     for (node, what) in suspects {
         if !is_outdated(node) {
