@@ -1,9 +1,9 @@
-//! Output for OS definitions: one row per definition, or one per definition and node.
+//! Output for OS definitions and uploaded images: one row for each, or one for each and node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::names::OsName;
-use muster_proto::v1::{NodeOses, OsInfo};
+use muster_proto::v1::{ImageContent, ListNodeOsesResponse, NodeOses, OsImage, OsInfo};
 use serde_json::{Value as Json, json};
 
 use super::{
@@ -20,8 +20,7 @@ pub(crate) const FIELDS: &[Field<Definition>] = &[
     field("status", "Status", |os: &Definition| Value::text(os.status())),
     field("valid", "Valid", |os: &Definition| Value::Bool(os.status() == "valid")),
     field("kind", "Kind", |os: &Definition| Value::text(&os.kind)),
-    field("nodes", "Nodes", |os: &Definition| Value::List(os.nodes(|state| matches!(state, State::Valid))))
-        .host_names(),
+    field("nodes", "Nodes", |os: &Definition| Value::List(os.nodes(State::is_usable))).host_names(),
     field("broken_on", "Broken", |os: &Definition| {
         Value::List(os.nodes(|state| matches!(state, State::Broken)))
     }),
@@ -33,7 +32,24 @@ pub(crate) const FIELDS: &[Field<Definition>] = &[
     }),
     field("variants", "Variants", |os: &Definition| Value::List(os.variants.clone())),
     field("parameters", "Parameters", |os: &Definition| parameters(&os.parameters)),
+    field("format", "Format", |os: &Definition| os.of_image(|content| Value::text(&content.format))),
+    field("file_size", "FileSize", |os: &Definition| os.of_image(|content| size(content.file_bytes))),
+    field("disk_size", "DiskSize", |os: &Definition| os.of_image(|content| size(content.virtual_bytes))),
+    field("sha256", "SHA256", |os: &Definition| os.of_image(|content| Value::text(&content.sha256))),
+    field("stored_on", "StoredOn", |os: &Definition| {
+        os.of_image(|_| Value::List(os.nodes(|state| state == State::Valid)))
+    })
+    .host_names(),
 ];
+
+/// The number of fields at the end of [`FIELDS`] that only uploaded images have.
+const IMAGE_FIELDS: usize = 5;
+/// The kind of an uploaded image. `image` is that of an `os.toml`.
+const UPLOAD: &str = "upload";
+
+fn size(bytes: u64) -> Value {
+    Value::Size(bytes.div_ceil(1024 * 1024))
+}
 
 /// The fields of `gnt-os diagnose` without `-o`.
 pub(crate) const PLACE_DEFAULT: &[&str] = &["name", "node", "state", "kind", "path", "detail"];
@@ -44,7 +60,7 @@ pub(crate) const PLACE_FIELDS: &[Field<NodeDefinition>] = &[
     field("node", "Node", |place: &NodeDefinition| Value::text(&place.node)).host_names(),
     field("state", "State", |place: &NodeDefinition| Value::text(place.state.word())),
     field("valid", "Valid", |place: &NodeDefinition| match place.state {
-        State::Valid => Value::Bool(true),
+        State::Valid | State::OnDemand => Value::Bool(true),
         State::Broken | State::Missing => Value::Bool(false),
         State::NotReached => Value::Unknown,
     }),
@@ -52,7 +68,7 @@ pub(crate) const PLACE_FIELDS: &[Field<NodeDefinition>] = &[
     field("path", "Path", |place: &NodeDefinition| Value::text(&place.path)),
     field("detail", "Detail", |place: &NodeDefinition| match place.state {
         State::Valid => features(place),
-        State::Broken | State::Missing | State::NotReached => detail(&place.detail),
+        State::OnDemand | State::Broken | State::Missing | State::NotReached => detail(&place.detail),
     }),
     field("variants", "Variants", |place: &NodeDefinition| Value::List(place.variants.clone())),
     field("parameters", "Parameters", |place: &NodeDefinition| parameters(&place.parameters)),
@@ -89,15 +105,22 @@ fn one_line(text: &str) -> String {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Valid,
+    /// An uploaded image that the node fetches when it first needs it.
+    OnDemand,
     Broken,
     Missing,
     NotReached,
 }
 
 impl State {
+    fn is_usable(self) -> bool {
+        matches!(self, State::Valid | State::OnDemand)
+    }
+
     fn word(self) -> &'static str {
         match self {
             State::Valid => "valid",
+            State::OnDemand => "on demand",
             State::Broken => "broken",
             State::Missing => "missing",
             State::NotReached => "not reached",
@@ -129,11 +152,17 @@ pub(crate) struct Definition {
     variants: Vec<String>,
     /// The parameters that all those nodes have.
     parameters: BTreeMap<String, String>,
+    /// The file of an uploaded image.
+    image: Option<ImageContent>,
     /// A row for each node.
     pub(crate) places: Vec<NodeDefinition>,
 }
 
 impl Definition {
+    fn of_image(&self, value: impl FnOnce(&ImageContent) -> Value) -> Value {
+        self.image.as_ref().map_or(Value::Absent, value)
+    }
+
     /// Returns a row named `NAME+VARIANT` for each variant, or itself if it has none.
     pub(crate) fn by_variant(&self) -> Vec<Definition> {
         let row = |variant| Definition { name: format!("{}+{variant}", self.name), ..self.clone() };
@@ -161,8 +190,40 @@ impl Definition {
     }
 }
 
+/// Returns the definitions and images by name. An image hides a definition of the same name, as it does for `-o`.
+pub(crate) fn all(listed: &ListNodeOsesResponse) -> Vec<Definition> {
+    let mut rows = definitions(&listed.nodes);
+    rows.retain(|os| !listed.images.iter().any(|image| image.name == os.name));
+    rows.extend(listed.images.iter().map(|image| uploaded(image, &listed.nodes)));
+    rows.sort_by(|one, other| one.name.cmp(&other.name));
+    rows
+}
+
+fn uploaded(image: &OsImage, nodes: &[NodeOses]) -> Definition {
+    let has = |node: &NodeOses| node.image_uuids.contains(&image.uuid);
+    let is_available = nodes.iter().any(has);
+    let on = |node: &NodeOses| {
+        let (state, detail) = match &node.not_reached {
+            Some(why) => (State::NotReached, why.as_str()),
+            None if has(node) => (State::Valid, ""),
+            None if is_available => (State::OnDemand, "fetched at its first use"),
+            None => (State::Missing, "no reachable node has the image"),
+        };
+        let path = if has(node) { format!("images/{}", image.uuid) } else { String::new() };
+        NodeDefinition { kind: UPLOAD.to_owned(), path, ..bare(&image.name, node, state, detail) }
+    };
+    Definition {
+        name: image.name.clone(),
+        kind: UPLOAD.to_owned(),
+        variants: Vec::new(),
+        parameters: BTreeMap::new(),
+        image: Some(image.content.clone().unwrap_or_default()),
+        places: nodes.iter().map(on).collect(),
+    }
+}
+
 /// What the nodes say, by definition.
-pub(crate) fn definitions(nodes: &[NodeOses]) -> Vec<Definition> {
+fn definitions(nodes: &[NodeOses]) -> Vec<Definition> {
     let names: BTreeSet<&str> = nodes.iter().flat_map(|node| &node.oses).map(|os| os.name.as_str()).collect();
     names.into_iter().map(|name| definition(name, nodes)).collect()
 }
@@ -182,11 +243,11 @@ fn definition(name: &str, nodes: &[NodeOses]) -> Definition {
         variants.retain(|variant| place.variants.contains(variant));
         parameters.retain(|name, _| place.parameters.contains_key(name));
     }
-    Definition { name: name.to_owned(), kind: kinds.join(","), variants, parameters, places }
+    Definition { name: name.to_owned(), kind: kinds.join(","), variants, parameters, image: None, places }
 }
 
-fn place(name: &str, node: &NodeOses) -> NodeDefinition {
-    let nothing = |state, detail: &str| NodeDefinition {
+fn bare(name: &str, node: &NodeOses, state: State, detail: &str) -> NodeDefinition {
+    NodeDefinition {
         name: name.to_owned(),
         node: node.node.clone(),
         state,
@@ -196,7 +257,11 @@ fn place(name: &str, node: &NodeOses) -> NodeDefinition {
         variants: Vec::new(),
         parameters: BTreeMap::new(),
         api_versions: Vec::new(),
-    };
+    }
+}
+
+fn place(name: &str, node: &NodeOses) -> NodeDefinition {
+    let nothing = |state, detail: &str| bare(name, node, state, detail);
     match (&node.not_reached, node.oses.iter().find(|os| os.name == name)) {
         (Some(why), _) => nothing(State::NotReached, why),
         (None, None) => nothing(State::Missing, ""),
@@ -230,7 +295,8 @@ pub(crate) fn os_json(os: &Definition) -> Json {
 
 /// Everything of a definition for people.
 pub(crate) fn os_text(os: &Definition) -> String {
-    let mut text = format!("OS {}\n{}", visible_line(&os.name), whole_text(FIELDS, os));
+    let fields = if os.image.is_some() { FIELDS } else { &FIELDS[..FIELDS.len() - IMAGE_FIELDS] };
+    let mut text = format!("OS {}\n{}", visible_line(&os.name), whole_text(fields, os));
     for (name, description) in &os.parameters {
         text += &format!("  parameter {}: {}\n", visible_line(name), visible_line(description));
     }

@@ -2,7 +2,7 @@
 
 use muster_client::{Master, answer};
 use muster_core::names::OsName;
-use muster_proto::v1::{ListNodeOsesRequest, NodeOses};
+use muster_proto::v1::{ListNodeOsesRequest, ListNodeOsesResponse};
 
 use crate::{
     args::{ConnectionFlags, OsQuery},
@@ -14,8 +14,8 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: OsQuery) -> Result<
     match query {
         OsQuery::List(list) => {
             let selection = select(render::FIELDS, render::DEFAULT, &list)?;
-            let nodes = ask(connection).await?;
-            let mut rows = render::definitions(&nodes);
+            let listed = ask(connection).await?;
+            let mut rows = render::all(&listed);
             // JSON has one object for each definition, with its variants in a field.
             if !list.json {
                 rows = rows.iter().flat_map(render::Definition::by_variant).collect();
@@ -23,8 +23,8 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: OsQuery) -> Result<
             print(&selection.render(&rows)?)
         }
         OsQuery::Info { names, json } => {
-            let nodes = ask(connection).await?;
-            let found = named(&nodes, &names)?;
+            let listed = ask(connection).await?;
+            let found = named(&listed, &names)?;
             if json.json {
                 print_json(&one_or_array(found.iter().map(render::os_json).collect(), names.len()))
             } else {
@@ -33,9 +33,9 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: OsQuery) -> Result<
         }
         OsQuery::Diagnose { names, list } => {
             let selection = select(render::PLACE_FIELDS, render::PLACE_DEFAULT, &list)?;
-            let nodes = ask(connection).await?;
+            let listed = ask(connection).await?;
             let mut places = Vec::new();
-            for os in named(&nodes, &names)? {
+            for os in named(&listed, &names)? {
                 places.extend(os.places);
             }
             print(&selection.render(&places)?)
@@ -43,23 +43,24 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: OsQuery) -> Result<
     }
 }
 
-/// Lists the OS definitions of the nodes, with a warning for each node that does not answer.
-async fn ask(connection: &ConnectionFlags) -> Result<Vec<NodeOses>, Failure> {
+/// Lists the images and the OS definitions of the nodes, with a warning for each node that does not answer.
+async fn ask(connection: &ConnectionFlags) -> Result<ListNodeOsesResponse, Failure> {
     let master = Master::connect(connection).await?;
     let request = ListNodeOsesRequest { nodes: Vec::new() };
-    let nodes = answer(master.queries().list_node_oses(request)).await?.nodes;
+    let listed = answer(master.queries().list_node_oses(request)).await?;
+    let nodes = &listed.nodes;
     for line in by_cause(nodes.iter().filter_map(|node| Some((node.node.clone(), node.not_reached.clone()?))))
     {
         note(&format!("warning: {line}"));
     }
-    Ok(nodes)
+    Ok(listed)
 }
 
 /// Those with the names, or all; each name must be there on some node.
-fn named(nodes: &[NodeOses], names: &[OsName]) -> Result<Vec<render::Definition>, Failure> {
-    let found = render::definitions(nodes);
+fn named(listed: &ListNodeOsesResponse, names: &[OsName]) -> Result<Vec<render::Definition>, Failure> {
+    let found = render::all(listed);
     if let Some(unknown) = names.iter().find(|name| !found.iter().any(|os| os.is_named(name))) {
-        let silent = nodes.iter().filter(|node| node.not_reached.is_some());
+        let silent = listed.nodes.iter().filter(|node| node.not_reached.is_some());
         let silent: Vec<&str> = silent.map(|node| node.node.as_str()).collect();
         return Err(Failure::Refused(match silent.is_empty() {
             true => format!("no node has an OS definition {unknown}"),
@@ -77,7 +78,7 @@ fn named(nodes: &[NodeOses], names: &[OsName]) -> Result<Vec<render::Definition>
 
 #[cfg(test)]
 mod tests {
-    use muster_proto::v1::OsInfo;
+    use muster_proto::v1::{NodeOses, OsInfo};
 
     use super::*;
 
@@ -88,7 +89,12 @@ mod tests {
         let why = Some("no answer within 1 s".to_owned());
         let node2 = NodeOses { node: "node2".to_owned(), not_reached: why, ..NodeOses::default() };
         let names = [OsName::parse("alpine").unwrap()];
-        let refused = |nodes: &[NodeOses]| named(nodes, &names).unwrap_err().text().unwrap();
+        let refused = |nodes: &[NodeOses]| {
+            named(&ListNodeOsesResponse { nodes: nodes.to_vec(), images: Vec::new() }, &names)
+                .unwrap_err()
+                .text()
+                .unwrap()
+        };
         assert!(refused(std::slice::from_ref(&node1)).contains("no node has an OS definition alpine"));
         let text = "no reachable node has an OS definition alpine; unreachable: node2";
         assert!(refused(&[node1, node2]).contains(text));

@@ -1,0 +1,93 @@
+//! `gnt-os add`: uploads a file, and submits the operation that makes it an image.
+
+use muster_client::{Master, answer};
+use muster_core::{names::OsName, os_image::Sha256Hex};
+use muster_proto::v1::{self, upload_image_request::Part};
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::{meter, source::Source};
+use crate::{
+    args::{ConnectionFlags, OperationFlags},
+    commands::operation,
+    exit::Failure,
+    output::{denial, note, print, print_json, progress::Detail},
+};
+
+const CHUNKS_WAITING_MAX: usize = 4;
+
+pub(super) async fn run(
+    connection: &ConnectionFlags,
+    name: &OsName,
+    source: Source,
+    sha256: Option<Sha256Hex>,
+    flags: &OperationFlags,
+) -> Result<(), Failure> {
+    let master = Master::connect(connection).await?;
+    answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.to_string() })).await?;
+    let v1::UploadImageResponse { node, upload, content } = upload(&master, name, source, sha256).await?;
+    let staged = v1::DiscardUploadRequest { node: node.clone(), upload: upload.clone() };
+    let add = v1::operation::Operation::OsAdd(v1::OsAdd { name: name.to_string(), node, upload, content });
+    let id = match operation::submit(&master, v1::Operation { operation: Some(add) }, flags).await {
+        Ok(id) => id,
+        // The job may exist although the response was lost.
+        Err(lost @ Failure::Unreachable(_)) => return Err(lost),
+        Err(refused) => {
+            discard(&master, staged).await;
+            return Err(refused);
+        }
+    };
+    if flags.submit {
+        return match (flags.print_jobid, flags.json) {
+            (true, _) => Ok(()),
+            (false, true) => print_json(&serde_json::json!({ "id": id })),
+            (false, false) => print(&format!("JobID: {id}")),
+        };
+    }
+    let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
+    let job = operation::follow_or_leave(&master, id, detail).await?;
+    if flags.dry_run || !denial::succeeded(&job) {
+        // The master does this too, but a moment later.
+        discard(&master, staged).await;
+    }
+    operation::tell_ends(&[job], false, flags)
+}
+
+async fn discard(master: &Master, staged: v1::DiscardUploadRequest) {
+    if let Err(status) = answer(master.images().discard_upload(staged)).await {
+        note(&format!(
+            "warning: could not delete the upload, which expires in 24 hours: {}",
+            Failure::from(status)
+        ));
+    }
+}
+
+/// Transfers the source. The master and the node limit each wait of this call.
+async fn upload(
+    master: &Master,
+    name: &OsName,
+    source: Source,
+    sha256: Option<Sha256Hex>,
+) -> Result<v1::UploadImageResponse, Failure> {
+    let context = format!("cannot add image {name} from {}", source.shown());
+    let (parts, stream) = mpsc::channel(CHUNKS_WAITING_MAX);
+    let sha256 = sha256.map(|digest| digest.to_string()).unwrap_or_default();
+    let start = Part::Start(v1::UploadImageStart { name: name.to_string(), sha256 });
+    parts.try_send(v1::UploadImageRequest { part: Some(start) }).expect("the channel is empty and open");
+    let (report, mut reported) = oneshot::channel();
+    // A plain thread, because the runtime would wait for a blocked read at exit. Its result is reported before `parts`
+    // is dropped, so it is there when the master responds to an upload without an end.
+    let reader = std::thread::Builder::new().spawn(move || drop(report.send(source.send(&parts))));
+    reader.map_err(|error| Failure::Refused(format!("{context}: {error}")))?;
+    let response = master.images().upload_image(ReceiverStream::new(stream)).await;
+    meter::erase();
+    if let Ok(Err(why)) = reported.try_recv() {
+        return Err(Failure::Refused(format!("{context}: {why}")));
+    }
+    response.map(tonic::Response::into_inner).map_err(|status| match muster_client::Error::from(status) {
+        muster_client::Error::Unreachable(why) => Failure::Unreachable(format!("{context}: {why}")),
+        muster_client::Error::Refused(why) | muster_client::Error::Usage(why) => {
+            Failure::Refused(format!("{context}: {why}"))
+        }
+    })
+}

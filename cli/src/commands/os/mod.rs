@@ -1,0 +1,51 @@
+//! Implementation of `gnt-os`.
+
+mod add;
+mod download;
+mod meter;
+mod source;
+
+use muster_core::ops::{OsModify, OsRemove};
+
+use self::source::Source;
+use super::{
+    operation::{self, OperationBatch},
+    show,
+};
+use crate::{
+    args::{ConnectionFlags, OsVerb, merged},
+    exit::Failure,
+};
+
+pub(super) async fn run(connection: &ConnectionFlags, verb: OsVerb) -> Result<(), Failure> {
+    match verb {
+        OsVerb::Query(query) => show::oses(connection, query).await,
+        OsVerb::Add { name, source, sha256, operation } => {
+            add::run(connection, &name, Source(source), sha256, &operation).await
+        }
+        OsVerb::Remove { .. } | OsVerb::Modify { .. } => {
+            operation::carry_out(connection, asked(verb)?.expect("these verbs are operations")).await
+        }
+    }
+}
+
+/// Returns the operation of a verb, or `None` for a query.
+pub(super) fn asked(verb: OsVerb) -> Result<Option<OperationBatch>, Failure> {
+    match verb {
+        OsVerb::Query(_) => Ok(None),
+        OsVerb::Add { .. } => Err(Failure::Usage(
+            "gnt-os add has no hooks of its own, and its operation needs an upload: try it with --dry-run"
+                .to_owned(),
+        )),
+        OsVerb::Remove { name, operation } => Ok(Some(OperationBatch::one(OsRemove { name }, operation))),
+        OsVerb::Modify { name, hv, os_params, private, operation } => {
+            let modify = OsModify {
+                os: name,
+                hv: merged(&hv.hv)?,
+                os_params: merged(&os_params.os_params)?,
+                os_params_private: merged(&private.os_parameters_private)?,
+            };
+            Ok(Some(OperationBatch::one(modify, operation)))
+        }
+    }
+}
