@@ -10,6 +10,7 @@ pub mod fields;
 pub mod filter;
 mod follow;
 mod line;
+pub mod vnc;
 pub mod words;
 
 pub use callback::parent_job;

@@ -1,11 +1,18 @@
 //! Fields of the instance as a whole: identity, nodes, state and resources.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use muster_proto::v1::{GroupInfo, InstanceInfo};
+use muster_core::params::HvParams;
+use muster_proto::{
+    convert::params::resolved,
+    v1::{GroupInfo, InstanceInfo},
+};
 use serde_json::{Value as Json, json};
 
 use super::{Context, Field, Kind};
+
+/// The port of VNC display 0.
+const VNC_BASE_PORT: u16 = 5900;
 
 /// Returns whether the guest runs; `None` while its node is unreachable or offline.
 pub fn is_running(instance: &InstanceInfo) -> Option<bool> {
@@ -28,6 +35,16 @@ pub fn admin_state(instance: &InstanceInfo) -> &'static str {
 /// Returns Ganeti's name of a hypervisor.
 pub fn hypervisor(name: &str) -> &str {
     if name == "qemu" { "kvm" } else { name }
+}
+
+/// Returns the address on its node at which the running guest has a VNC port open.
+pub fn vnc_address(instance: &InstanceInfo) -> Option<SocketAddr> {
+    instance.running.as_ref()?.vnc_address.parse().ok()
+}
+
+/// Returns the VNC display number of an address.
+pub fn vnc_display(address: SocketAddr) -> u16 {
+    address.port().saturating_sub(VNC_BASE_PORT)
 }
 
 pub(super) fn fields() -> Vec<Field> {
@@ -66,8 +83,8 @@ fn identity() -> Vec<Field> {
             "network_port",
             "Network_port",
             Kind::Other,
-            "Not available: guests have no screen",
-            |_| Json::Null,
+            "VNC port of the running guest, with vnc_bind_address",
+            |it| json!(vnc_address(it).map(|address| address.port())),
         ),
     ]
 }
@@ -117,7 +134,16 @@ fn while_running(instance: &InstanceInfo, value: Json) -> Json {
     if is_running(instance) == Some(true) { value } else { Json::Null }
 }
 
+/// Describes the console. As in Ganeti, a serial console takes precedence over a VNC port.
 fn console(instance: &InstanceInfo, context: &Context) -> Json {
+    if let Some(address) = vnc_address(instance)
+        && !resolved::<HvParams>(&instance.hv_params).serial_console
+    {
+        return json!({
+            "instance": instance.name, "kind": "vnc", "host": address.ip().to_string(), "port": address.port(),
+            "display": vnc_display(address),
+        });
+    }
     let console = json!({
         "instance": instance.name, "kind": "ssh", "host": context.cluster().master, "user": "root",
         "command": ["gnt-instance", "console", instance.name],
@@ -156,8 +182,14 @@ fn state() -> Vec<Field> {
         ),
         Field::new("oper_state", "Running", Kind::Bool, "Whether the guest runs", |it| json!(is_running(it)))
             .unknown_if(is_unreported),
-        Field::in_context("console", "Console", Kind::Other, "Command for the serial console", console)
-            .unknown_if(is_unreported),
+        Field::in_context(
+            "console",
+            "Console",
+            Kind::Other,
+            "Serial console command, or else VNC port",
+            console,
+        )
+        .unknown_if(is_unreported),
         Field::new("age", "Age", Kind::Duration, "Time since the primary node's last report", |it| {
             json!(it.state_age_ms.map(seconds))
         })

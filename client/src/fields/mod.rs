@@ -17,6 +17,6 @@ mod table;
 mod tests;
 
 pub use field::{Context, Field, Kind};
-pub use instance::{admin_state, hypervisor, is_running};
+pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
 pub use params::{all_settings, param_json};
 pub use table::{instance_field, instance_fields};

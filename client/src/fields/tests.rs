@@ -72,6 +72,20 @@ fn values_have_ganetis_types() {
 }
 
 #[test]
+fn a_vnc_port_is_the_console_of_a_guest_without_a_serial_port() {
+    let read =
+        |name, instance: &InstanceInfo| instance_field(name).unwrap().value(instance, &Context::default());
+    let mut web = web1();
+    assert_eq!((read("network_port", &web), &read("console", &web)["kind"]), (Json::Null, &json!("ssh")));
+    web.running.as_mut().unwrap().vnc_address = "[2001:db8::1]:5903".into();
+    assert_eq!(read("network_port", &web), json!(5903));
+    let vnc = json!({"instance": "", "kind": "vnc", "host": "2001:db8::1", "port": 5903, "display": 3});
+    assert_eq!(read("console", &web), vnc);
+    web.hv_params.clear();
+    assert_eq!(read("console", &web)["kind"], json!("ssh"));
+}
+
+#[test]
 fn every_parameter_has_a_field() {
     for (prefix, defs) in [("hv", HvParams::TABLE), ("hv", HvParams::OTHERS), ("be", BeParams::TABLE)] {
         for def in defs {

@@ -1,5 +1,6 @@
 //! Display text for jobs and scripts, shared by the command line, its JSON output and the web console.
 
+pub mod console_log;
 pub mod denial;
 pub mod examples;
 pub mod grouping;
