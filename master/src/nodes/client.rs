@@ -17,7 +17,7 @@ use muster_core::names::NodeName;
 use muster_host::{Pace, lock};
 use muster_proto::{transport::FirstByte, v1};
 use tokio::{
-    sync::watch,
+    sync::{Semaphore, watch},
     task::{AbortHandle, JoinHandle},
     time::{sleep, timeout_at},
 };
@@ -40,6 +40,8 @@ const SHORT_CONNECTIONS_MAX: u32 = 5;
 /// A node that breaks each connection gets twenty at once, and then one after each such pause. Shorter than [`super::Limits::again`].
 const CONNECTION_COST: Duration = Duration::from_millis(500);
 const CONNECTIONS_BURST: Duration = CONNECTION_COST.saturating_mul(20);
+/// Requests for guest agents that a node works on at once. One request covers any number of its guests.
+const AGENT_REQUESTS_MAX: usize = 4;
 /// No facts are known to be on the node.
 pub(super) const FACTS_UNKNOWN: u64 = u64::MAX;
 
@@ -68,6 +70,8 @@ pub(super) struct Inner {
     pub(super) facts_gate: tokio::sync::Mutex<()>,
     /// One hook set at a time.
     pub(super) set_gate: Arc<tokio::sync::Mutex<()>>,
+    /// Limits the concurrent requests for guest agents, which any reader can cause.
+    pub(super) agents_gate: Semaphore,
 }
 
 /// The last known state of the node.
@@ -163,6 +167,7 @@ impl NodeClient {
             facts_acked: AtomicU64::new(FACTS_UNKNOWN),
             facts_gate: tokio::sync::Mutex::default(),
             set_gate: Arc::default(),
+            agents_gate: Semaphore::new(AGENT_REQUESTS_MAX),
         };
         NodeClient { inner: Arc::new(inner) }
     }

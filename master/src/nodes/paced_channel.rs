@@ -28,9 +28,10 @@ const BURST: Duration = Duration::from_secs(16);
 const FREE_BYTES: u32 = 32 * 1024;
 /// What a piece costs besides its length. Healthy nodes send pieces of 16 KiB, or a message at a time.
 const PIECE_BYTES: u32 = 1024;
-/// Calls whose answers are read as they come: one is as long as a disk, which the configuration knows, and the other one has a piece for
-/// each letter that a guest writes, for as long as somebody reads them.
-const WITHOUT_PACE: [&str; 2] = ["/muster.v1.NodeService/ReadImage", "/muster.v1.NodeService/Console"];
+/// Calls whose responses are not rate-limited. An image is as long as a disk, which the configuration knows. A console has a
+/// message for each letter, and a screen megabytes for each frame, but both only as fast as a client reads them.
+const WITHOUT_PACE: [&str; 3] =
+    ["/muster.v1.NodeService/ReadImage", "/muster.v1.NodeService/Console", "/muster.v1.NodeService/Screen"];
 
 #[derive(Clone)]
 pub(super) struct PacedChannel {

@@ -1,9 +1,12 @@
-//! `gnt-instance console`: relays the console stream of the guest's node until either side closes it.
+//! `gnt-instance console`: relays a guest's serial console or screen from its node until either side closes it, and
+//! fetches its logs.
+
+mod read_ahead;
 
 use std::{pin::Pin, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
-use muster_core::model::Instance;
+use muster_core::{model::Instance, names::NodeName};
 use muster_proto::v1::{self, instance_console_input::Input};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
@@ -11,49 +14,104 @@ use tokio::{
 };
 use tonic::{Code, Status, Streaming};
 
-use super::query::instances_named;
-use crate::{leader::cluster_handle::ClusterHandle, nodes::CallError};
+use self::read_ahead::read_ahead;
+use super::query::{instances_named, nodes_named};
+use crate::{
+    leader::cluster_handle::ClusterHandle,
+    nodes::{CallError, NodeClient},
+};
 
 /// Consoles that are open at once: each holds a stream to the client and one to the node.
 const CONSOLES_MAX: usize = 100;
 static CONSOLES: Semaphore = Semaphore::const_new(CONSOLES_MAX);
+/// Screens that are open at once: each can hold a whole frame in memory.
+const SCREENS_MAX: usize = 32;
+static SCREENS: Semaphore = Semaphore::const_new(SCREENS_MAX);
 /// A client names the instance with its first message; one that says nothing for so long is given up.
 const FIRST_LIMIT: Duration = Duration::from_secs(10);
-/// Bytes of one message: a terminal sends keys, a pipe up to a few pages.
+/// Bytes of one message: a terminal sends keys, a pipe or a VNC viewer up to a few pages.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) type Output = Pin<Box<dyn Stream<Item = Result<v1::ConsoleOutput, Status>> + Send>>;
 
-/// Opens the console that the client's first message names.
+/// Opens the serial console that the client's first message names.
 pub(super) async fn open(
     handle: &ClusterHandle,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
-    let permit = CONSOLES.try_acquire().map_err(|_| {
-        Status::resource_exhausted(format!("{CONSOLES_MAX} consoles are already open; try again later"))
-    })?;
+    let permit = CONSOLES.try_acquire().map_err(|_| too_many(CONSOLES_MAX, "consoles"))?;
+    let (instance, node) = target(handle, &mut inputs).await?;
+    let output = node.console(instance.uuid, typed(inputs)).await;
+    let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
+    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a console");
+    Ok(relay(handle, output, permit))
+}
+
+/// Opens the screen that the client's first message names.
+pub(super) async fn open_screen(
+    handle: &ClusterHandle,
+    mut inputs: Streaming<v1::InstanceConsoleInput>,
+) -> Result<Output, Status> {
+    let permit = SCREENS.try_acquire().map_err(|_| too_many(SCREENS_MAX, "screens"))?;
+    let (instance, node) = target(handle, &mut inputs).await?;
+    let output = node.screen(instance.uuid, typed(inputs)).await;
+    let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
+    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a screen");
+    Ok(relay(handle, read_ahead(output), permit))
+}
+
+/// Reads an instance's logs on the requested node, or else on its primary.
+pub(super) async fn log(
+    handle: &ClusterHandle,
+    request: v1::GetInstanceLogRequest,
+) -> Result<v1::GuestLog, Status> {
+    let cluster = handle.cluster()?;
+    let instance = instances_named(&cluster, &[request.instance])?.remove(0);
+    let name = request.node.unwrap_or_else(|| instance.primary.to_string());
+    let node = nodes_named(&cluster, &[name])?.remove(0);
+    if node.offline || node.hooks_only {
+        let why = if node.offline { "is marked offline" } else { "only runs hooks" };
+        let text = format!("cannot read the logs of {} on {}: the node {why}", instance.name, node.name);
+        return Err(Status::failed_precondition(text));
+    }
+    let failed = |error| refused(instance, &node.name, error);
+    let client = handle.nodes.node(&node.name).map_err(failed)?;
+    let log = client.read_guest_log(instance.uuid).await.map_err(failed)?;
+    Ok(v1::GuestLog { node: node.name.to_string(), ..log })
+}
+
+fn too_many(count: usize, streams: &str) -> Status {
+    Status::resource_exhausted(format!("{count} {streams} are already open; try again later"))
+}
+
+/// Reads the client's first message, and returns the instance that it names with the client of its primary node.
+async fn target(
+    handle: &ClusterHandle,
+    inputs: &mut Streaming<v1::InstanceConsoleInput>,
+) -> Result<(Instance, NodeClient), Status> {
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
     let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the instance name"))??;
     let Some(v1::InstanceConsoleInput { input: Some(Input::Instance(name)) }) = first else {
         return Err(Status::invalid_argument("the first message must name the instance"));
     };
-    let instance = find(handle, &name)?;
-    let node = handle.nodes.node(&instance.primary).map_err(|error| refused(&instance, error))?;
-    let output = node.console(instance.uuid, typed(inputs)).await;
-    let output = output.map_err(|error| refused(&instance, error))?;
-    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a console");
-    let stopped = handle.stop.clone().cancelled_owned();
-    Ok(Box::pin(output.take_until(stopped).map(held_by(permit))))
-}
-
-fn find(handle: &ClusterHandle, name: &str) -> Result<Instance, Status> {
     let cluster = handle.cluster()?;
-    let instance = instances_named(&cluster, &[name.to_owned()])?.remove(0);
+    let instance = instances_named(&cluster, &[name])?.remove(0);
     if cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline) {
         let text = format!("the primary node {} of {} is marked offline", instance.primary, instance.name);
         return Err(Status::failed_precondition(text));
     }
-    Ok(instance.clone())
+    let node = handle.nodes.node(&instance.primary);
+    Ok((instance.clone(), node.map_err(|error| refused(instance, &instance.primary, error))?))
+}
+
+/// Passes a node's output on until it ends or the master stops.
+fn relay(
+    handle: &ClusterHandle,
+    output: impl Stream<Item = Result<v1::ConsoleOutput, Status>> + Send + 'static,
+    permit: SemaphorePermit<'static>,
+) -> Output {
+    let stopped = handle.stop.clone().cancelled_owned();
+    Box::pin(output.take_until(stopped).map(held_by(permit)))
 }
 
 /// What the client types, until it ends its side or sends what is no input: the node sees the end of the stream then.
@@ -80,15 +138,18 @@ pub(super) fn held_by<T>(
     }
 }
 
-fn refused(instance: &Instance, error: CallError) -> Status {
-    let text = format!("{} on {}: {error}", instance.name, instance.primary);
+fn refused(instance: &Instance, node: &NodeName, error: CallError) -> Status {
+    let text = format!("{} on {node}: {error}", instance.name);
     match error {
         // Unavailable would say that the master can't be reached.
         CallError::NotReached(_) => Status::failed_precondition(text),
         CallError::Refused { code: Code::Ok | Code::Unknown | Code::Unavailable, .. } => {
             Status::internal(text)
         }
-        CallError::Incompatible(_) => Status::failed_precondition(text),
+        // Unimplemented would blame the master's version.
+        CallError::Incompatible(_) | CallError::Refused { code: Code::Unimplemented, .. } => {
+            Status::failed_precondition(text)
+        }
         CallError::Refused { code, .. } => Status::new(code, text),
     }
 }

@@ -1,6 +1,8 @@
 //! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
-use std::{collections::BTreeMap, sync::Arc};
+mod agents;
+
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use muster_core::{
     locks::LockMode,
@@ -16,6 +18,7 @@ use muster_proto::{
     v1::{self, query_service_server::QueryService},
 };
 use tonic::{Request, Response, Status, Streaming};
+use uuid::Uuid;
 
 use super::{console, explain, groups, oses, verify, watch};
 use crate::{
@@ -95,6 +98,7 @@ impl QueryService for Queries {
             let names: Vec<NodeName> = cluster.nodes.keys().cloned().collect();
             self.term.handle.nodes.refresh_live(&names).await;
         }
+        let agents = if wanted.ask_agents { self.ask_agents(&wanted.names).await? } else { BTreeMap::new() };
         // After the wait, in which jobs went on: what nodes say is never older than this.
         let cluster = self.term.handle.cluster()?;
         let instances = instances_named(&cluster, &wanted.names)?;
@@ -104,8 +108,11 @@ impl QueryService for Queries {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();
             fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
-            info.running =
-                running.spec(instance).map(|spec| convert::running_guest(&cluster, instance, spec));
+            info.running = running.spec(instance).map(|spec| v1::RunningGuest {
+                vnc_address: running.vnc_address(instance).map(|it| it.to_string()).unwrap_or_default(),
+                agent: agents.get(&instance.uuid).cloned(),
+                ..convert::running_guest(&cluster, instance, spec)
+            });
             info.state_age_ms = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| millis(age));
             info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
             info
@@ -192,7 +199,8 @@ impl QueryService for Queries {
         let cluster = self.term.handle.cluster()?;
         let nodes = nodes_named(&cluster, &request.into_inner().nodes)?;
         let nodes = oses::node_oses(&self.term.handle, nodes).await;
-        Ok(Response::new(v1::ListNodeOsesResponse { nodes, images: Default::default() }))
+        let images = cluster.images.values().cloned().map(Into::into).collect();
+        Ok(Response::new(v1::ListNodeOsesResponse { nodes, images }))
     }
 
     type InstanceConsoleStream = console::Output;
@@ -201,16 +209,16 @@ impl QueryService for Queries {
 
     async fn instance_screen(
         &self,
-        _: Request<tonic::Streaming<v1::InstanceConsoleInput>>,
+        request: Request<Streaming<v1::InstanceConsoleInput>>,
     ) -> Result<Response<Self::InstanceScreenStream>, Status> {
-        Err(Status::unimplemented("PLACEHOLDER"))
+        Ok(Response::new(console::open_screen(&self.term.handle, request.into_inner()).await?))
     }
 
     async fn get_instance_log(
         &self,
-        _: Request<v1::GetInstanceLogRequest>,
+        request: Request<v1::GetInstanceLogRequest>,
     ) -> Result<Response<v1::GuestLog>, Status> {
-        Err(Status::unimplemented("PLACEHOLDER"))
+        Ok(Response::new(console::log(&self.term.handle, request.into_inner()).await?))
     }
 
     async fn instance_console(
@@ -226,6 +234,15 @@ impl QueryService for Queries {
 }
 
 impl Queries {
+    /// Asks the agents of those named instances whose guests run with an agent port.
+    async fn ask_agents(&self, names: &[String]) -> Result<BTreeMap<Uuid, v1::AgentReport>, Status> {
+        let cluster = self.term.handle.cluster()?;
+        let running = RunningGuests::new(&self.term.handle, &cluster);
+        let mut instances = instances_named(&cluster, names)?;
+        instances.retain(|instance| running.spec(instance).is_some_and(|spec| spec.hv.use_guest_agent));
+        Ok(agents::ask(&self.term.handle.nodes, &instances).await)
+    }
+
     fn node_info(&self, cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         let mut info = convert::node_info(cluster, node);
         if let Some((state, age)) = self.term.handle.nodes.state(&node.name) {
@@ -256,7 +273,8 @@ fn fill_mirrors(
 ) {
     info.degraded = degraded(cluster, instance, mirrors);
     let copies = instance.disks.iter().flat_map(|disk| &disk.mirrors);
-    for (info, copy) in info.disks.iter_mut().flat_map(|disk| &mut disk.mirrors).zip(copies) {
+    let disks = info.disks.iter_mut().chain(&mut info.firmware_store);
+    for (info, copy) in disks.flat_map(|disk| &mut disk.mirrors).zip(copies) {
         let Some(mirror) = mirror_of(cluster, instance, mirrors, copy) else { continue };
         info.mirror = v1::MirrorStatus::from(mirror.status).into();
         info.percent = mirror.percent;
@@ -347,10 +365,19 @@ impl RunningGuests {
         self.on_primary(instance).map(|said| &said.mirrors)
     }
 
+    /// Returns that guest as its node reported it.
+    fn state(&self, instance: &Instance) -> Option<&v1::GuestState> {
+        self.known.get(&instance.primary)?.guests.get(self.on_primary(instance)?.index)
+    }
+
     /// Decodes the specification of that guest.
-    fn spec(&self, instance: &Instance) -> Option<GuestSpec> {
-        let index = self.on_primary(instance)?.index;
-        decode_spec(&self.known.get(&instance.primary)?.guests.get(index)?.spec)
+    pub(super) fn spec(&self, instance: &Instance) -> Option<GuestSpec> {
+        decode_spec(&self.state(instance)?.spec)
+    }
+
+    /// Returns the address of that guest's VNC port, if it has one.
+    pub(super) fn vnc_address(&self, instance: &Instance) -> Option<SocketAddr> {
+        self.state(instance)?.vnc_address.parse().ok()
     }
 
     /// Where else the guest is up, and of which generation it is there. One that is being received does not count: it is of a

@@ -15,12 +15,12 @@ use crate::{leader::cluster_handle::ClusterHandle, services::query::RunningGuest
 pub(super) fn instance_findings(
     handle: &ClusterHandle,
     cluster: &Cluster,
+    running: &RunningGuests,
     busy: &Busy,
     findings: &mut Findings,
 ) {
-    let running = RunningGuests::new(handle, cluster);
     for instance in cluster.instances.values() {
-        copy_findings(cluster, instance, &running, findings);
+        copy_findings(cluster, instance, running, findings);
         if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
             findings.warning("instance", &instance.name, "EINSTANCEPOLICY", text);
         }
@@ -42,7 +42,7 @@ pub(super) fn instance_findings(
                 findings.error("instance", &instance.name, "EINSTANCESTATE", text);
             }
         }
-        place_findings(instance, &running, findings);
+        place_findings(instance, running, findings);
     }
     let known: BTreeSet<String> =
         cluster.instances.values().map(|instance| instance.uuid.to_string()).collect();

@@ -9,12 +9,14 @@
 //! | `nodes`, `files`, `memory` | each node's reachability, clock and hypervisor; its files; its memory |
 //! | `hooks`, `hook_sets` | hook directories, and the distribution of the hook set |
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
+//! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod busy;
 mod certificates;
 mod cluster;
 mod files;
 mod findings;
+mod guest_advice;
 mod hook_sets;
 mod hooks;
 mod instances;

@@ -9,6 +9,7 @@ use super::{
     busy::Busy,
     cluster::{advice, cluster_findings},
     findings::Findings,
+    guest_advice::guest_advice,
     hook_sets::hook_set_findings,
     hooks::hooks_findings,
     instances::instance_findings,
@@ -17,7 +18,10 @@ use super::{
 };
 use crate::{
     leader::{hookset, state::LeaderState},
-    services::query::node_hooks,
+    services::{
+        images::image_findings,
+        query::{RunningGuests, node_hooks},
+    },
 };
 
 /// Checks everything; asks all nodes, one wait in all.
@@ -37,6 +41,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let asked = online.iter().filter(|node| reached.contains(&node.name));
     let hooks = futures::future::join_all(asked.map(|node| node_hooks(&term.handle, node))).await;
     let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
+    let images = image_findings(&term.handle, &reached).await;
     let cluster = term.handle.cluster()?;
     let mut finished = Vec::new();
     for id in busy.finished_since(&term.handle.view) {
@@ -58,11 +63,13 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);
     }
-    instance_findings(&term.handle, &cluster, &busy, &mut findings);
+    let running = RunningGuests::new(&term.handle, &cluster);
+    instance_findings(&term.handle, &cluster, &running, &busy, &mut findings);
+    findings.0.extend(images);
     findings.0.sort_by_key(|finding| !finding.error);
     Ok(v1::VerifyResponse {
         findings: findings.0,
-        advice: advice(term, &cluster).into_iter().collect(),
+        advice: advice(term, &cluster).into_iter().chain(guest_advice(&cluster, &running)).collect(),
         nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
         instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
     })
