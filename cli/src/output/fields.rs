@@ -236,6 +236,11 @@ impl<T> Selection<T> {
         self.fields.iter().chain(&self.filtered()).any(|field| field.needs_context)
     }
 
+    /// Whether a column or a filter reads a field.
+    pub(crate) fn reads(&self, name: &str) -> bool {
+        self.fields.iter().chain(&self.filtered()).any(|field| field.name == name)
+    }
+
     /// The whole listing.
     ///
     /// Refused where a value of a filter cannot be compared with the field that it names.

@@ -1,8 +1,12 @@
 //! `gnt-instance info`: Ganeti's keys in Ganeti's order, followed by Muster's own in each mapping.
 
-use muster_client::fields::{admin_state, hypervisor, is_running};
+use std::net::SocketAddr;
+
+use muster_client::fields::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
 use muster_core::params::{BeParams, DiskParams, HvParams, NicParams};
-use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest};
+use muster_proto::v1::{
+    CloudInitInfo, DiskInfo, GuestInterface, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest,
+};
 
 use super::{
     instances::{InstanceRow, mirror_word},
@@ -24,6 +28,8 @@ type Entries = Vec<(&'static str, Yaml)>;
 pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     let nics = instance.nics.iter().enumerate().map(|(index, it)| nic(index, it));
     let disks = instance.disks.iter().enumerate().map(|(index, it)| disk(instance, index, it, scope));
+    let vnc = vnc_address(instance).filter(|_| scope == Scope::Everything);
+    let port = vnc.map_or(Yaml::text_or_none(None), |address| Yaml::number(address.port()));
     let mut entries = vec![
         ("Instance name", Yaml::text(&instance.name)),
         ("UUID", Yaml::text(&instance.uuid)),
@@ -34,21 +40,35 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
         ("Nodes", nodes(instance)),
         ("Operating system", Yaml::text(&instance.os)),
         ("Operating system parameters", params::of_os(&instance.os_params)),
-        ("Allocated network port", Yaml::text_or_none(None)),
+        ("Allocated network port", port),
         ("Hypervisor", Yaml::text(hypervisor(&instance.hypervisor))),
+    ];
+    entries.extend(vnc.map(|address| ("console connection", vnc_connection(instance, address))));
+    entries.extend([
         ("Hypervisor parameters", Yaml::map(params::of_instance::<HvParams>(&instance.hv_params))),
         ("Back-end parameters", backend(instance)),
         ("NICs", Yaml::list(nics)),
         ("Disk template", Yaml::text(&instance.disk_template)),
         ("Disks", Yaml::list(disks)),
         ("Tags", Yaml::texts(&instance.tags)),
-    ];
+    ]);
+    let private = &instance.os_params_private;
+    entries.extend((!private.is_empty()).then(|| ("Private OS parameters", Yaml::texts(private))));
+    entries.extend(instance.cloud_init.as_ref().map(|seed| ("cloud-init", cloud_init(seed))));
+    let store = instance.firmware_store.as_ref();
+    entries.extend(store.map(|store| ("UEFI variable store", firmware_store(store, scope))));
     entries.extend(instance.blocked_by.map(|job| ("Blocked by job", Yaml::number(job))));
     if scope == Scope::Everything {
         entries.push(("Status", Yaml::text(&instance.status)));
         let age = instance.state_age_ms.map(|ms| format!("{} ago", text::duration(ms)));
         entries.push(("Last report", Yaml::text_or_none(age.as_deref())));
         entries.extend(instance.running.iter().flat_map(running));
+        // A fake guest has no accelerator, network or agent.
+        if let Some(guest) = instance.running.as_ref().filter(|_| instance.hypervisor == "qemu") {
+            entries.push(("Guest addresses", guest_addresses(guest)));
+            let notes = notes(instance, guest);
+            entries.extend((!notes.is_empty()).then(|| ("Notes", Yaml::texts(&notes))));
+        }
     }
     Yaml::map(entries)
 }
@@ -118,11 +138,7 @@ fn disk(instance: &InstanceInfo, index: usize, disk: &DiskInfo, scope: Scope) ->
     let mut own = params::of_device::<DiskParams>(&disk.params);
     own.retain(|(name, _)| *name != "mode");
     let mode = muster_proto::convert::params::resolved::<DiskParams>(&disk.params).mode;
-    let mut entries = vec![
-        ("access mode", Yaml::text(mode.as_str())),
-        // Pool and volume names have no quotes.
-        ("logical_id", Yaml::Scalar(format!("['{}', '{}']", disk.pool, disk.uuid))),
-    ];
+    let mut entries = vec![("access mode", Yaml::text(mode.as_str())), ("logical_id", logical_id(disk))];
     if scope == Scope::Everything {
         entries.push(("on primary", Yaml::text(&format!("{} (N/A:N/A)", disk.uuid))));
         let secondary = disk.mirrors.iter().find(|mirror| mirror.node != instance.primary);
@@ -135,11 +151,78 @@ fn disk(instance: &InstanceInfo, index: usize, disk: &DiskInfo, scope: Scope) ->
         ("serial", Yaml::text(&disk.serial)),
     ]);
     entries.extend(own);
-    if !disk.mirrors.is_empty() {
-        entries.push(("replicas", Yaml::list(disk.mirrors.iter().map(|mirror| replica(mirror, scope)))));
-    }
+    entries.extend(replicas(disk, scope));
     let summary = format!("{}, size {}", instance.disk_template, text::size(disk.size_mib));
     device(format!("disk/{index}"), &summary, entries)
+}
+
+fn logical_id(disk: &DiskInfo) -> Yaml {
+    // Pool and volume names have no quotes.
+    Yaml::Scalar(format!("['{}', '{}']", disk.pool, disk.uuid))
+}
+
+fn replicas(disk: &DiskInfo, scope: Scope) -> Option<(&'static str, Yaml)> {
+    let replicas = disk.mirrors.iter().map(|mirror| replica(mirror, scope));
+    (!disk.mirrors.is_empty()).then(|| ("replicas", Yaml::list(replicas)))
+}
+
+fn firmware_store(store: &DiskInfo, scope: Scope) -> Yaml {
+    Yaml::map([("logical_id", logical_id(store))].into_iter().chain(replicas(store, scope)))
+}
+
+/// Describes a VNC port in Ganeti's words.
+fn vnc_connection(instance: &InstanceInfo, address: SocketAddr) -> Yaml {
+    let (node, display) = (&instance.primary, vnc_display(address));
+    Yaml::text(&match address.ip().is_unspecified() {
+        true => format!("vnc to {node}:{} (display {display})", address.port()),
+        false => format!("vnc to {address} (node {node}) (display {display})"),
+    })
+}
+
+fn cloud_init(seed: &CloudInitInfo) -> Yaml {
+    let without_data = |key: &String| {
+        let mut words = key.splitn(3, ' ');
+        Yaml::text(&words.next().into_iter().chain(words.nth(1)).collect::<Vec<_>>().join(" "))
+    };
+    let user_data = (seed.user_data_bytes > 0).then(|| text::counted(seed.user_data_bytes, "byte"));
+    Yaml::map([
+        ("instance-id", Yaml::text(&seed.instance_id)),
+        ("SSH keys", Yaml::list(seed.ssh_keys.iter().map(without_data))),
+        ("user data", Yaml::text_or_none(user_data.as_deref())),
+    ])
+}
+
+/// Returns the interfaces that the guest's agent reports, or the reason why they are unknown.
+fn guest_addresses(guest: &RunningGuest) -> Yaml {
+    let Some(report) = &guest.agent else {
+        return Yaml::text("unknown (the guest was started without an agent port)");
+    };
+    let interface = |interface: &GuestInterface| {
+        Yaml::map([
+            ("name", Yaml::text(&interface.name)),
+            ("MAC", Yaml::text_or_none(Some(interface.mac.as_str()).filter(|mac| !mac.is_empty()))),
+            ("addresses", Yaml::texts(&interface.addresses)),
+        ])
+    };
+    match &report.problem {
+        Some(problem) => Yaml::text(&format!("unknown ({problem})")),
+        None => Yaml::list(report.interfaces.iter().map(interface)),
+    }
+}
+
+/// Names the properties of a running guest that an operator may not expect.
+fn notes(instance: &InstanceInfo, guest: &RunningGuest) -> Vec<String> {
+    let node = &instance.primary;
+    let emulated = guest.machine.as_ref().is_some_and(|machine| machine.accel == "tcg").then(|| {
+        format!("it runs without KVM, which is many times slower; check the parameter accel, and /dev/kvm on {node}")
+    });
+    let exposed = guest.reaches_node.then(|| {
+        format!(
+            "its user network lets it reach the local services of {node}; to prevent that, use a bridge or \
+             the NIC parameter restrict=true"
+        )
+    });
+    emulated.into_iter().chain(exposed).collect()
 }
 
 /// Describes a replica with the words that monitoring scripts for Ganeti look for.

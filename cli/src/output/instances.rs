@@ -1,14 +1,16 @@
 //! Output for instances: listings and JSON. The fields are those of the client library.
 
-use std::{sync::LazyLock, time::Duration};
+use std::{net::IpAddr, sync::LazyLock, time::Duration};
 
 use muster_client::fields::{self as shared, Kind};
 use muster_core::params::{BeParams, DiskParams, HvParams, NicParams};
-use muster_proto::v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest};
+use muster_proto::v1::{
+    AgentReport, CloudInitInfo, DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RunningGuest,
+};
 use serde_json::{Value as Json, json};
 
 use super::{
-    fields::{Field, Rank, Row, Value, whole_object},
+    fields::{Field, Rank, Row, Value, extra, whole_object},
     params,
 };
 
@@ -27,7 +29,10 @@ const MAIN: &str = "name uuid pnode snodes os status admin_state admin_up oper_s
 const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.size/1 disk.uuids nic.ip/0 nic.network.name/0 nic.mac/0";
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "memory network age blocked pending disk.ids";
+pub(crate) const OWN: &str = "memory network age blocked pending disk.ids oper_ips";
+
+/// The field for which the guests' agents must be asked.
+pub(crate) const AGENT_FIELD: &str = "oper_ips";
 
 /// All fields of an instance.
 pub(crate) static FIELDS: LazyLock<Vec<Field<InstanceRow>>> = LazyLock::new(|| {
@@ -36,8 +41,27 @@ pub(crate) static FIELDS: LazyLock<Vec<Field<InstanceRow>>> = LazyLock::new(|| {
         ranks.into_iter().flat_map(|(names, rank)| names.split(' ').map(move |name| (name, rank))).collect();
     let rank =
         |name: &str| ranked.iter().find(|(known, _)| *known == name).map_or(Rank::Extra, |(_, rank)| *rank);
-    shared::instance_fields().iter().map(|field| Field::shared(field, rank(&field.name), read)).collect()
+    let agent = extra(AGENT_FIELD, "Guest_IPs", agent_ips)
+        .about(Kind::Other, "Addresses that the guest's agent reports, without link-local ones");
+    let fields = shared::instance_fields().iter();
+    fields.map(|field| Field::shared(field, rank(&field.name), read)).chain([agent]).collect()
 });
+
+fn agent_ips(instance: &InstanceRow) -> Value {
+    let is_link_local = |ip: &IpAddr| match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+    match instance.running.as_ref().and_then(|guest| guest.agent.as_ref()) {
+        None if shared::is_running(instance).is_some() => Value::Absent,
+        Some(report) if report.problem.is_none() => {
+            let addresses = report.interfaces.iter().flat_map(|interface| &interface.addresses);
+            let ips = addresses.filter_map(|address| address.split('/').next()?.parse().ok());
+            Value::Structured(ips.filter(|ip| !is_link_local(ip)).map(|ip| json!(ip.to_string())).collect())
+        }
+        None | Some(_) => Value::Unknown,
+    }
+}
 
 /// Converts seconds to the nearest number of milliseconds.
 fn millis(seconds: &Json) -> Option<u64> {
@@ -78,7 +102,22 @@ pub(crate) fn instance_json(instance: &InstanceRow) -> Json {
     object.insert("disks".to_owned(), instance.disks.iter().map(disk_json).collect());
     object.insert("nics".to_owned(), instance.nics.iter().map(nic_json).collect());
     object.insert("running".to_owned(), instance.running.as_ref().map(running_json).unwrap_or_default());
+    object.insert("private_osparams".to_owned(), json!(instance.os_params_private));
+    object.insert("cloud_init".to_owned(), json!(instance.cloud_init.as_ref().map(cloud_init_json)));
+    object.insert("firmware_store".to_owned(), json!(instance.firmware_store.as_ref().map(disk_json)));
     Json::Object(object)
+}
+
+fn cloud_init_json(seed: &CloudInitInfo) -> Json {
+    json!({ "instance_id": seed.instance_id, "ssh_keys": seed.ssh_keys, "user_data_bytes": seed.user_data_bytes })
+}
+
+fn agent_json(report: &AgentReport) -> Json {
+    let interfaces = report.interfaces.iter().map(|interface| {
+        let mac = Some(&interface.mac).filter(|mac| !mac.is_empty());
+        json!({ "name": interface.name, "mac": mac, "addresses": interface.addresses })
+    });
+    json!({ "interfaces": interfaces.collect::<Vec<_>>(), "problem": report.problem })
 }
 
 fn running_json(guest: &RunningGuest) -> Json {
@@ -94,6 +133,9 @@ fn running_json(guest: &RunningGuest) -> Json {
         "cpu": machine.map(|machine| &machine.cpu),
         "overrides": { "hv": guest.hv_params, "be": guest.be_params },
         "pending": pending.collect::<Vec<_>>(),
+        "vnc_address": Some(&guest.vnc_address).filter(|address| !address.is_empty()),
+        "reaches_node": guest.reaches_node,
+        "agent": guest.agent.as_ref().map(agent_json),
     })
 }
 
@@ -145,6 +187,8 @@ pub(super) fn mirror_word(mirror: &MirrorInfo) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::v1;
+
     use super::*;
     use crate::{
         args::ListFlags,
@@ -223,6 +267,74 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
         assert_eq!((&value["oper_state"], &value["snodes"]), (&json!(true), &json!(["node2"])));
         assert_eq!(value["ip"], Json::Null);
         assert_eq!(instance_json(&instances()[2])["oper_state"], Json::Null);
+    }
+
+    /// Returns web1 with a seed, a UEFI variable store, a VNC port and an agent's report.
+    fn equipped(agent: AgentReport) -> InstanceRow {
+        let [mut web, ..] = instances();
+        let store = DiskInfo { name: "efivars".into(), uuid: "vars".into(), ..web.disks[0].clone() };
+        web.object.firmware_store = Some(store);
+        web.object.hypervisor = "qemu".into();
+        web.object.os_params_private = vec!["root_password".into()];
+        web.object.cloud_init = Some(CloudInitInfo {
+            instance_id: "id".into(),
+            ssh_keys: vec!["ssh-ed25519 AAAA alice at home".into(), "ssh-rsa BBBB".into()],
+            user_data_bytes: 120,
+        });
+        web.object.running = Some(RunningGuest {
+            machine: Some(v1::GuestMachine { accel: "tcg".into(), ..v1::GuestMachine::default() }),
+            vnc_address: "0.0.0.0:5901".into(),
+            reaches_node: true,
+            agent: Some(agent),
+            ..RunningGuest::default()
+        });
+        web
+    }
+
+    fn eth0() -> AgentReport {
+        let addresses = vec!["192.0.2.7/24".into(), "fe80::1/64".into()];
+        let interface = v1::GuestInterface { name: "eth0".into(), mac: String::new(), addresses };
+        AgentReport { interfaces: vec![interface], problem: None }
+    }
+
+    #[test]
+    fn info_shows_the_seed_the_store_and_the_guests_own_view() {
+        let web = equipped(eth0());
+        let (all, configured) =
+            (yaml(&web, Scope::Everything).render(), yaml(&web, Scope::Configuration).render());
+        for part in [
+            "Private OS parameters:\n  - root_password\n",
+            "  SSH keys:\n    - ssh-ed25519 alice at home\n    - ssh-rsa\n  user data: 120 bytes\n",
+            "UEFI variable store:\n  logical_id: ['', 'vars']\n  replicas:\n",
+        ] {
+            assert!(all.contains(part) && configured.contains(part), "{part} in {all}");
+        }
+        for part in [
+            "Allocated network port: 5901\n",
+            "console connection: vnc to node1:5901 (display 1)\n",
+            "  - name: eth0\n    MAC: None\n    addresses:\n      - 192.0.2.7/24\n",
+            "without KVM",
+            "local services of node1",
+        ] {
+            assert!(all.contains(part) && !configured.contains(part), "{part} in {all}");
+        }
+        let value = instance_json(&web);
+        assert_eq!(value["running"]["agent"]["interfaces"][0]["addresses"][1], json!("fe80::1/64"));
+        assert_eq!(value["firmware_store"]["mirrors"][1]["percent"], json!(34));
+    }
+
+    #[test]
+    fn the_agents_field_tells_no_answer_from_no_guest() {
+        let silent = equipped(AgentReport { interfaces: Vec::new(), problem: Some("no answer".into()) });
+        assert!(yaml(&silent, Scope::Everything).render().contains("Guest addresses: unknown (no answer)\n"));
+        let [_, down, unreported] = instances();
+        let flags = ListFlags { no_headers: true, ..ListFlags::default() };
+        let selection = select(&FIELDS, &[AGENT_FIELD], &flags).unwrap();
+        let text = selection.render(&[equipped(eth0()), silent, down, unreported]).unwrap();
+        assert_eq!(text.split_whitespace().collect::<Vec<_>>(), ["192.0.2.7", "?", "-", "?"]);
+        assert!(
+            selection.reads(AGENT_FIELD) && !select(&FIELDS, DEFAULT, &flags).unwrap().reads(AGENT_FIELD)
+        );
     }
 
     #[test]

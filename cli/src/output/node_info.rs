@@ -62,7 +62,7 @@ pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTree
     let mut names = BTreeMap::new();
     for instance in instances {
         names.insert(instance.uuid.clone(), instance.name.clone());
-        for disk in &instance.disks {
+        for disk in instance.disks.iter().chain(&instance.firmware_store) {
             let prefix = if disk.given_name.is_some() { "" } else { "disk " };
             let name = format!("{prefix}{} of {}", disk.name, instance.name);
             names.extend(disk.mirrors.iter().map(|copy| (copy.uuid.clone(), format!("replica of {name}"))));

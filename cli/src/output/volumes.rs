@@ -40,7 +40,7 @@ pub(crate) const FIELDS: &[Field<Volume>] = &[
 pub(crate) fn rows(nodes: &[NodeInfo], instances: &[InstanceInfo]) -> (Vec<Volume>, Vec<String>) {
     let mut owners: HashMap<&str, (&InstanceInfo, &DiskInfo)> = HashMap::new();
     for instance in instances {
-        for disk in &instance.disks {
+        for disk in instance.disks.iter().chain(&instance.firmware_store) {
             let names = disk.mirrors.iter().map(|mirror| &mirror.uuid).chain([&disk.uuid]);
             owners.extend(names.map(|name| (name.as_str(), (instance, disk))));
         }

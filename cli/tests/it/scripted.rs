@@ -325,7 +325,6 @@ impl query_service_server::QueryService for Service {
 
     type InstanceConsoleStream = Pin<Box<dyn Stream<Item = Result<v1::ConsoleOutput, Status>> + Send>>;
 
-    /// Says what it hears until it hears `exit`.
     type InstanceScreenStream = Self::InstanceConsoleStream;
 
     async fn instance_screen(
@@ -342,6 +341,7 @@ impl query_service_server::QueryService for Service {
         Err(Status::unimplemented("not part of these tests"))
     }
 
+    /// Says what it hears until it hears `exit`.
     async fn instance_console(
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,

@@ -25,14 +25,17 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: InstanceQuery) -> R
     match query {
         InstanceQuery::List { names, live, list } => {
             let (master, selection) = table.open(connection, &list, &names).await?;
-            let instances = fetch(&master, listing::names(&names), live).await?;
+            let ask_agents = selection.reads(render::AGENT_FIELD);
+            let request = ListInstancesRequest { names: listing::names(&names), live, ask_agents };
+            let instances = fetch(&master, request).await?;
             print(&selection.render(&listing::rows(&master, instances, selection.needs_context()).await?)?)
         }
         InstanceQuery::ListFields(flags) => table.list_fields(connection, &flags).await,
         // Without names, all instances are shown with or without `--all`.
         InstanceQuery::Info { names, all: _, is_static, live, json } => {
             let (master, named) = (Master::connect(connection).await?, names.len());
-            let instances = fetch(&master, texts(names), live).await?;
+            let request = ListInstancesRequest { names: texts(names), live, ask_agents: !is_static };
+            let instances = fetch(&master, request).await?;
             let rows = listing::rows(&master, instances, !json.json).await?;
             if json.json {
                 return print_json(&one_or_array(rows.iter().map(render::instance_json).collect(), named));
@@ -43,8 +46,8 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: InstanceQuery) -> R
     }
 }
 
-async fn fetch(master: &Master, names: Vec<String>, live: bool) -> Result<Vec<InstanceInfo>, Failure> {
-    let request = ListInstancesRequest { names: names.clone(), live, ask_agents: false };
+async fn fetch(master: &Master, request: ListInstancesRequest) -> Result<Vec<InstanceInfo>, Failure> {
+    let names = request.names.clone();
     let instances = answer(master.queries().list_instances(request)).await?.instances;
     Ok(listing::ordered(instances, &names, |instance| &instance.name))
 }

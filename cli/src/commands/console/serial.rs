@@ -1,4 +1,4 @@
-//! `gnt-instance console`: connects the guest's serial console to this terminal, or to stdin and stdout.
+//! Connects the guest's serial console to this terminal, or to stdin and stdout.
 
 use muster_client::{Master, answer};
 use std::io::{self, IsTerminal, Read, Write};
