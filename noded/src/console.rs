@@ -1,9 +1,9 @@
-//! A guest's serial console as a stream: input goes to the guest's socket, and output comes from it.
+//! A guest's serial console or screen as a stream: input goes to a socket of its hypervisor, and output comes from it.
 //!
-//! The socket serves one client, so there is one user at a time. Only data in transit is buffered: a user who does not
-//! read stalls the guest's output, and QEMU drops whatever does not fit into the socket.
+//! Only data in transit is buffered. For a user who does not read, QEMU drops the serial output that does not fit into the
+//! socket, and postpones screen updates.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use muster_host::error_chain;
 use muster_node::{Access, Agent, Events, MasterContext};
@@ -18,26 +18,33 @@ use tokio::{
         unix::{OwnedReadHalf, OwnedWriteHalf},
     },
     sync::mpsc,
+    task::spawn_blocking,
     time::timeout,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
+use uuid::Uuid;
 
-use crate::{calls::uuid, console_sessions::ConsoleSession, node::Node};
+use crate::{
+    calls::uuid,
+    console_sessions::{ConsoleSession, Device},
+    node::Node,
+};
 
 /// Who opens a console says within this which one.
 const START_LIMIT: Duration = Duration::from_secs(10);
-/// The longest piece of output in one message.
-const OUTPUT_BYTES_MAX: usize = 4096;
+/// The longest piece of output in one message: a screen update has megabytes.
+const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 /// The longest piece of input in one message: far more than a paste of some pages.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
 /// Pieces of output on their way to the user.
 const OUTPUTS_WAITING_MAX: usize = 16;
 
-/// Opens a console. The stream ends when the guest does, or when the user ends the input.
+/// Opens a serial console or a screen. The stream ends when the guest does, or when the user ends the input.
 pub(crate) async fn open(
     agent: &Arc<Agent>,
     node: &Arc<Node>,
+    device: Device,
     request: Request<Streaming<v1::ConsoleInput>>,
 ) -> Result<Events<v1::ConsoleOutput>, Status> {
     let peer = Peer::of(&request)?.clone();
@@ -52,18 +59,34 @@ pub(crate) async fn open(
     let context = MasterContext::parse(start.context)?;
     let instance = uuid("instance", &start.instance_uuid)?;
     let turn = agent.admit_greeted(&peer, context, Access::Write).await?;
-    let not_there = |text: String| Status::failed_precondition(text);
-    let socket = node.hypervisors.console(instance).map_err(|error| not_there(error_chain(&error)))?;
-    let Some(seat) = node.consoles.take(instance) else {
-        return Err(not_there(format!("the console of guest {instance} is already in use")));
-    };
+    let seat = node.consoles.take(device, instance).map_err(|limit| refusal(&limit))?;
     drop(turn);
-    let socket = UnixStream::connect(&socket).await;
-    let socket =
-        socket.map_err(|error| not_there(format!("cannot connect to the guest's console: {error}")))?;
+    let socket = match device {
+        Device::Serial => connect_serial(node, instance).await?,
+        Device::Screen => connect_screen(Arc::clone(node), instance).await?,
+    };
     let (sender, receiver) = mpsc::channel(OUTPUTS_WAITING_MAX);
     tokio::spawn(carry(Arc::clone(agent), context, seat, socket, typed, sender));
     Ok(ReceiverStream::new(receiver))
+}
+
+fn refusal(error: &dyn std::error::Error) -> Status {
+    Status::failed_precondition(error_chain(error))
+}
+
+async fn connect_serial(node: &Node, instance: Uuid) -> Result<UnixStream, Status> {
+    let socket = node.hypervisors.console(instance).map_err(|error| refusal(&error))?;
+    let failed =
+        |error| Status::failed_precondition(format!("cannot connect to the guest's console: {error}"));
+    UnixStream::connect(&socket).await.map_err(failed)
+}
+
+async fn connect_screen(node: Arc<Node>, instance: Uuid) -> Result<UnixStream, Status> {
+    let failed =
+        |error: io::Error| Status::internal(format!("cannot connect to the guest's screen: {error}"));
+    let socket = spawn_blocking(move || node.hypervisors.screen(instance)).await;
+    let socket = socket.map_err(|error| failed(error.into()))?.map_err(|error| refusal(&error))?;
+    socket.set_nonblocking(true).and_then(|()| UnixStream::from_std(socket)).map_err(failed)
 }
 
 /// Carries both directions until one ends.

@@ -1,5 +1,7 @@
 //! The gRPC service of the backends: journaled calls, and images as streams.
 
+mod guest_queries;
+
 use std::{fs::File, ops::ControlFlow, sync::Arc, time::Duration};
 
 use muster_core::calls::{NodeCall, Output};
@@ -25,7 +27,9 @@ use uuid::Uuid;
 use crate::{
     calls::{self, NodeAnswer, NodeProgress, Targets, uuid},
     cancel::{Cancel, ENDED},
-    console, faults,
+    console,
+    console_sessions::Device,
+    faults,
     image::{ImageError, ImageWriter, Target, Written, read_data},
     node::Node,
     os::OsReport,
@@ -232,6 +236,7 @@ impl NodeService for NodeGrpc {
     type ExecuteStream = Events<v1::ExecuteEvent>;
     type ReadImageStream = Events<v1::ImageChunk>;
     type ConsoleStream = Events<v1::ConsoleOutput>;
+    type ScreenStream = Events<v1::ConsoleOutput>;
 
     async fn execute(
         &self,
@@ -330,7 +335,8 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.into_inner().context)?;
         let _turn = self.agent.admit(&peer, context, Access::Read).await?;
         let node = Arc::clone(&self.node);
-        let listed = spawn_blocking(move || node.oses.list()).await.map_err(|error| task_status(&error))?;
+        let listed = spawn_blocking(move || (node.oses.list(), node.image_uuids())).await;
+        let (listed, image_uuids) = listed.map_err(|error| task_status(&error))?;
         let listed = listed.map_err(|error| Status::internal(error_chain(&error)))?;
         let info = |os: OsReport| v1::OsInfo {
             name: os.name,
@@ -341,40 +347,42 @@ impl NodeService for NodeGrpc {
             parameters: os.declared.parameters.into_iter().collect(),
             api_versions: os.declared.api_versions,
         };
-        Ok(Response::new(v1::ListOsesResponse {
-            oses: listed.into_iter().map(info).collect(),
-            image_uuids: Default::default(),
-        }))
+        Ok(Response::new(v1::ListOsesResponse { oses: listed.into_iter().map(info).collect(), image_uuids }))
     }
-
-    type ScreenStream = Self::ConsoleStream;
 
     async fn screen(
         &self,
-        _: Request<Streaming<v1::ConsoleInput>>,
+        request: Request<Streaming<v1::ConsoleInput>>,
     ) -> Result<Response<Self::ScreenStream>, Status> {
-        Err(Status::unimplemented("PLACEHOLDER"))
+        console::open(&self.agent, &self.node, Device::Screen, request).await.map(Response::new)
     }
 
     async fn read_guest_log(
         &self,
-        _: Request<v1::ReadGuestLogRequest>,
+        request: Request<v1::ReadGuestLogRequest>,
     ) -> Result<Response<v1::GuestLog>, Status> {
-        Err(Status::unimplemented("PLACEHOLDER"))
+        let peer = Peer::of(&request)?.clone();
+        let request = request.into_inner();
+        drop(self.agent.admit(&peer, MasterContext::parse(request.context)?, Access::Read).await?);
+        guest_queries::read_log(Arc::clone(&self.node), &request.instance_uuid).await.map(Response::new)
     }
 
     async fn ask_agents(
         &self,
-        _: Request<v1::AskAgentsRequest>,
+        request: Request<v1::AskAgentsRequest>,
     ) -> Result<Response<v1::AskAgentsResponse>, Status> {
-        Err(Status::unimplemented("PLACEHOLDER"))
+        let peer = Peer::of(&request)?.clone();
+        let request = request.into_inner();
+        // Not held while guests are awaited, which would delay a new master.
+        drop(self.agent.admit(&peer, MasterContext::parse(request.context)?, Access::Read).await?);
+        guest_queries::ask_agents(&self.node, &request.instance_uuids).await.map(Response::new)
     }
 
     async fn console(
         &self,
         request: Request<Streaming<v1::ConsoleInput>>,
     ) -> Result<Response<Self::ConsoleStream>, Status> {
-        console::open(&self.agent, &self.node, request).await.map(Response::new)
+        console::open(&self.agent, &self.node, Device::Serial, request).await.map(Response::new)
     }
 }
 

@@ -1,11 +1,14 @@
 //! Dispatch to a node's hypervisors: a start names its hypervisor, and every other call goes to the one that has the
 //! guest.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{os::unix::net::UnixStream, path::PathBuf, sync::Arc};
 
+use muster_host::FileError;
 use uuid::Uuid;
 
-use super::{GuestReport, Hypervisor, HypervisorError, HypervisorKind, Mirrors, fake::Fake, qemu::Qemu};
+use super::{
+    GuestLog, GuestReport, Hypervisor, HypervisorError, HypervisorKind, Mirrors, fake::Fake, qemu::Qemu,
+};
 use crate::{guest_users::GuestUsers, storage::DiskStores};
 
 /// The directories in which hypervisors store their files.
@@ -112,5 +115,31 @@ impl Hypervisors {
             Some(consoles) => consoles.console(instance),
             None => Err(HypervisorError::NoConsole(hypervisor.kind())),
         }
+    }
+
+    /// Opens a connection to a guest's screen. Blocks.
+    ///
+    /// # Errors
+    /// When the guest does not run, or has no screen.
+    pub fn screen(&self, instance: Uuid) -> Result<UnixStream, HypervisorError> {
+        if !self.is_up(instance) {
+            return Err(HypervisorError::NotRunning(instance));
+        }
+        let hypervisor = self.of_guest(instance);
+        hypervisor.screens().ok_or(HypervisorError::NoScreen(hypervisor.kind()))?.screen(instance)
+    }
+
+    /// Reads a guest's logs from every hypervisor that keeps some, since none knows a guest that was stopped. Blocks.
+    ///
+    /// # Errors
+    /// When a log exists and cannot be read.
+    pub fn log(&self, instance: Uuid) -> Result<GuestLog, FileError> {
+        let mut all = GuestLog::default();
+        for logs in self.all().filter_map(Hypervisor::logs) {
+            let GuestLog { console, hypervisor } = logs.log(instance)?;
+            all.console.extend(console);
+            all.hypervisor.extend(hypervisor);
+        }
+        Ok(all)
     }
 }

@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Consoles, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors, RunState,
-    StartRequest,
+    Consoles, GuestAgents, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Logs,
+    Mirrors, RunState, Screens, StartRequest,
 };
 use crate::{
     cancel::Cancel,
@@ -56,7 +56,15 @@ impl GuestFile {
             FileState::Stopped => RunState::Stopped,
         };
         let GuestFile { memory_mib, vcpus, generation, spec, .. } = self;
-        GuestReport { instance, state, memory_mib, vcpus, generation, spec: spec.map(Arc::new) }
+        GuestReport {
+            instance,
+            state,
+            memory_mib,
+            vcpus,
+            generation,
+            spec: spec.map(Arc::new),
+            vnc_address: None,
+        }
     }
 }
 
@@ -247,6 +255,18 @@ impl Hypervisor for Fake {
         None
     }
 
+    fn screens(&self) -> Option<&dyn Screens> {
+        None
+    }
+
+    fn logs(&self) -> Option<&dyn Logs> {
+        None
+    }
+
+    fn agents(&self) -> Option<&dyn GuestAgents> {
+        None
+    }
+
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Err(HypervisorError::NoMoves(self.kind()))
     }
@@ -290,7 +310,7 @@ mod tests {
         let fake = bench.hypervisor();
         let (instance, state) = (bench.guest.guest.uuid, RunState::Running);
         let (memory_mib, vcpus, generation, spec) = (512, 2, 3, Some(Arc::new(bench.guest.guest.clone())));
-        let running = GuestReport { instance, state, memory_mib, vcpus, generation, spec };
+        let running = GuestReport { instance, state, memory_mib, vcpus, generation, spec, vnc_address: None };
         for _ in 0..2 {
             fake.start(&bench.guest, &Cancel::default()).unwrap();
             assert_eq!(fake.states().unwrap(), vec![running.clone()]);
@@ -380,7 +400,15 @@ mod tests {
         fs::write(bench.folder.path().join(format!("guests/{instance}.json")), record.to_string()).unwrap();
         fake.start(&bench.guest, &Cancel::default()).unwrap();
         let state = RunState::Running;
-        let report = GuestReport { instance, state, memory_mib: 256, vcpus: 4, generation: 3, spec: None };
+        let report = GuestReport {
+            instance,
+            state,
+            memory_mib: 256,
+            vcpus: 4,
+            generation: 3,
+            spec: None,
+            vnc_address: None,
+        };
         assert_eq!(fake.states().unwrap(), [report]);
         assert!(matches!(fake.close_disk(instance, DISK), Err(HypervisorError::DiskInUse { .. })));
     }

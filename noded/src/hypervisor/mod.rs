@@ -6,6 +6,7 @@
 //! [`HypervisorKind::ALL`], the message for a host that lacks its programs (`NodeFacts::lacks`), and the help of
 //! `gnt-cluster init --hypervisor`.
 
+mod access;
 mod all;
 mod fake;
 mod qemu;
@@ -18,8 +19,10 @@ use muster_core::{
 };
 use uuid::Uuid;
 
+pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
 pub use muster_core::hypervisor::HypervisorKind;
+pub use qemu::parse_agent_interfaces;
 
 use crate::{
     cancel::{Cancel, ENDED},
@@ -74,6 +77,8 @@ pub struct GuestReport {
     pub generation: u64,
     /// The specification with which it runs, or ran; `None` if its record is lost.
     pub spec: Option<Arc<GuestSpec>>,
+    /// `ADDRESS:PORT` of its VNC port, while it is up and has one.
+    pub vnc_address: Option<String>,
 }
 
 impl GuestReport {
@@ -152,6 +157,15 @@ pub enum HypervisorError {
          and restart the instance"
     )]
     NoSerialPort(Uuid),
+    /// The guest's hypervisor has no screens.
+    #[error("a guest of the {} hypervisor has no screen", .0.as_str())]
+    NoScreen(HypervisorKind),
+    /// The guest was started without a display adapter.
+    #[error(
+        "guest {0} has no screen, because it was started with vga=none or by release 0.1.0: check that hypervisor \
+         parameter, and restart the instance with `gnt-instance reboot --type full`"
+    )]
+    NoDisplay(Uuid),
     /// The guest did not do what its hypervisor was asked for.
     #[error("cannot control guest {instance}: {words}")]
     Control { instance: Uuid, words: String },
@@ -200,8 +214,7 @@ pub trait Hypervisor: Send + Sync {
     /// Stops a guest within the limit, by force where it does not follow; one that is down or unknown is fine.
     /// On failure it may be in either state; the call may be repeated.
     ///
-    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration, which is deleted
-    /// with the guest.
+    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration.
     fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError>;
 
     /// Opens a disk's volume in a running guest without giving it a device, and adds it to the guest's specification with
@@ -223,6 +236,15 @@ pub trait Hypervisor: Send + Sync {
     /// The serial consoles of its guests, where they have some.
     fn consoles(&self) -> Option<&dyn Consoles>;
 
+    /// Returns access to its guests' screens, if they have any.
+    fn screens(&self) -> Option<&dyn Screens>;
+
+    /// Returns access to its guests' logs, if it keeps any.
+    fn logs(&self) -> Option<&dyn Logs>;
+
+    /// Returns access to its guests' agents, if they can have any.
+    fn agents(&self) -> Option<&dyn GuestAgents>;
+
     /// Moves and copies its guests while they run.
     ///
     /// # Errors
@@ -231,15 +253,6 @@ pub trait Hypervisor: Send + Sync {
 
     /// How copies follow its guests' disks, where they do.
     fn mirrors(&self) -> Option<&dyn Mirrors>;
-}
-
-/// The capability to access guests' serial consoles.
-pub trait Consoles {
-    /// The socket of a guest's console; it serves one client at a time, and ends when the guest does.
-    ///
-    /// # Errors
-    /// When the guest does not run.
-    fn console(&self, instance: Uuid) -> Result<PathBuf, HypervisorError>;
 }
 
 /// The target of a migration.

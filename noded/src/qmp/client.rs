@@ -3,15 +3,18 @@
 
 use std::{
     collections::BTreeMap,
+    io::{self, IoSlice},
+    mem::MaybeUninit,
+    os::fd::BorrowedFd,
     path::Path,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use muster_host::lock;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use serde_json::{Value, json};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Interest},
     net::{
         UnixStream,
         unix::{OwnedReadHalf, OwnedWriteHalf},
@@ -32,10 +35,14 @@ const EVENTS_MAX: usize = 256;
 const EVENT_BYTES_MAX: usize = 64 * 1024;
 /// The longest line: a listing of all block nodes has some tens of KiB.
 const LINE_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// The name of a passed descriptor. QEMU closes an unused one when the name is taken again, so at most one is left over.
+const FD_NAME: &str = "passed";
 
 /// A connection to a QEMU process, closed on drop.
 pub struct Qmp {
     writer: tokio::sync::Mutex<OwnedWriteHalf>,
+    /// Held while a descriptor is passed and used: QEMU keeps only the one that arrived last.
+    passing: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
     ended: CancellationToken,
     _reader: DropGuard,
@@ -103,8 +110,8 @@ impl Qmp {
         let shared = Arc::new(Shared { waiting: Mutex::new(waiting), events });
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         tokio::spawn(read(reader, shared.clone(), stop.clone(), ended.clone()));
-        let client =
-            Qmp { writer: tokio::sync::Mutex::new(writer), shared, ended, _reader: stop.drop_guard() };
+        let (writer, passing) = (tokio::sync::Mutex::new(writer), tokio::sync::Mutex::new(()));
+        let client = Qmp { writer, passing, shared, ended, _reader: stop.drop_guard() };
         let out_of_band = greeting.qmp.capabilities.iter().any(|capability| capability == "oob");
         let enable = if out_of_band { json!({ "enable": ["oob"] }) } else { Value::Null };
         client.execute("qmp_capabilities", enable).await?;
@@ -116,7 +123,7 @@ impl Qmp {
     /// # Errors
     /// When QEMU refuses it, or does not answer.
     pub async fn execute(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
-        self.send(command, arguments, false, COMMAND_LIMIT).await
+        self.send(command, arguments, false, None).await
     }
 
     /// Executes a command that overtakes those which wait, also where the main loop hangs.
@@ -124,7 +131,24 @@ impl Qmp {
     /// # Errors
     /// As [`Qmp::execute`].
     pub async fn execute_out_of_band(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
-        self.send(command, arguments, true, COMMAND_LIMIT).await
+        self.send(command, arguments, true, None).await
+    }
+
+    /// Passes QEMU a descriptor, and executes a command that takes it as the argument `fdname`.
+    ///
+    /// # Errors
+    /// As [`Qmp::execute`].
+    pub async fn execute_with_fd(
+        &self,
+        command: &str,
+        mut arguments: Value,
+        fd: BorrowedFd<'_>,
+    ) -> Result<Value, QmpError> {
+        let silent = |_| QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT };
+        let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
+        self.send("getfd", json!({ "fdname": FD_NAME }), false, Some(fd)).await?;
+        arguments["fdname"] = FD_NAME.into();
+        self.execute(command, arguments).await
     }
 
     async fn send(
@@ -132,7 +156,7 @@ impl Qmp {
         command: &str,
         arguments: Value,
         out_of_band: bool,
-        limit: Duration,
+        fd: Option<BorrowedFd<'_>>,
     ) -> Result<Value, QmpError> {
         let ended = || QmpError::Ended { what: command.to_owned() };
         let (id, answer) = self.shared.expect().ok_or_else(ended)?;
@@ -140,10 +164,10 @@ impl Qmp {
         let mut line = serde_json::to_vec(&request).map_err(|error| QmpError::Protocol(error.to_string()))?;
         line.push(b'\n');
         let asked = async {
-            self.writer.lock().await.write_all(&line).await.map_err(|_| ended())?;
+            write(&mut *self.writer.lock().await, &line, fd).await.map_err(|_| ended())?;
             answer.await.map_err(|_| ended())
         };
-        match timeout(limit, asked).await {
+        match timeout(COMMAND_LIMIT, asked).await {
             Ok(Ok(Ok(value))) => Ok(value),
             Ok(Ok(Err(Failure { class, description }))) => {
                 Err(QmpError::Refused { command: command.to_owned(), class, description })
@@ -151,7 +175,7 @@ impl Qmp {
             Ok(Err(error)) => Err(error),
             Err(_) => {
                 self.shared.forget(id);
-                Err(QmpError::Silent { what: command.to_owned(), limit })
+                Err(QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT })
             }
         }
     }
@@ -165,6 +189,21 @@ impl Qmp {
     pub async fn ended(&self) {
         self.ended.cancelled().await;
     }
+}
+
+/// Writes a line, with a descriptor attached to its first byte.
+async fn write(writer: &mut OwnedWriteHalf, line: &[u8], fd: Option<BorrowedFd<'_>>) -> io::Result<()> {
+    let Some(fd) = fd else { return writer.write_all(line).await };
+    let stream: &UnixStream = writer.as_ref();
+    let send = || {
+        let fds = [fd];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        control.push(SendAncillaryMessage::ScmRights(&fds));
+        Ok(sendmsg(stream, &[IoSlice::new(line)], &mut control, SendFlags::NOSIGNAL)?)
+    };
+    let sent = stream.async_io(Interest::WRITABLE, send).await?;
+    writer.write_all(&line[sent..]).await
 }
 
 /// Reads until the connection ends; then all who wait for answers learn that none will come.

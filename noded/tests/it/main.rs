@@ -2,7 +2,9 @@
 
 mod calls;
 mod data_certificates;
+mod guest_agents;
 mod guest_devices;
+mod guest_logs;
 mod guests;
 mod hosts;
 mod images;
@@ -15,3 +17,4 @@ mod oses;
 mod process;
 mod program;
 mod qemu;
+mod screens;

@@ -13,7 +13,7 @@ use std::{
 use futures::{StreamExt, channel::mpsc};
 use muster_proto::v1::{
     ConsoleInput, ConsoleOutput, ConsoleStart, Guest, GuestDisk, GuestNic, GuestReboot, GuestStart,
-    GuestStop, Output, RunState, console_input::Input, node_call::Call,
+    GuestStop, Output, ReadGuestLogRequest, RunState, console_input::Input, node_call::Call,
 };
 use prost::Message;
 use rustix::process::{Pid, Signal, kill_process};
@@ -144,6 +144,14 @@ impl Bench {
             (!fs::read_dir("/proc").expect("/proc is there").any(is_dead)).then_some(())
         };
         wait_for(dead).await;
+    }
+
+    /// Returns the guest's console log and QEMU's log.
+    pub(crate) async fn logs(&self) -> (String, String) {
+        let request = ReadGuestLogRequest { context: context(), instance_uuid: uuid(1) };
+        let log =
+            self.program.node().await.read_guest_log(request).await.expect("the node answers").into_inner();
+        (String::from_utf8_lossy(&log.console).into_owned(), String::from_utf8_lossy(&log.qemu).into_owned())
     }
 
     /// Opens the guest's console.

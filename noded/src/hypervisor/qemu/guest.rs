@@ -25,14 +25,16 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
+    agent::AgentClient,
     files::GuestFiles,
+    logs,
     mirror::{self, GuestMirrors, Records},
     reboot,
     record::{Ended, Record},
     released,
 };
 use crate::{
-    process, program_log,
+    process,
     qmp::{Event, Qmp, QmpError},
 };
 
@@ -68,6 +70,9 @@ pub(crate) struct Guest {
     pub(crate) files: GuestFiles,
     pub(crate) instance: Uuid,
     pub(crate) generation: u64,
+    /// `ADDRESS:PORT` of its VNC port, if it has one.
+    pub(crate) vnc_address: Option<String>,
+    pub(crate) agent: AgentClient,
     /// Never held during I/O, because reports must not wait.
     record: Mutex<Record>,
     /// Held from reading the record until its change is written.
@@ -93,6 +98,8 @@ impl Guest {
             None => (State::Ended(record.ended.unwrap_or(Ended::Crashed)), record.ended.is_none()),
         };
         let guest = Arc::new(Guest {
+            vnc_address: fs::read_to_string(&files.vnc_address).ok().map(|text| text.trim().to_owned()),
+            agent: AgentClient::new(files.agent.clone()),
             files,
             instance: record.instance,
             generation: record.generation,
@@ -289,8 +296,9 @@ impl Guest {
     }
 
     fn trim(&self) {
-        if let Err(error) = self.files.trim_console_log().and(program_log::cut(&self.files.log)) {
-            tracing::warn!(guest = %self.instance, %error, "could not truncate a guest's logs");
+        if let Err(error) = logs::rotate(&self.files) {
+            let error = muster_host::error_chain(&error);
+            tracing::warn!(guest = %self.instance, error, "could not truncate a guest's logs");
         }
     }
 }

@@ -1,22 +1,30 @@
 //! The QEMU hypervisor. Each guest is a separate process that outlives this daemon and is found again by its command
 //! line.
 
+mod agent;
 mod argv;
 mod disks;
 mod files;
+mod firmware;
 mod graph;
 mod guest;
+mod guest_agents;
 mod host_files;
 mod launch;
 mod live_migration;
+mod logs;
 mod machine;
+mod media;
 mod migration;
 mod mirror;
 mod probe;
 mod reboot;
 mod record;
 mod released;
+mod screen;
+mod shutdown;
 mod snapshot;
+mod vnc;
 
 use std::{
     collections::BTreeMap,
@@ -27,6 +35,7 @@ use std::{
 };
 
 use muster_core::spec::DiskSpec;
+use muster_host::{FileError, error_chain};
 use serde_json::Value;
 use tokio::{
     runtime::Handle,
@@ -34,16 +43,18 @@ use tokio::{
 };
 use uuid::Uuid;
 
+pub use self::agent::parse_agent_interfaces;
 use self::{
     argv::StartMode,
     files::GuestFiles,
     guest::{Guest, State},
+    logs::LogArchive,
     machine::MachineTypeCache,
     record::{Ended, Record},
 };
 use super::{
-    Consoles, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration, Mirrors, RunState,
-    StartRequest, all::HypervisorPaths,
+    Consoles, GuestAgents, GuestLog, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration,
+    Logs, Mirrors, RunState, Screens, StartRequest, all::HypervisorPaths,
 };
 use crate::{
     cancel::Cancel,
@@ -64,8 +75,6 @@ const FOUND_LIMIT: Duration = Duration::from_secs(5);
 const QUIT_LIMIT: Duration = Duration::from_secs(5);
 /// How long the mirrors of a guest that is stopped by force may take to end: long enough for a peer that hangs to be cut off.
 const MIRRORS_LIMIT: Duration = Duration::from_secs(10);
-/// A guest that is asked to shut down is asked again this often: one that still boots hears nothing.
-const POWERDOWN_AGAIN: Duration = Duration::from_secs(5);
 /// Between two looks whether a killed process is gone.
 const GONE_AGAIN: Duration = Duration::from_millis(20);
 /// The longest path of a socket: what its address has room for, without the NUL at the end.
@@ -85,6 +94,7 @@ pub(super) struct Qemu {
     guests: Mutex<BTreeMap<Uuid, Arc<Guest>>>,
     /// What is known of copies of its guests' disks.
     records: Arc<mirror::Records>,
+    logs: LogArchive,
     changed: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -108,8 +118,20 @@ impl Qemu {
         let runtime = Handle::current();
         let records = Arc::new(mirror::Records::open(places.state.join("mirrors"), Arc::clone(&changed))?);
         let (machine_types, guests) = Default::default();
-        let qemu =
-            Qemu { state, run, certificates, disks, users, runtime, machine_types, guests, records, changed };
+        let logs = LogArchive::open(places.state.join("logs"));
+        let qemu = Qemu {
+            state,
+            run,
+            certificates,
+            disks,
+            users,
+            runtime,
+            machine_types,
+            guests,
+            records,
+            logs,
+            changed,
+        };
         for name in names(&qemu.state).map_err(|source| file_error("list", &qemu.state, source))? {
             if let Some(instance) = file_uuid(&name) {
                 qemu.find(instance)?;
@@ -133,7 +155,7 @@ impl Qemu {
             // With the stand-in below, the master could have a healthy guest killed.
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) => {
-                let error = muster_host::error_chain(&error);
+                let error = error_chain(&error);
                 tracing::error!(guest = %instance, error, "cannot read a guest's record");
                 Some(Record::salvage(&files, instance))
             }
@@ -197,24 +219,6 @@ impl Qemu {
         }
     }
 
-    /// Asks a guest to shut down, again and again.
-    async fn ask(guest: &Guest) -> std::convert::Infallible {
-        loop {
-            if let Some(client) = guest.qmp().await {
-                let _refused_where_it_is_down = client.execute("system_powerdown", Value::Null).await;
-            }
-            sleep(POWERDOWN_AGAIN).await;
-        }
-    }
-
-    /// Asks a guest to shut down until it has.
-    async fn shut_down(guest: &Guest) {
-        tokio::select! {
-            () = guest.ended() => {}
-            never = Self::ask(guest) => match never {},
-        }
-    }
-
     /// Ends the mirrors of a guest that is about to be ended by force: it computes no more, so its copies are the same.
     async fn end_mirrors_in_order(guest: &Guest) {
         if guest.mirrors.is_idle(guest) {
@@ -274,7 +278,6 @@ impl Qemu {
     ) -> Result<(), HypervisorError> {
         let launched = self.launch(request, begin, cancel).await;
         if launched.is_err() {
-            // The log goes with it; the error holds its words.
             match self.guest(request.guest.uuid) {
                 Some(guest) => self.end(&guest).await?,
                 None => self.forget(request.guest.uuid)?,
@@ -322,9 +325,13 @@ impl Qemu {
         if guest.has_ended() { Ok(()) } else { changed }
     }
 
-    /// Forgets a guest that is down.
+    /// Forgets a guest that is down, and archives its logs.
     fn forget(&self, instance: Uuid) -> Result<(), HypervisorError> {
         let files = self.files(instance);
+        // A full disk must not keep a guest from being stopped.
+        if let Err(error) = self.logs.save(instance, &files) {
+            tracing::warn!(guest = %instance, error = error_chain(&error), "cannot archive a guest's logs");
+        }
         for socket in files.sockets() {
             gone(fs::remove_file(socket)).map_err(|source| file_error("remove", socket, source))?;
         }
@@ -403,7 +410,7 @@ impl Hypervisor for Qemu {
         self.runtime.block_on(async {
             let limit = if Self::can_follow(&guest).await { limit } else { Duration::ZERO };
             tokio::select! {
-                ended = timeout(limit, Self::shut_down(&guest)) => {
+                ended = timeout(limit, shutdown::shut_down(&guest, limit)) => {
                     if ended.is_err() {
                         tracing::info!(guest = %instance, "a guest did not shut down in time; forcing it off");
                         let _not_clean_where_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(&guest)).await;
@@ -442,12 +449,25 @@ impl Hypervisor for Qemu {
             };
             let (instance, generation, spec) = (guest.instance, guest.generation, guest.spec());
             let (memory_mib, vcpus) = spec.as_ref().map_or((0, 0), |it| (it.be.memory_mib(), it.be.vcpus.0));
-            GuestReport { instance, state, memory_mib, vcpus, generation, spec }
+            let vnc_address = guest.vnc_address.clone().filter(|_| !guest.has_ended());
+            GuestReport { instance, state, memory_mib, vcpus, generation, spec, vnc_address }
         };
         Ok(self.lock().values().map(report).collect())
     }
 
     fn consoles(&self) -> Option<&dyn Consoles> {
+        Some(self)
+    }
+
+    fn screens(&self) -> Option<&dyn Screens> {
+        Some(self)
+    }
+
+    fn logs(&self) -> Option<&dyn Logs> {
+        Some(self)
+    }
+
+    fn agents(&self) -> Option<&dyn GuestAgents> {
         Some(self)
     }
 
@@ -457,6 +477,12 @@ impl Hypervisor for Qemu {
 
     fn mirrors(&self) -> Option<&dyn Mirrors> {
         Some(self)
+    }
+}
+
+impl Logs for Qemu {
+    fn log(&self, instance: Uuid) -> Result<GuestLog, FileError> {
+        self.logs.read(instance, &self.files(instance))
     }
 }
 

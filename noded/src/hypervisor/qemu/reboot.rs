@@ -12,7 +12,9 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use super::{super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest};
+use super::{
+    super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, shutdown,
+};
 use crate::{
     cancel::Cancel,
     qmp::{Event, Qmp, QmpError},
@@ -72,7 +74,7 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
         tokio::select! {
             _ = restarts.changed() => return Ok(()),
             () = guest.ended() => return Err(HypervisorError::NotRunning(guest.instance)),
-            never = Qemu::ask(guest) => match never {},
+            never = shutdown::request(guest, limit) => match never {},
             () = sleep(limit) => {}
         }
     }

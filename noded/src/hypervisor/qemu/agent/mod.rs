@@ -1,0 +1,121 @@
+//! A client of the QEMU guest agent.
+//!
+//! The guest controls every byte that arrives, so each exchange has a limit on time and on bytes, and no text from the
+//! guest reaches an error or a log. The port has no notion of a connection: an exchange starts by skipping whatever an
+//! earlier one left unread.
+//!
+//! To add a command, add a method to [`AgentClient`] and the parser of its answer to `reply.rs`.
+
+mod reply;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Take},
+    net::UnixStream,
+    sync::Mutex,
+    time::{Instant, timeout_at},
+};
+
+pub use self::reply::parse_agent_interfaces;
+use crate::hypervisor::{AgentError, GuestInterface};
+
+/// The most that one exchange reads, including stale bytes: enough for a container host with a thousand interfaces.
+const EXCHANGE_KIB_MAX: u64 = 512;
+/// A byte that is invalid in JSON. It resets the agent's parser, and precedes the answer to `guest-sync-delimited`.
+const DELIMITER: u8 = 0xff;
+
+/// The client of one guest's agent.
+pub(crate) struct AgentClient {
+    socket: PathBuf,
+    /// Held during an exchange, because QEMU serves one connection at a time.
+    in_use: Mutex<()>,
+}
+
+impl AgentClient {
+    pub(crate) fn new(socket: PathBuf) -> Self {
+        AgentClient { socket, in_use: Mutex::new(()) }
+    }
+
+    /// Asks for the guest's network interfaces.
+    pub(crate) async fn interfaces(&self, limit: Duration) -> Result<Vec<GuestInterface>, AgentError> {
+        self.exchange(limit, async |connection| {
+            connection.send(&json!({ "execute": "guest-network-get-interfaces" })).await?;
+            parse_agent_interfaces(&connection.line().await?)
+        })
+        .await
+    }
+
+    /// Asks the guest to power off. The agent answers that command only to refuse it, so success means that it was sent
+    /// to a responsive agent, and that the limit passed or QEMU exited without a refusal.
+    pub(crate) async fn shut_down(&self, limit: Duration) -> Result<(), AgentError> {
+        let mut is_sent = false;
+        let exchange = self.exchange(limit, async |connection| {
+            connection
+                .send(&json!({ "execute": "guest-shutdown", "arguments": { "mode": "powerdown" } }))
+                .await?;
+            is_sent = true;
+            reply::parse_success(&connection.line().await?)
+        });
+        match exchange.await {
+            Err(AgentError::Timeout | AgentError::Closed) if is_sent => Ok(()),
+            answered => answered,
+        }
+    }
+
+    /// Runs commands on a new, synchronized connection. The limit includes the wait for other users.
+    async fn exchange<T>(
+        &self,
+        limit: Duration,
+        commands: impl AsyncFnOnce(&mut Connection) -> Result<T, AgentError>,
+    ) -> Result<T, AgentError> {
+        let deadline = Instant::now() + limit;
+        let _in_use = timeout_at(deadline, self.in_use.lock()).await.map_err(|_| AgentError::Busy)?;
+        let exchange = async { commands(&mut Connection::open(&self.socket).await?).await };
+        timeout_at(deadline, exchange).await.map_err(|_| AgentError::Timeout)?
+    }
+}
+
+/// A connection to the agent's port, with the bytes that it may still read.
+struct Connection(Take<BufReader<UnixStream>>);
+
+impl Connection {
+    /// Connects, and skips everything before the answer to a new synchronization request.
+    async fn open(socket: &Path) -> Result<Self, AgentError> {
+        let stream = UnixStream::connect(socket).await.map_err(AgentError::Socket)?;
+        let mut connection = Connection(BufReader::new(stream).take(EXCHANGE_KIB_MAX * 1024));
+        // Random, and small enough for every JSON parser.
+        let id = RandomState::new().hash_one(socket) >> 16;
+        connection.write(&[DELIMITER]).await?;
+        connection.send(&json!({ "execute": "guest-sync-delimited", "arguments": { "id": id } })).await?;
+        while reply::parse_sync(&connection.line().await?) != Some(id) {}
+        Ok(connection)
+    }
+
+    async fn send(&mut self, command: &Value) -> Result<(), AgentError> {
+        self.write(format!("{command}\n").as_bytes()).await
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), AgentError> {
+        self.0.get_mut().write_all(bytes).await.map_err(|_| AgentError::Closed)
+    }
+
+    async fn line(&mut self) -> Result<Vec<u8>, AgentError> {
+        let mut line = Vec::new();
+        self.0.read_until(b'\n', &mut line).await.map_err(|_| AgentError::Closed)?;
+        if line.ends_with(b"\n") {
+            Ok(line)
+        } else if self.0.limit() == 0 {
+            Err(AgentError::TooLong { kib_max: EXCHANGE_KIB_MAX })
+        } else {
+            Err(AgentError::Closed)
+        }
+    }
+}
