@@ -13,10 +13,10 @@ use crate::{
     qemu::{BOOT_LIMIT, disk, guest, nic, reboot, small_guest, start, start_paused, stop, with_hv},
 };
 
-/// A boot sector that writes `B` to the serial port and halts.
+/// A boot sector that writes `~`, which is in no message of the firmware, to the serial port and halts.
 const BOOT_CODE: &[u8] = &[
     0xba, 0xf8, 0x03, // mov dx, 0x3f8
-    0xb0, b'B', // mov al, 'B'
+    0xb0, b'~', // mov al, '~'
     0xee, // out dx, al
     0xf4, // hlt
     0xeb, 0xfd, // jmp to the hlt
@@ -36,8 +36,8 @@ async fn host(volumes: u128) -> Host {
 /// Waits until the firmware has run the boot sector this many times.
 async fn booted_from_disk(host: &Host, times: usize) {
     let log = host.bench.folder().join("console.log");
-    wait_within(BOOT_LIMIT, async || (fs::read_to_string(&log).ok()? == "B".repeat(times)).then_some(()))
-        .await;
+    let boots = || Some(fs::read(&log).ok()?.iter().filter(|byte| **byte == b'~').count());
+    wait_within(BOOT_LIMIT, async || (boots()? == times).then_some(())).await;
 }
 
 /// Describes a guest with this many disks and 8 NICs, and four spare ports.
@@ -58,6 +58,9 @@ fn context(setting: &str) -> Result<&'static str, &'static str> {
             Err("the host has no usable KVM")
         }
         "disk_aio=native" => Ok("disk_cache=none"),
+        _ if setting.starts_with("cdrom_disk_type=") => {
+            Ok("cdrom_image_path=/bin/sh cdrom2_image_path=/bin/sh")
+        }
         _ if setting.starts_with("scsi_controller_type=") => Ok("disk_type=scsi-hd"),
         _ => Ok(""),
     }
@@ -80,7 +83,11 @@ async fn qemu_accepts_every_value_of_every_switch_and_choice() {
         let Ok(context) = context(&setting).inspect_err(|why| println!("skipping {setting}: {why}")) else {
             continue;
         };
-        let guest = Guest { disks: vec![disk(2, 0), disk(3, 4)], ..guest("none") };
+        let guest = Guest {
+            disks: vec![disk(2, 0), disk(3, 4)],
+            path_roots: vec!["/bin".to_owned()],
+            ..guest("none")
+        };
         match host.bench.call(start_paused(with_hv(guest, &format!("{context} {setting}")))).await {
             Ok(_) => host.bench.is(RunState::Paused).await,
             // Containers often forbid io_uring, and some file systems lack direct I/O.
@@ -106,6 +113,16 @@ async fn linux_finds_sixteen_disks_and_eight_nics_in_order() {
     console.says(&(16..24).map(|port| nic(port).mac).collect::<Vec<_>>().join(" ")).await;
 }
 
+fn all_regions_are_mapped(host: &Host, parameters: &str) {
+    // QEMU reports -1 for a region that the firmware could not map. Option ROMs (6) are mapped only briefly.
+    let pci = host.bench.qmp("query-pci", &json!({}));
+    let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
+    let behind_ports =
+        list(&pci[0]["devices"]).into_iter().flat_map(|port| list(&port["pci_bridge"]["devices"]));
+    let mut regions = behind_ports.flat_map(|device| list(&device["regions"]));
+    assert!(regions.all(|region| region["bar"] == 6 || region["address"] != -1), "{parameters}: {pci}");
+}
+
 #[tokio::test]
 async fn the_firmware_boots_the_first_disk_of_the_largest_guests() {
     let host = host(16).await;
@@ -116,15 +133,20 @@ async fn the_firmware_boots_the_first_disk_of_the_largest_guests() {
     ] {
         host.bench.call(start(with_hv(large("none", disks), parameters))).await.unwrap();
         booted_from_disk(&host, 1).await;
-        // QEMU reports -1 for a region that the firmware could not map. Option ROMs (6) are mapped only briefly.
-        let pci = host.bench.qmp("query-pci", &json!({}));
-        let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-        let behind_ports =
-            list(&pci[0]["devices"]).into_iter().flat_map(|port| list(&port["pci_bridge"]["devices"]));
-        let mut regions = behind_ports.flat_map(|device| list(&device["regions"]));
-        assert!(regions.all(|region| region["bar"] == 6 || region["address"] != -1), "{parameters}: {pci}");
+        all_regions_are_mapped(&host, parameters);
         host.bench.call(stop(0)).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn ovmf_maps_all_devices_of_the_largest_guest() {
+    let host = host(16).await;
+    host.bench.call(start(with_hv(large("none", 16), "firmware=uefi nic_type=rtl8139"))).await.unwrap();
+    let log = host.bench.folder().join("console.log");
+    let tried =
+        || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
+    wait_within(BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
+    all_regions_are_mapped(&host, "firmware=uefi");
 }
 
 #[tokio::test]

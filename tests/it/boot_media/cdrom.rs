@@ -1,0 +1,107 @@
+//! Booting from an ISO image, and the firmware's messages when nothing boots.
+
+use std::fs;
+
+use super::{allowed_directory, prints, write};
+use crate::guests::{booted, cluster, has_status, machines, said};
+
+const SECTOR_BYTES: usize = 2048;
+const BOOTED: &str = "BOOTED-FROM-CD";
+
+/// Builds the parts of an ISO image that a BIOS reads, with code that prints [`BOOTED`] on the serial port.
+fn iso() -> Vec<u8> {
+    let mut code = vec![0xba, 0xf8, 0x03]; // mov dx, 0x3f8
+    code.extend(BOOTED.bytes().flat_map(|byte| [0xb0, byte, 0xee])); // mov al, BYTE; out dx, al
+    code.extend([0xfa, 0xf4]); // cli; hlt
+    let mut image = vec![0; 32 * SECTOR_BYTES];
+    for (sector, offset, bytes) in [
+        // The boot record, and the sector of the catalog.
+        (17, 0, &b"\0CD001\x01EL TORITO SPECIFICATION"[..]),
+        (17, 71, &[19]),
+        // The validation entry with its checksum, and an entry that loads sector 20 without emulation.
+        (19, 0, &[1]),
+        (19, 28, &[0xaa, 0x55, 0x55, 0xaa]),
+        (19, 32, &[0x88, 0, 0, 0, 0, 0, 4, 0, 20]),
+        (20, 0, &code),
+    ] {
+        image[sector * SECTOR_BYTES + offset..][..bytes.len()].copy_from_slice(bytes);
+    }
+    image
+}
+
+#[test]
+fn firmware_reports_that_nothing_boots_and_skips_the_seed_and_the_drives() {
+    let cluster = cluster(1);
+    let image = allowed_directory(&cluster).join("boot.iso");
+    write(&image, &iso(), 0o644);
+    cluster.ok("instance add -t file -n node1 -s 16M -m 96M -o none --no-nics web1");
+    prints(&cluster, 1, "No bootable device");
+    cluster.ok("instance shutdown --timeout 0 web1");
+    cluster.ok("instance modify --cloud-init web1");
+    cluster
+        .ok(&format!("instance start -H cdrom_image_path={0},cdrom2_image_path={0} web1", image.display()));
+    prints(&cluster, 1, "No bootable device");
+    assert!(!said(&cluster, 1, "web1").contains(BOOTED));
+}
+
+#[test]
+fn a_guest_boots_from_an_iso_for_one_start() {
+    let cluster = cluster(1);
+    let image = allowed_directory(&cluster).join("boot.iso");
+    let start = |more: &str| {
+        cluster.gnt(&format!(
+            "instance start -H boot_order=cdrom,cdrom_image_path={}{more} web1",
+            image.display()
+        ))
+    };
+    cluster.ok("instance add -t file -n node1 -s 16M -m 96M -o tiny --no-start web1");
+    start("").exits(1).says(&["cannot use cdrom_image_path=", "boot.iso", "No such file"]);
+    write(&image, &iso(), 0o644);
+    for more in
+        ["", ",cdrom_disk_type=scsi-cd", ",machine_version=pc,disk_type=ide,cdrom_disk_type=paravirtual"]
+    {
+        start(more).exits(0);
+        prints(&cluster, 1, BOOTED);
+        cluster.ok("instance shutdown --timeout 0 web1");
+    }
+    cluster.ok("instance start web1");
+    booted(&cluster, 1, "web1", 1);
+    assert!(!said(&cluster, 1, "web1").contains(BOOTED));
+}
+
+#[test]
+fn uefi_tries_the_first_drive_and_then_the_disk() {
+    let cluster = cluster(1);
+    let image = allowed_directory(&cluster).join("boot.iso");
+    write(&image, &iso(), 0o644);
+    let hv =
+        format!("firmware=uefi,boot_order=cdrom,cdrom_image_path={0},cdrom2_image_path={0}", image.display());
+    cluster.ok(&format!("instance add -t file -n node1 -s 16M -m 256M -o tiny --cloud-init -H {hv} web1"));
+    prints(&cluster, 1, "UEFI Interactive Shell");
+    let log = said(&cluster, 1, "web1");
+    let tried: Vec<&str> = log.lines().filter(|line| line.contains("BdsDxe: failed to load")).collect();
+    let is_expected =
+        matches!(tried[..], [drive, disk] if drive.contains("/Sata(0x2,") && disk.contains("/Pci(0x1,0x0)/"));
+    assert!(is_expected, "{tried:?}");
+}
+
+#[test]
+fn a_migration_needs_the_iso_on_its_target() {
+    let cluster = cluster(2);
+    let image = allowed_directory(&cluster).join("boot.iso");
+    write(&image, &iso(), 0o644);
+    let hv = format!("boot_order=cdrom,cdrom_image_path={}", image.display());
+    cluster.ok(&format!("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none -H {hv} web1"));
+    prints(&cluster, 1, BOOTED);
+    fs::remove_file(&image).unwrap();
+    cluster.gnt("instance migrate -f web1").exits(1).says(&[
+        "node2",
+        "cannot use cdrom_image_path=",
+        "No such file",
+    ]);
+    has_status(&cluster, "web1", "running");
+    assert_eq!(machines(&cluster), 1);
+    write(&image, &iso(), 0o644);
+    cluster.ok("instance migrate -f web1");
+    assert_eq!(cluster.instance("web1").primary, "node2");
+}
