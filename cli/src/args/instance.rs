@@ -51,8 +51,9 @@ pub(crate) enum InstanceOperation {
         new: Box<NewInstance>,
         /// Image or OS definition to install; none leaves the disks empty
         #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
-        os: OsName,
-        /// Leave the disks empty and the instance down
+        #[arg(required_unless_present = "no_install")]
+        os: Option<OsName>,
+        /// Leave the disks empty and the instance down; -o defaults to none
         #[arg(long)]
         no_install: bool,
         #[command(flatten)]

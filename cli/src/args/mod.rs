@@ -66,7 +66,7 @@ pub(crate) use list::{
 pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork};
 pub(crate) use node::{EvacuateFlags, NodeOperation, NodeVerb, TokenVerb};
 pub(crate) use os::OsVerb;
-pub(crate) use params::{DefaultsFlags, HvFlag, OsFlag, merged, with_shorthand};
+pub(crate) use params::{DefaultsFlags, merged, with_shorthand};
 pub(crate) use program::{ProgramVerb, ShellValue};
 pub(crate) use selection::{NodeRole, Selection, SelectionFlags};
 pub(crate) use since::Since;

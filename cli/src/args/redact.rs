@@ -60,7 +60,7 @@ mod tests {
             ("reinstall web1 --os-parameters-private hunter2", "expected NAME=VALUE"),
             ("reinstall web1 --os-parameters-private pass=hunter2\u{7}", "without control characters"),
             ("reinstall web1 --os-parameters-private pass=a hunter2", "unexpected argument '<redacted>'"),
-            ("reinstall --os-parameters-private=pass=a hunter2! web1", "invalid value '<redacted>'"),
+            ("reinstall --os-parameters-private=pass=a hunter2!", "invalid value '<redacted>'"),
             ("reinstall web1 -O --os-parameters-private=pass=hunter2", "invalid value '<redacted>'"),
             ("reinstall web1 --os-parameters-privat3 pass=hunter2", "'--os-parameters-privat3'"),
             ("modify web1 --os-parameters-secret=pass=hunter2", "secret OS parameters are not stored"),

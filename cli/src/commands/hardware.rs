@@ -82,7 +82,8 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
 }
 
 /// Builds the operation of `gnt-instance add`.
-pub(super) fn add(new: NewInstance, os: OsName) -> Result<InstanceAdd, Failure> {
+pub(super) fn add(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
+    let os = os.unwrap_or_else(|| OsName::parse("none").expect("it is a valid name"));
     let add = new_instance(new, Some(os))?;
     let unsized_disk = add.disks.iter().position(|disk| disk.size_mib.is_none());
     match unsized_disk.or(add.disks.is_empty().then_some(0)) {

@@ -1,19 +1,21 @@
 //! Implementation of `gnt-instance`.
 
+use muster_client::{Master, answer};
 use muster_core::{
-    names::NodeName,
+    names::{InstanceName, NodeName},
     ops::{
         DiskGrow, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover, InstanceMigrate, InstanceMove,
         InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
     },
 };
+use muster_proto::v1::ListInstancesRequest;
 
 use super::{
     console,
     deferred::{Action, Deferred},
     hardware,
     operation::{self, OperationBatch, Subject},
-    show, tags, warn_if_given,
+    show, tags, texts, warn_if_given,
 };
 use crate::{
     args::{
@@ -30,11 +32,28 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
         InstanceVerb::Query(query) => show::instances(connection, query).await,
         InstanceVerb::Console(args) => console::run(connection, args).await,
         InstanceVerb::Tags(verb) => tags::run(connection, "instance", verb).await,
-        InstanceVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
+        InstanceVerb::Operation(verb) => {
+            let batch = operation(verb.clone())?;
+            if let InstanceOperation::Modify { changes, operation } = verb
+                && changes.names.len() > 1
+                && operation.depend.is_empty()
+            {
+                check_all_exist(connection, changes.names).await?;
+            }
+            operation::carry_out(connection, batch).await
+        }
         InstanceVerb::Power(verb) => operation::carry_out(connection, power(verb)?).await,
         InstanceVerb::Relocate(verb) => operation::carry_out(connection, relocate(verb)).await,
         InstanceVerb::OnDisk(verb) => operation::carry_out(connection, on_disk(verb)).await,
     }
+}
+
+/// Fails if an instance is unknown. After `--ssh-key *.pub` or a value with an unquoted space, the surplus words are taken
+/// for instances, and the real ones would get a part of the intended change.
+async fn check_all_exist(connection: &ConnectionFlags, names: Vec<InstanceName>) -> Result<(), Failure> {
+    let request = ListInstancesRequest { names: texts(names), ..ListInstancesRequest::default() };
+    answer(Master::connect(connection).await?.queries().list_instances(request)).await?;
+    Ok(())
 }
 
 /// The operations that a verb asks for; `None` for one that shows something.

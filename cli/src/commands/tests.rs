@@ -28,6 +28,7 @@ fn equivalent_spellings_produce_the_same_operation() {
         (ADD, "-s 1 -i 192.0.2.1 --net 1", "-s 1 --net 0:ip=192.0.2.1 --net 1"),
         (ADD, "-s 1", "-s 1 -i none --no-name-check --no-ip-check --no-conflicts-check -H kvm"),
         (ADD, "-s 1 -H kvm:no_serial_console", "-s 1 --hypervisor-parameters serial_console=false"),
+        ("instance add -t file -n node1 -s 1 web1", "--no-install", "--no-install -o none"),
         (MODIFY, "--net -1:add,link=br1", "--net add:link=br1 -f --no-hotplug"),
         (MODIFY, "--disk -1:remove", "--disk remove --hotplug-if-possible"),
         (MODIFY, "-i none --net 0:name=a", "--net 0:modify,ip=none,name=a"),
