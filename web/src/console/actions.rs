@@ -299,6 +299,12 @@ const NEW: &[Action] = &[
             number("memory", "Memory in MiB", ""),
             number("vcpus", "vCPUs", ""),
             needed("os", "OS", "Type \"none\" for an empty disk", Suggest::Oses),
+            text(
+                "ssh_key",
+                "SSH public key",
+                "Optional; the line from a .pub file, which cloud-init installs along with the cluster's default keys",
+                Suggest::Nothing,
+            ),
             text("network", "Network", "Optional", Suggest::Networks),
             text(
                 "ip",

@@ -1,6 +1,9 @@
 //! Form fields: rendering them, and parsing the submitted values.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
 use maud::{Markup, html};
 use muster_client::{Master, ask, words::text::size};
@@ -68,12 +71,12 @@ impl Suggest {
                 let Ok(found) = timeout(OSES_LIMIT, ask(&visit.master, list)).await else {
                     return Ok(Vec::new());
                 };
-                let nodes = found?.nodes;
-                let mut names: Vec<String> =
-                    nodes.into_iter().flat_map(|node| node.oses).map(|os| os.name).collect();
-                names.sort();
-                names.dedup();
-                names.into_iter().map(|name| (name, String::new())).collect()
+                let found = found?;
+                let definitions = found.nodes.into_iter().flat_map(|node| node.oses);
+                let definitions =
+                    definitions.filter(|os| os.problem.is_none()).map(|os| (os.name, String::new()));
+                let images = found.images.into_iter().map(|image| (image.name, "image".to_owned()));
+                definitions.chain(images).collect::<BTreeMap<_, _>>().into_iter().collect()
             }
             Suggest::Networks => {
                 let list = |master: Master| async move {

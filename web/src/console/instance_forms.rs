@@ -1,7 +1,10 @@
 //! The forms that create and modify an instance. Their parameters come from the tables of `core`.
 
-use muster_core::params::{BeParams, HvParams, NicParams, Params};
-use muster_proto::v1::{DeviceSettings, InstanceAdd, InstanceModify};
+use muster_core::{
+    cloud_init::SshKey,
+    params::{BeParams, HvParams, NicParams, Params},
+};
+use muster_proto::v1::{CloudInitChange, DeviceSettings, InstanceAdd, InstanceModify, TextList};
 
 use super::{
     forms::{Field, Kind},
@@ -17,6 +20,16 @@ const fn table<T: Params>(name: &'static str, label: &'static str) -> Field {
 pub(super) const HYPERVISOR: Field = table::<HvParams>("hv", "Hypervisor parameters");
 pub(super) const BACKEND: Field = table::<BeParams>("be", "Backend parameters");
 pub(super) const NIC: Field = table::<NicParams>("nic", "NIC parameters");
+
+/// Returns the cloud-init settings for the SSH key that was entered, if any.
+fn cloud_init(form: &PageRequest) -> Result<Option<CloudInitChange>, Refusal> {
+    let Some(line) = form.text("ssh_key") else { return Ok(None) };
+    let key = SshKey::parse(&line).map_err(|why| Refusal::bad(why.to_string()))?;
+    Ok(Some(CloudInitChange {
+        ssh_keys: Some(TextList { items: vec![key.into()] }),
+        ..CloudInitChange::default()
+    }))
+}
 
 pub(super) fn creation(form: &PageRequest) -> Result<InstanceAdd, Refusal> {
     let (template, values) = (form.value("template"), form.parameters::<NicParams>(&NIC)?);
@@ -35,6 +48,7 @@ pub(super) fn creation(form: &PageRequest) -> Result<InstanceAdd, Refusal> {
         nics: if values.is_empty() { Vec::new() } else { vec![DeviceSettings { values }] },
         hv_params: form.parameters::<HvParams>(&HYPERVISOR)?,
         be_params: form.parameters::<BeParams>(&BACKEND)?,
+        cloud_init: cloud_init(form)?,
         ..InstanceAdd::default()
     })
 }

@@ -101,13 +101,13 @@ fn names(os: &OsInfo) -> Vec<String> {
     std::iter::once(os.name.clone()).chain(variants).collect()
 }
 
-/// Lists the OS definitions that every node can install.
+/// Lists the uploaded images, and the OS definitions that every node can install.
 pub(super) async fn oses(ask: &ApiRequest) -> Answer {
     let list = |master: muster_client::Master| async move {
         master.queries().list_node_oses(ListNodeOsesRequest::default()).await
     };
-    let nodes = ask_master(&ask.master, list).await?.nodes;
-    let reached: Vec<_> = nodes.into_iter().filter(|node| node.not_reached.is_none()).collect();
+    let listed = ask_master(&ask.master, list).await?;
+    let reached: Vec<_> = listed.nodes.into_iter().filter(|node| node.not_reached.is_none()).collect();
     let mut counts = BTreeMap::<String, usize>::new();
     for node in &reached {
         let valid: BTreeSet<String> =
@@ -116,5 +116,9 @@ pub(super) async fn oses(ask: &ApiRequest) -> Answer {
             *counts.entry(name).or_default() += 1;
         }
     }
-    Ok(counts.into_iter().filter(|(_, count)| *count == reached.len()).map(|(name, _)| name).collect())
+    let images: BTreeSet<String> = listed.images.into_iter().map(|image| image.name).collect();
+    // An image hides a definition of the same name, with its variants.
+    let is_hidden = |name: &str| name.split('+').next().is_some_and(|base| images.contains(base));
+    counts.retain(|name, count| *count == reached.len() && !is_hidden(name));
+    Ok(counts.into_keys().chain(images).collect::<BTreeSet<_>>().into_iter().collect())
 }

@@ -72,7 +72,7 @@ pub(super) async fn for_queries(ask: &ApiRequest, fields: &[&str]) -> Result<Vec
     Ok(list(ask, &[]).await?.iter().map(|instance| object(instance, fields, &context)).collect())
 }
 
-/// Returns the command, on the master's host, that connects to an instance's console.
+/// Returns the way to an instance's console: a command on the master's host, or a VNC port.
 pub(super) async fn console(ask: &ApiRequest, name: &str) -> Answer {
     let instance = &one(ask, name).await?;
     if fields::is_running(instance) != Some(true) {

@@ -3,6 +3,7 @@
 use muster_client::ask as ask_master;
 use muster_proto::v1::{
     CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, Job, JobStatus, ListJobsRequest,
+    operation::Operation,
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
@@ -60,6 +61,32 @@ fn log(job: &Job, after: u64) -> Vec<Value> {
         .collect()
 }
 
+/// Returns the members of a job's opcode that name private and secret OS parameters. The master has redacted their values.
+fn private_parameters(job: &Job) -> Vec<(&'static str, Value)> {
+    let operation = job.operation.as_ref().and_then(|operation| operation.operation.as_ref());
+    let mut members = if let Some(Operation::InstanceAdd(op)) = operation {
+        vec![
+            ("osparams_private", json!(op.os_params_private)),
+            ("osparams_secret", json!(op.os_params_secret)),
+        ]
+    } else if let Some(Operation::InstanceReinstall(op)) = operation {
+        vec![
+            ("osparams_private", json!(op.os_params_private)),
+            ("osparams_secret", json!(op.os_params_secret)),
+        ]
+    } else if let Some(Operation::InstanceModify(op)) = operation {
+        vec![("osparams_private", json!(op.os_params_private))]
+    } else if let Some(Operation::OsModify(op)) = operation
+        && !op.os_params_private.is_empty()
+    {
+        vec![("osparams_private_cluster", json!({ &op.os: op.os_params_private }))]
+    } else {
+        Vec::new()
+    };
+    members.retain(|(_, values)| *values != json!({}));
+    members
+}
+
 fn shown(job: &Job) -> Value {
     let result = match &job.error {
         Some(error) if error.kind() == ErrorKind::Refused => {
@@ -72,10 +99,13 @@ fn shown(job: &Job) -> Value {
         None if job.result.is_empty() => Value::Null,
         None => json!(job.result),
     };
-    let operation = json!({
+    let mut operation = json!({
         "OP_ID": job.op_id, "priority": job.priority, "comment": null, "depends": null, "dry_run": job.dry_run,
         "reason": [[job.user, job.reason, job.submitted_ms.saturating_mul(1_000_000)]],
     });
+    for (name, values) in private_parameters(job) {
+        operation[name] = values;
+    }
     let priority = job.priority;
     json!({
         "id": job.id, "status": status(job), "summary": [job.title], "ops": [operation],

@@ -4,12 +4,22 @@
 
 use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive};
 
+use muster_core::params::REDACTED;
 use serde_json::Value;
 
 use crate::answer::Refusal;
 
 /// The key of a body that is not an object.
 pub(super) const WHOLE_BODY: &str = "the request body";
+
+/// Returns a value as a refusal may repeat it.
+fn shown(path: &str, value: &Value) -> String {
+    const VALUE_CHARS_MAX: usize = 200;
+    if path.starts_with("osparams_private") || path.starts_with("osparams_secret") {
+        return REDACTED.to_owned();
+    }
+    value.to_string().chars().take(VALUE_CHARS_MAX).collect()
+}
 
 /// One occurrence of a parameter.
 struct Given {
@@ -24,9 +34,7 @@ struct Given {
 
 impl Given {
     fn refused(&self, why: impl Display) -> Refusal {
-        const VALUE_CHARS_MAX: usize = 200;
-        let value: String = self.value.to_string().chars().take(VALUE_CHARS_MAX).collect();
-        Refusal::bad(format!("{} is {value}; {why}", self.path))
+        Refusal::bad(format!("{} is {}; {why}", self.path, shown(&self.path, &self.value)))
     }
 
     fn as_flag(&self) -> Option<bool> {
@@ -81,8 +89,9 @@ impl Params {
     /// Returns the members of a nested object.
     pub(super) fn nested(path: &str, object: &Value) -> Result<Self, Refusal> {
         let members = object.as_object();
-        let members =
-            members.ok_or_else(|| Refusal::bad(format!("{path} is {object}; it must be an object")))?;
+        let members = members.ok_or_else(|| {
+            Refusal::bad(format!("{path} is {}; it must be an object", shown(path, object)))
+        })?;
         let mut params = Self { prefix: format!("{path}."), given: Vec::new() };
         members.iter().for_each(|(key, value)| params.add(key, value.clone(), false));
         Ok(params)
@@ -119,9 +128,8 @@ impl Params {
             let value = read(&given).ok_or_else(|| given.refused(&why))?;
             match &first {
                 Some((earlier, known)) if *known != value => {
-                    return Err(
-                        given.refused(format_args!("it conflicts with {} = {}", earlier.path, earlier.value))
-                    );
+                    let known = shown(&earlier.path, &earlier.value);
+                    return Err(given.refused(format_args!("it conflicts with {} = {known}", earlier.path)));
                 }
                 Some(_) => {}
                 None => first = Some((given, value)),

@@ -1,6 +1,8 @@
 //! The request that changes the cluster's defaults for parameters, and its instance policy.
 
-use muster_core::params::{BeParams, DiskParams, HvParams, NicParams, OsParams, ParamSet, syntax};
+use muster_core::params::{
+    BeParams, DiskParams, HvParams, NicParams, OsParams, ParamSet, PrivateOsParams, syntax,
+};
 use muster_proto::v1::{self, ClusterModify, DefaultsChange, OsModify, operation::Operation};
 use serde_json::Value;
 
@@ -51,7 +53,7 @@ fn flat<T: ParamSet>(params: &mut Params, key: &str, present: &[v1::Parameter]) 
     Ok(all)
 }
 
-/// Takes `os_hvp` and `osparams`, and returns an operation for each OS that they change.
+/// Takes `os_hvp`, `osparams` and `osparams_private_cluster`, and returns an operation for each OS that they change.
 fn oses(params: &mut Params, present: &[v1::OsDefaults]) -> Result<Vec<Operation>, Refusal> {
     let mut changes = Vec::new();
     let by_os = params.parsed("os_hvp", "it must be an object", |value| value.as_object().cloned())?;
@@ -63,13 +65,21 @@ fn oses(params: &mut Params, present: &[v1::OsDefaults]) -> Result<Vec<Operation
     for (os, members) in sections(params, "osparams")? {
         changes.push(OsModify { os_params: changed::<OsParams>(members, &[])?, os, ..OsModify::default() });
     }
+    for (os, members) in sections(params, "osparams_private_cluster")? {
+        let os_params_private = changed::<PrivateOsParams>(members, &[])?;
+        // The definition verifies both kinds together.
+        match changes.iter_mut().rfind(|change| change.os == os) {
+            Some(change) => change.os_params_private = os_params_private,
+            None => changes.push(OsModify { os_params_private, os, ..OsModify::default() }),
+        }
+    }
     for change in &mut changes {
         if let Some(present) = present.iter().find(|present| present.os == change.os) {
             change.hv_params.retain(|name, value| present.hv_params.get(name) != Some(value));
             change.os_params.retain(|name, value| present.os_params.get(name) != Some(value));
         }
     }
-    changes.retain(|change| !change.hv_params.is_empty() || !change.os_params.is_empty());
+    changes.retain(|change| *change != OsModify { os: change.os.clone(), ..OsModify::default() });
     Ok(changes.into_iter().map(Operation::OsModify).collect())
 }
 

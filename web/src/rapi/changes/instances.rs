@@ -2,7 +2,7 @@
 
 use muster_core::{
     ops::SHUTDOWN_TIMEOUT_S_MAX,
-    params::{BeParams, HvParams, OsParams},
+    params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
 use muster_proto::v1::{
     InstanceFailover, InstanceMigrate, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
@@ -196,6 +196,8 @@ pub(super) async fn reinstall(
 ) -> Result<Change, Refusal> {
     let force_variant = params.is_on("force_variant")?;
     let os_params = settings::take::<OsParams>(params, "osparams")?;
+    let private = settings::take::<PrivateOsParams>(params, "osparams_private")?;
+    let secret = settings::take::<PrivateOsParams>(params, "osparams_secret")?;
     params.alias("os", "os_type");
     let os = params.text("os")?;
     let starts = match (params.flag("start")?, params.flag("nostartup")?) {
@@ -213,9 +215,9 @@ pub(super) async fn reinstall(
             after_shutdown,
             os_params: os_params.clone(),
             force_variant,
-            cloud_init: Default::default(),
-            os_params_private: Default::default(),
-            os_params_secret: Default::default(),
+            cloud_init: None,
+            os_params_private: private.clone(),
+            os_params_secret: secret.clone(),
         })
     };
     if !may_be_up && !starts {

@@ -3,7 +3,7 @@
 use muster_core::{
     disk_template::DiskTemplate,
     names::NodeName,
-    params::{BeParams, HvParams, OsParams},
+    params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
 use muster_proto::v1::{InstanceModify, operation::Operation};
 
@@ -38,6 +38,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         hv_params: settings::take::<HvParams>(params, "hvparams")?,
         be_params: settings::take::<BeParams>(params, "beparams")?,
         os_params: settings::take::<OsParams>(params, "osparams")?,
+        os_params_private: settings::take::<PrivateOsParams>(params, "osparams_private")?,
         force_variant: params.is_on("force_variant")?,
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         disk_template: template.map(|template| template.as_str().to_owned()),

@@ -21,7 +21,7 @@ pub(super) fn add(params: &mut Params) -> Result<Operation, Refusal> {
         mac_prefix: params.text("mac_prefix")?,
         reserved: params.texts("add_reserved_ips")?.unwrap_or_default(),
         tags: params.texts("tags")?.unwrap_or_default(),
-        dns: Default::default(),
+        dns: Vec::new(),
     }))
 }
 
@@ -66,6 +66,6 @@ pub(super) fn modify(name: &str, params: &mut Params) -> Result<Operation, Refus
         mac_prefix: params.text("mac_prefix")?,
         reserve: params.texts("add_reserved_ips")?.unwrap_or_default(),
         release: params.texts("remove_reserved_ips")?.unwrap_or_default(),
-        dns: Default::default(),
+        dns: None,
     }))
 }

@@ -4,7 +4,7 @@ use http::StatusCode;
 use muster_core::{
     devices::{DISKS_MAX, DiskSettings, NICS_MAX},
     disk_template::DiskTemplate,
-    params::{BeParams, HvParams, OsParams, Params as _},
+    params::{BeParams, HvParams, OsParams, Params as _, PrivateOsParams},
 };
 use muster_proto::{
     convert::params::resolved,
@@ -78,6 +78,8 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
         hv_params: settings::take::<HvParams>(params, "hvparams")?,
         be_params: settings::take::<BeParams>(params, "beparams")?,
         os_params: settings::take::<OsParams>(params, "osparams")?,
+        os_params_private: settings::take::<PrivateOsParams>(params, "osparams_private")?,
+        os_params_secret: settings::take::<PrivateOsParams>(params, "osparams_secret")?,
         force_variant: params.is_on("force_variant")?,
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         tags: params.texts("tags")?.unwrap_or_default(),
