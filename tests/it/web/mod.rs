@@ -26,7 +26,7 @@ use crate::python::{python, tests_dir};
 use crate::tools::not_run;
 
 /// Ends with its value.
-struct Web {
+pub(crate) struct Web {
     process: Child,
     address: String,
 }
@@ -39,7 +39,7 @@ impl Drop for Web {
 }
 
 /// Serves a cluster to the users `writer` and `reader`, whose passwords are their names, and lets nobody else read.
-fn serve(cluster: &Cluster, more: &str) -> Web {
+pub(crate) fn serve(cluster: &Cluster, more: &str) -> Web {
     serve_as(cluster, "web", &cluster.socket().display().to_string(), more)
 }
 
@@ -67,9 +67,20 @@ fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
 
 /// Sends requests one after the other, or some side by side: method, path, login, body, and perhaps a word to wait for. Gives each
 /// answer's status and text.
-fn ask(web: &Web, at_once: usize, requests: &[Value]) -> Vec<(u16, String)> {
+pub(crate) fn ask(web: &Web, at_once: usize, requests: &[Value]) -> Vec<(u16, String)> {
     let mut command = Command::new(python());
     command.arg(tests_dir().join("python/rapi_requests.py")).args([&web.address, &at_once.to_string()]);
+    answers(command, requests)
+}
+
+/// Gets console pages as a user: a path each, and perhaps the values of a form to post. Returns each status and text.
+pub(crate) fn pages(web: &Web, user: &str, requests: &[Value]) -> Vec<(u16, String)> {
+    let mut command = Command::new(python());
+    command.arg(tests_dir().join("python/console_pages.py")).args([&web.address, user]);
+    answers(command, requests)
+}
+
+fn answers(command: Command, requests: &[Value]) -> Vec<(u16, String)> {
     let input: String = requests.iter().map(|request| format!("{request}\n")).collect();
     let output = start(command, &input).finish().exits(0);
     let answers: Vec<_> = output.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -78,7 +89,7 @@ fn ask(web: &Web, at_once: usize, requests: &[Value]) -> Vec<(u16, String)> {
 }
 
 /// Sends one request as `writer`; a null body is none.
-fn send(web: &Web, method: &str, path: &str, body: &Value) -> (u16, String) {
+pub(crate) fn send(web: &Web, method: &str, path: &str, body: &Value) -> (u16, String) {
     ask(web, 1, &[request(method, path, body)]).remove(0)
 }
 
@@ -88,7 +99,7 @@ fn request(method: &str, path: &str, body: &Value) -> Value {
 
 /// Waits for the job that a request was answered with.
 #[track_caller]
-fn job_of(cluster: &Cluster, (status, text): &(u16, String)) -> v1::Job {
+pub(crate) fn job_of(cluster: &Cluster, (status, text): &(u16, String)) -> v1::Job {
     assert_eq!(*status, 200, "{text}");
     cluster.job_end(text.parse().unwrap())
 }
