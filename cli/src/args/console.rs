@@ -21,7 +21,7 @@ pub(crate) struct ConsoleArgs {
     pub(crate) vnc: bool,
     /// With --vnc: listen on this port instead of a free one
     #[arg(long, value_name = "PORT", requires = "vnc", conflicts_with_all = ["log", "show_cmd"])]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(value_parser = port)]
     pub(crate) port: Option<u16>,
     /// Print the console log and QEMU's log, also of a stopped instance
     #[arg(long)]
@@ -33,4 +33,9 @@ pub(crate) struct ConsoleArgs {
     /// With --vnc or --log: print the result as JSON
     #[arg(long, requires = "console_result")]
     pub(crate) json: bool,
+}
+
+fn port(text: &str) -> Result<u16, String> {
+    let port = text.parse().ok().filter(|port| *port > 0);
+    port.ok_or_else(|| format!("it must be a whole number from 1 to {}", u16::MAX))
 }
