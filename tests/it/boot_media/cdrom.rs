@@ -80,8 +80,10 @@ fn uefi_tries_the_first_drive_and_then_the_disk() {
     prints(&cluster, 1, "UEFI Interactive Shell");
     let log = said(&cluster, 1, "web1");
     let tried: Vec<&str> = log.lines().filter(|line| line.contains("BdsDxe: failed to load")).collect();
+    // The seed is behind slot 0x16.
+    assert!(tried.iter().all(|line| !line.contains("Pci(0x16,")), "{tried:?}");
     let is_expected =
-        matches!(tried[..], [drive, disk] if drive.contains("/Sata(0x2,") && disk.contains("/Pci(0x1,0x0)/"));
+        matches!(tried[..], [drive, disk] if drive.contains("/Sata(0x2,") && disk.contains("Misc Device"));
     assert!(is_expected, "{tried:?}");
 }
 
