@@ -1,10 +1,10 @@
 //! OS definitions: what their scripts are told, what becomes of an instance when they fail, and how they are listed.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, run};
 
 /// The body of a script that writes down what it was told.
 fn tell(cluster: &Cluster) -> String {
@@ -119,4 +119,78 @@ fn definitions_are_listed_for_each_node() {
     cluster.ok("os diagnose debian").says(&["not reached"]);
     cluster.ok("node modify --offline yes node3");
     cluster.ok("os diagnose debian").says(&["marked offline"]);
+}
+
+#[test]
+fn the_search_path_is_configurable() {
+    let cluster = Cluster::up(1);
+    let (site, config) = (cluster.dir().join("site"), cluster.node_dir(1).join("noded.toml"));
+    for name in ["debian", "alpine"] {
+        cluster.os(1, name, &tell(&cluster));
+    }
+    fs::rename(cluster.node_dir(1).join("os"), &site).unwrap();
+    cluster.os(1, "alpine", "echo the first one; exit 1");
+    let text = fs::read_to_string(&config).unwrap();
+    fs::write(&config, text.replace("os_search_path = []", &format!("os_search_path = [{site:?}]"))).unwrap();
+    cluster.devcluster(&["kill", "node1"]).exits(0);
+    cluster.devcluster(&["start", "node1"]).exits(0);
+    cluster.ok("instance add -t file -n node1 -s 1M -o debian web1");
+    assert_eq!(told(&cluster), ["create: web1  debian 1 "]);
+    cluster.ok("os info debian").says(&["site/debian"]);
+    cluster.gnt("instance add -t file -n node1 -s 1M -o alpine web2").exits(1).says(&["the first one"]);
+}
+
+#[test]
+fn version_5_gets_arguments() {
+    let cluster = Cluster::up(1);
+    let said = cluster.dir().join("said");
+    let body = format!("echo \"$@\" | sed -e \"s|$DISK_0_PATH|A|; s|$DISK_1_PATH|B|\" >>{}", said.display());
+    cluster.os(1, "old", &body);
+    cluster.os_script(1, "old", "rename", &body);
+    fs::write(cluster.os_dir(1, "old").join("ganeti_api_version"), "5\n").unwrap();
+    cluster.ok("instance add -t file -n node1 -s 1M --swap-size 1M -o old --no-start web1");
+    cluster.ok("instance rename web1 web2");
+    assert_eq!(told(&cluster), ["-i web1 -b A -s B", "-o web1 -n web2 -b A -s B"]);
+}
+
+#[test]
+fn a_qcow2_image_is_converted_and_checked() {
+    let cluster = Cluster::up(1);
+    let folder = cluster.os_dir(1, "cloud");
+    let qemu_img = |arguments: &str| {
+        let mut command = Command::new("qemu-img");
+        command.args(arguments.split(' ')).current_dir(&folder);
+        run(command).exits(0);
+    };
+    cluster.os(1, "cloud", "exit 1");
+    fs::write(folder.join("os.toml"), "image = 'disk.qcow2'").unwrap();
+    fs::write(folder.join("disk.raw"), vec![b'x'; 65_536]).unwrap();
+    qemu_img("convert -f raw -O qcow2 disk.raw disk.qcow2");
+    let added = cluster.ok("instance add -t file -n node1 -s 1M -o cloud --no-start web1");
+    added.says(&["its scripts are not run, because os.toml names an image"]);
+    let mut files =
+        fs::read_dir(cluster.node_dir(1).join("storage")).unwrap().map(|entry| entry.unwrap().path());
+    let disk = fs::read(files.find(|path| path.extension() == Some("raw".as_ref())).unwrap()).unwrap();
+    assert_eq!((disk.iter().position(|byte| *byte != b'x'), disk.len()), (Some(65_536), 1024 * 1024));
+
+    qemu_img("create -f qcow2 -F raw -b disk.raw disk.qcow2");
+    cluster.ok("os diagnose cloud").says(&["broken", "backing file"]);
+    cluster.gnt("instance reinstall -f web1").exits(1).says(&["backing file"]);
+}
+
+#[test]
+fn scripts_without_a_boot_loader_boot_the_kernel_of_os_toml() {
+    let cluster = crate::guests::cluster(1);
+    cluster.os(1, "rootfs", &tell(&cluster));
+    let added = cluster.ok("instance add -t file -n node1 -s 16M -o rootfs --no-start web1");
+    added.says(&["web1 will not boot", "kernel_path"]);
+    for name in ["os.toml", "kernel", "initrd"] {
+        fs::copy(cluster.os_dir(1, "tiny").join(name), cluster.os_dir(1, "rootfs").join(name)).unwrap();
+    }
+    cluster.ok("instance reinstall -f web1").does_not_say("will not boot");
+    assert_eq!(told(&cluster), ["create: web1  rootfs 1 ", "create: web1  rootfs 1 1"]);
+    fs::remove_file(cluster.os_dir(1, "rootfs").join("create")).unwrap();
+    cluster.ok("os diagnose rootfs").says(&["broken"]);
+    cluster.ok("instance start web1");
+    crate::guests::booted(&cluster, 1, "web1", 1);
 }

@@ -1,8 +1,8 @@
 //! OS variants and parameters: what the scripts of a definition get, and what is refused before they run.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, process::Command};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, run, wait_for};
 
 /// Starts a cluster whose definition `debian` has variants, parameters and a `verify` that refuses `fs=fat`.
 fn cluster() -> Cluster {
@@ -15,8 +15,8 @@ fn cluster() -> Cluster {
     cluster.os_script(1, "debian", "verify", &format!("{}\n{verify}", dump("verify")));
     let folder = cluster.os_dir(1, "debian");
     fs::write(folder.join("variants.list"), "\u{feff}# newest first\r\ntrixie\r\nbookworm\r\n").unwrap();
-    fs::write(folder.join("parameters.list"), "fs The root file system\r\nmirror-host A mirror\r\ndhcp\r\n")
-        .unwrap();
+    let parameters = "fs The root file system\r\nmirror-host A mirror\r\ndhcp\r\n";
+    fs::write(folder.join("parameters.list"), parameters).unwrap();
     cluster
 }
 
@@ -99,4 +99,97 @@ fn a_failed_verify_is_shown_and_create_does_not_run() {
     cluster.ok("instance add -t file -n node1 -s 1M -o debian --no-install --no-start web1");
     cluster.gnt("instance reinstall -f -O fs=fat web1").exits(1).says(&["fat has no owners"]);
     assert!(!cluster.dir().join("create").exists());
+}
+
+#[test]
+fn a_modification_of_parameters_is_verified() {
+    let cluster = cluster();
+    cluster.ok("instance add -t file -n node1 -s 1M -o debian -O fs=xfs --no-start web1");
+    cluster.gnt("instance modify -O fs=fat web1").exits(1).says(&["fat has no owners"]);
+    cluster.gnt("instance modify --os-parameters-private fs=fat web1").exits(1).says(&["<redacted> has no"]);
+    got(&cluster, "verify", "OSP_FS=fat OS_VARIANT=trixie INSTANCE_NAME");
+    cluster.ok("instance reinstall -f web1");
+    got(&cluster, "create", "OSP_FS=xfs");
+}
+
+#[test]
+fn scripts_get_nodes_times_and_networks() {
+    let cluster = Cluster::up(2);
+    cluster.os(2, "debian", &format!("env >{}", cluster.dir().join("create").display()));
+    cluster.ok("network add --network 198.51.100.0/28 --gateway 198.51.100.1 --dns 192.0.2.53 \
+                --network6 2001:db8::/64 --mac-prefix aa:00:55 lan");
+    cluster.ok("network add-tags lan office");
+    cluster.ok("cluster modify -N mode=bridged,link=br0");
+    cluster.ok("network connect -N mode=bridged,link=br7 lan");
+    cluster.ok("instance add -t mirror -n node2:node1 -s 1M -o debian -H firmware=uefi \
+                --net 0:network=lan,ip=198.51.100.9 --net 1:link=br0 --no-start web1");
+    let network = "NAME=lan SUBNET=198.51.100.0/28 GATEWAY=198.51.100.1 SUBNET6=2001:db8::/64 GATEWAY6 \
+                   MAC_PREFIX=aa:00:55 TAGS=office DNS=192.0.2.53";
+    for variable in network.split_whitespace() {
+        got(&cluster, "create", &format!("NIC_0_NETWORK_{variable}"));
+    }
+    let uuid = cluster.ok("network list --no-headers -o uuid lan").stdout;
+    got(&cluster, "create", &format!("NIC_0_BRIDGE=br7 NIC_1_NETWORK_NAME NIC_0_NETWORK_UUID={uuid}"));
+    got(&cluster, "create", "INSTANCE_PRIMARY_NODE=node2 INSTANCE_SECONDARY_NODES=node1");
+    got(&cluster, "create", "DISK_COUNT=1 DISK_1_PATH INSTANCE_HV_firmware=uefi INSTANCE_HV_acpi=True");
+    let env = fs::read_to_string(cluster.dir().join("create")).unwrap();
+    for name in ["INSTANCE_CTIME=", "INSTANCE_MTIME="] {
+        let seconds: f64 = env.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap();
+        assert!((1.6e9..1e10).contains(&seconds), "{name}{seconds}");
+    }
+}
+
+/// Returns the files of the daemons, including their logs, that contain a text.
+fn files_with(cluster: &Cluster, text: &str) -> String {
+    let mut grep = Command::new("grep");
+    grep.args(["-rlsF", "--devices=skip", text]).arg(cluster.node_dir(1)).arg(cluster.dir().join("master"));
+    run(grep).stdout
+}
+
+#[test]
+fn secret_values_reach_only_the_scripts() {
+    let cluster = cluster();
+    cluster.ok("os modify -O fs=ext4 --os-parameters-private mirror-host=of-the-os debian");
+    cluster.ok(
+        "instance add -t file -n node1 -s 1M -o debian --no-start --os-parameters-private dhcp=swordfish \
+                --os-parameters-secret fs=hunter2 web1",
+    );
+    for script in ["verify", "create"] {
+        got(&cluster, script, "OSP_FS=hunter2 OSP_DHCP=swordfish OSP_MIRROR_HOST=of-the-os");
+    }
+    cluster.ok("instance rename web1 web2");
+    got(&cluster, "rename", "OSP_FS=ext4 OSP_DHCP=swordfish");
+    cluster
+        .gnt("instance reinstall -f --os-parameters-secret sf=hunter2 web2")
+        .exits(1)
+        .says(&["parameter sf"]);
+
+    cluster.os(1, "debian", "echo $OSP_FS and $OSP_DHCP; exit 1");
+    let failed = cluster.gnt("instance reinstall -f --os-parameters-secret fs=hunter2 web2").exits(1);
+    failed.says(&["output: <redacted> and <redacted>"]);
+    assert_eq!(files_with(&cluster, "hunter2"), "");
+    let private = files_with(&cluster, "swordfish");
+    assert!(!private.is_empty() && private.lines().all(|file| file.contains("/state/master/")), "{private}");
+}
+
+#[test]
+fn a_master_restart_loses_secrets_unless_their_script_runs() {
+    let cluster = cluster();
+    let (started, proceed) = (cluster.dir().join("started"), cluster.dir().join("proceed"));
+    cluster.ok("instance add -t file -n node1 -s 1M -o debian --no-start web1");
+    let wait = format!("until test -e {}; do sleep 0.05; done", proceed.display());
+    cluster.os(1, "debian", &format!("echo $OSP_FS; echo $OSP_FS >>{}; {wait}", started.display()));
+    let running = cluster.submit("instance reinstall -f --os-parameters-secret fs=hunter2 web1");
+    wait_for("the script runs", || started.exists());
+    let waiting = cluster.submit("instance reinstall -f --os-parameters-secret fs=hunter3 web1");
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    assert_eq!(files_with(&cluster, "hunter"), "");
+    cluster.devcluster(&["start", "master"]).exits(0);
+    fs::write(&proceed, "").unwrap();
+    cluster.gnt(&format!("job watch {running}")).exits(0);
+    cluster
+        .gnt(&format!("job watch {waiting}"))
+        .exits(1)
+        .says(&["secret OS parameter fs", "submit the operation again"]);
+    assert_eq!(fs::read_to_string(&started).unwrap(), "hunter2\n");
 }
