@@ -11,7 +11,7 @@ use muster_proto::v1::{InstanceInfo, ListInstancesRequest};
 use serde_json::json;
 use tokio::{
     signal::unix::{SignalKind, signal},
-    time::{sleep, timeout},
+    time::{Instant, sleep},
 };
 
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Longest wait for the master to learn why a screen has closed: QEMU exits before the job that stops it commits.
-const CAUSE_TIMEOUT: Duration = Duration::from_secs(5);
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(15);
 const CAUSE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Result<(), Failure> {
@@ -64,19 +64,16 @@ async fn session(master: &Master, name: &str, listener: Listener) -> Result<(), 
         note("the viewer has disconnected");
         return Ok(());
     }
-    match timeout(CAUSE_TIMEOUT, cause(master, &before)).await {
-        Ok(Some(cause)) => {
-            note(&format!("the screen has closed: {cause}"));
-            Ok(())
-        }
-        Ok(None) | Err(_) => {
-            ended?;
-            Err(Failure::Refused(format!(
-                "the screen of {name} has closed: the guest is stopping or restarting, a daemon was restarted, or \
-                 another viewer took the screen for itself; run the command again"
-            )))
-        }
+    note("the screen has closed");
+    if let Some(cause) = cause(master, &before).await {
+        note(&cause);
+        return Ok(());
     }
+    ended?;
+    Err(Failure::Refused(format!(
+        "lost the screen of {name}: the guest or a daemon was restarted, or another viewer took the screen for \
+         itself; run the command again"
+    )))
 }
 
 async fn fetch(master: &Master, name: &str) -> Result<InstanceInfo, Failure> {
@@ -85,17 +82,21 @@ async fn fetch(master: &Master, name: &str) -> Result<InstanceInfo, Failure> {
     found.ok_or_else(|| Failure::Refused(format!("the master did not describe {name}")))
 }
 
-/// Waits until the instance has moved or stopped, and says which; `None` if the master does not answer.
+/// Waits until the instance has moved or stopped, and says which; `None` if it has not, or the master does not answer.
 async fn cause(master: &Master, before: &InstanceInfo) -> Option<String> {
-    let name = &before.name;
+    let (name, deadline) = (&before.name, Instant::now() + CAUSE_TIMEOUT);
     loop {
         let now = fetch(master, name).await.ok()?;
         if now.primary != before.primary {
             return Some(format!("{name} has moved to {}; run the command again", now.primary));
         }
-        // ERROR_down is also the status in the middle of a shutdown, a failover or a full reboot.
-        if is_running(&now) == Some(false) && now.status != "ERROR_down" {
+        // Until a migration or a shutdown commits, its guest seems to have failed.
+        let is_late = Instant::now() >= deadline;
+        if is_running(&now) == Some(false) && (is_late || !now.status.starts_with("ERROR_")) {
             return Some(format!("{name} has stopped ({})", now.status));
+        }
+        if is_late {
+            return None;
         }
         sleep(CAUSE_POLL_INTERVAL).await;
     }
