@@ -111,8 +111,8 @@ impl Protected {
             .chain(programs.iter().map(PathBuf::as_path));
         let sources: Vec<PathBuf> =
             [&beside, &usual].into_iter().filter_map(|file| hooks_source(file)).collect();
-        let scripts = config.os_dirs().chain([config.hooks_dir.as_path()]);
-        let scripts: Vec<&Path> = scripts.chain(sources.iter().map(PathBuf::as_path)).collect();
+        let scripts = [config.hooks_dir.as_path(), config.os_dir.as_path()];
+        let scripts: Vec<&Path> = scripts.into_iter().chain(sources.iter().map(PathBuf::as_path)).collect();
         Self::new(&own.collect::<Vec<_>>(), &scripts)
     }
 
