@@ -12,7 +12,7 @@ use crate::{
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
-    images::ImageStore,
+    images::{ImageStore, Sandbox},
     job_locks::JobLocks,
     network::configure_site_script,
     os::{OsError, Oses},
@@ -92,7 +92,8 @@ impl Node {
         let images = ImageStore::open(&config.storage_dir, &users);
         let places =
             HypervisorPaths { state: folder.clone(), run: config.run_dir.clone(), certificates, users };
-        let oses = OsSources { definitions: open_oses(config.clone(), folder.join("os")).await?, images };
+        let definitions = open_oses(config.clone(), folder.join("os"), images.sandbox.clone()).await?;
+        let oses = OsSources { definitions, images };
         Ok(Node {
             hypervisors: Hypervisors::open(&places, &disks, Arc::new(changed)).await?,
             oses,
@@ -114,8 +115,8 @@ impl Node {
 }
 
 /// Ends what an earlier daemon left, which may take some seconds.
-async fn open_oses(config: Config, work: PathBuf) -> Result<Oses, NodeError> {
+async fn open_oses(config: Config, work: PathBuf, sandbox: Sandbox) -> Result<Oses, NodeError> {
     let failed = |error: OsError| NodeError::Os(Box::new(error));
-    let opened = tokio::task::spawn_blocking(move || Oses::open(&config, work)).await;
+    let opened = tokio::task::spawn_blocking(move || Oses::open(&config, work, sandbox)).await;
     opened.map_err(|error| NodeError::Os(Box::new(error)))?.map_err(failed)
 }

@@ -28,7 +28,12 @@ impl OsSources {
 
     /// Returns the kernel that a guest's definition supplies, if any.
     pub(crate) fn boot(&self, guest: &GuestSpec, force: bool) -> Result<Option<Boot>, OsError> {
-        if guest.os_is_image { Ok(None) } else { self.definitions.boot(&guest.os, force) }
+        // `kernel_path` takes precedence, so such a guest starts without its definition.
+        if guest.os_is_image || guest.hv.kernel_path.is_some() {
+            Ok(None)
+        } else {
+            self.definitions.boot(&guest.os, force)
+        }
     }
 
     /// Installs a guest's operating system, and returns warnings.
@@ -45,8 +50,10 @@ impl OsSources {
             let created = self.definitions.create(guest, context, reinstall, disks, tell, cancel);
             return created.map_err(|error| error_chain(&error));
         };
-        let installed =
-            self.images.find(image.uuid).and_then(|path| images::install(&path, guest, disks, tell, cancel));
+        let installed = self
+            .images
+            .find(image.uuid)
+            .and_then(|path| images::install(&self.images.sandbox, &path, guest, disks, tell, cancel));
         installed
             .map(|()| Vec::new())
             .map_err(|error| format!("cannot install image {}: {}", image.name, error_chain(&error)))

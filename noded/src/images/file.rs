@@ -10,7 +10,7 @@ use super::{
     error::ImageFileError,
     format::{Header, Origin, identify},
     qcow2::check_tables,
-    qemu_img::{self, QemuImg},
+    qemu_img::{self, QemuImg, Sandbox},
 };
 use crate::cancel::Cancel;
 
@@ -40,11 +40,13 @@ impl ImageFile {
     /// Checks the structure of a qcow2 image, and returns the runner that may then read it as the user of `owner`.
     pub(super) fn checked_qcow2<'a>(
         &self,
+        sandbox: &'a Sandbox,
         owner: Uuid,
         cancel: &'a Cancel,
     ) -> Result<QemuImg<'a>, ImageFileError> {
         check_tables(&self.file, self.length)?;
-        let qemu_img = QemuImg::new(&self.file, self.length, self.header.virtual_bytes, owner, cancel)?;
+        let qemu_img =
+            QemuImg::new(sandbox, &self.file, self.length, self.header.virtual_bytes, owner, cancel)?;
         qemu_img.check()?;
         Ok(qemu_img)
     }

@@ -9,6 +9,7 @@ use super::{
     error::{ImageFileError, Refusal},
     file::ImageFile,
     format::Origin,
+    qemu_img::Sandbox,
     sparse::data_runs,
 };
 use crate::{
@@ -22,6 +23,7 @@ const MIB: u64 = 1024 * 1024;
 
 /// Replaces the whole content of disk 0 with a raw or qcow2 image. Blocks, and may be repeated after any failure.
 pub(crate) fn install(
+    sandbox: &Sandbox,
     path: &Path,
     guest: &GuestSpec,
     disks: &DiskStores,
@@ -45,7 +47,7 @@ pub(crate) fn install(
     match image.header.format {
         ImageFormat::Raw => copy(&image.file, needed, begin()?, |_, _| (), tell, cancel),
         ImageFormat::Qcow2 => {
-            let raw = image.checked_qcow2(guest.uuid, cancel)?.to_raw(tell)?;
+            let raw = image.checked_qcow2(sandbox, guest.uuid, cancel)?.to_raw(tell)?;
             // This keeps the data from taking its space twice. Where it fails, the space is freed at the end.
             let free = |offset, bytes| {
                 fallocate(&raw, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, offset, bytes)

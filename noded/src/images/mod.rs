@@ -32,6 +32,7 @@ pub(crate) use self::{
     error::ImageFileError,
     file::inspect,
     install::install,
+    qemu_img::Sandbox,
     service::ImageGrpc,
     store::{DIRECTORY, ImageStore},
 };

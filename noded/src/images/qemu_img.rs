@@ -7,13 +7,10 @@ use std::{
     io::{self, Seek},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    sync::OnceLock,
     time::Duration,
 };
 
-use muster_host::{
-    End, Exit, Leftovers, Limits, OpenFiles, Process, find_program, make_private_dir, spawn_detached,
-};
+use muster_host::{End, Exit, Leftovers, Limits, OpenFiles, Process, find_program, make_private_dir};
 use rustix::fs::{MemfdFlags, memfd_create};
 use tokio::runtime::Handle;
 use uuid::Uuid;
@@ -37,35 +34,36 @@ const PROGRESS_PERIOD: Duration = Duration::from_millis(200);
 /// The exit status of `check` for unused clusters, which are harmless.
 const ONLY_LEAKS: u8 = 3;
 
-/// The users to run as, and the private directory for temporary files. Unset only in unit tests.
-static SANDBOX: OnceLock<(GuestUsers, PathBuf)> = OnceLock::new();
+/// The users that `qemu-img` runs as, and the private directory for its temporary files.
+#[derive(Clone)]
+pub(crate) struct Sandbox {
+    pub(crate) users: GuestUsers,
+    pub(crate) directory: PathBuf,
+}
 
-/// Sets the users and the directory for all runs of this process.
-pub(super) fn configure(users: &GuestUsers, directory: &Path) {
-    SANDBOX.get_or_init(|| (users.clone(), directory.to_owned()));
+impl Sandbox {
+    /// Creates a file without a name. `qemu-img` reopens its descriptors, so the mode must admit other users.
+    fn scratch_file(
+        &self,
+        mode: u32,
+        fill: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> Result<File, ImageFileError> {
+        make_private_dir(&self.directory)?;
+        let created = tempfile::tempfile_in(&self.directory).and_then(|mut file| {
+            file.set_permissions(Permissions::from_mode(mode))?;
+            fill(&mut file).map(|()| file)
+        });
+        created.map_err(ImageFileError::writing(&self.directory))
+    }
 }
 
 pub(super) fn find() -> Result<PathBuf, ImageFileError> {
     find_program(Path::new("qemu-img")).map_err(ImageFileError::NoQemuImg)
 }
 
-fn scratch_directory() -> PathBuf {
-    SANDBOX.get().map_or_else(std::env::temp_dir, |(_, directory)| directory.clone())
-}
-
-/// Creates a file without a name. `qemu-img` reopens its descriptors, so the mode must admit other users.
-fn scratch_file(mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>) -> Result<File, ImageFileError> {
-    let directory = scratch_directory();
-    make_private_dir(&directory)?;
-    let created = tempfile::tempfile_in(&directory).and_then(|mut file| {
-        file.set_permissions(Permissions::from_mode(mode))?;
-        fill(&mut file).map(|()| file)
-    });
-    created.map_err(ImageFileError::writing(&directory))
-}
-
 /// A runner of `qemu-img` for one image.
 pub(super) struct QemuImg<'a> {
+    sandbox: &'a Sandbox,
     image: File,
     virtual_bytes: u64,
     time: Duration,
@@ -75,6 +73,7 @@ pub(super) struct QemuImg<'a> {
 
 impl<'a> QemuImg<'a> {
     pub(super) fn new(
+        sandbox: &'a Sandbox,
         image: &File,
         length: u64,
         virtual_bytes: u64,
@@ -83,11 +82,12 @@ impl<'a> QemuImg<'a> {
     ) -> Result<Self, ImageFileError> {
         let mut image = image.try_clone().map_err(Refusal::Read)?;
         let is_private = image.metadata().map_err(Refusal::Read)?.permissions().mode() & 0o004 == 0;
-        if is_private && SANDBOX.get().is_some_and(|(users, _)| users.are_others()) {
+        if is_private && sandbox.users.are_others() {
             image.rewind().map_err(Refusal::Read)?;
-            image = scratch_file(0o644, |copy| io::copy(&mut image, copy).map(drop))?;
+            image = sandbox.scratch_file(0o644, |copy| io::copy(&mut image, copy).map(drop))?;
         }
         Ok(QemuImg {
+            sandbox,
             image,
             virtual_bytes,
             time: TIME_BASE + Duration::from_secs(length >> 20),
@@ -112,7 +112,7 @@ impl<'a> QemuImg<'a> {
 
     /// Converts the image to a sparse raw file without a name.
     pub(super) fn to_raw(&self, tell: ProgressFn<'_>) -> Result<File, ImageFileError> {
-        let raw = scratch_file(0o666, |file| file.set_len(self.virtual_bytes))?;
+        let raw = self.sandbox.scratch_file(0o666, |file| file.set_len(self.virtual_bytes))?;
         let mut files = OpenFiles::default();
         let target = lend(&raw, &mut files)?;
         self.convert(&["-p", "-O", "raw"], files, target, tell).map(|()| raw)
@@ -128,7 +128,9 @@ impl<'a> QemuImg<'a> {
         let options = [&["-n", "--target-is-zero"], options].concat();
         match self.run("convert", &options, files, &[target], tell)? {
             (0, _) => Ok(()),
-            (_, output) if output.contains("No space left") => Err(ImageFileError::Full(scratch_directory())),
+            (_, output) if output.contains("No space left") => {
+                Err(ImageFileError::Full(self.sandbox.directory.clone()))
+            }
             (_, output) if output.contains("error while reading") => Err(Refusal::Corrupt(output).into()),
             (_, output) => {
                 Err(ImageFileError::QemuImg { verb: "convert", outcome: format!("failed: {output}") })
@@ -169,11 +171,9 @@ impl<'a> QemuImg<'a> {
 
     fn spawn(&self, arguments: &[String], files: OpenFiles, log: &File) -> io::Result<Process> {
         let (name, disk_bytes_max) = ("prlimit", self.virtual_bytes);
-        match SANDBOX.get() {
-            Some((users, _)) => users
-                .spawn(self.owner, GuestProgram { name, arguments, groups: &[], disk_bytes_max, files, log }),
-            None => spawn_detached(name, arguments, &files, log),
-        }
+        self.sandbox
+            .users
+            .spawn(self.owner, GuestProgram { name, arguments, groups: &[], disk_bytes_max, files, log })
     }
 
     async fn wait(&self, mut process: Process, log: &File, tell: ProgressFn<'_>) -> io::Result<End> {

@@ -97,7 +97,7 @@ impl<'a> Receiver<'a> {
             }
             Incoming::Upload { upload, sha256 } => {
                 sha256.map_or(Ok(()), |expected| check_digest(&expected, &found))?;
-                (store.upload_path(upload), validate(file.path(), found, upload, cancel)?)
+                (store.upload_path(upload), validate(store, file.path(), found, upload, cancel)?)
             }
         };
         file.as_file().sync_all().map_err(ImageFileError::writing(&store.directory))?;
@@ -110,6 +110,7 @@ impl<'a> Receiver<'a> {
 }
 
 fn validate(
+    store: &ImageStore,
     path: &Path,
     sha256: Sha256Hex,
     upload: Uuid,
@@ -119,7 +120,7 @@ fn validate(
     let (format, virtual_bytes) = (image.header.format, image.header.virtual_bytes);
     match format {
         ImageFormat::Raw => {}
-        ImageFormat::Qcow2 => image.checked_qcow2(upload, cancel)?.read_all()?,
+        ImageFormat::Qcow2 => image.checked_qcow2(&store.sandbox, upload, cancel)?.read_all()?,
     }
     Ok(ImageContent { sha256, format, file_bytes: image.length, virtual_bytes })
 }

@@ -24,7 +24,7 @@ use super::{
     error::ImageFileError,
     file::ImageFile,
     format::{Header, Origin},
-    qemu_img,
+    qemu_img::Sandbox,
 };
 use crate::{
     cancel::Cancel,
@@ -52,6 +52,7 @@ pub(super) enum CopyState {
 /// The uploaded images of a node. All methods block.
 pub(crate) struct ImageStore {
     pub(super) directory: PathBuf,
+    pub(crate) sandbox: Sandbox,
     /// Keeps the deletion of a damaged file from hitting its replacement.
     renaming: Mutex<()>,
 }
@@ -81,9 +82,9 @@ fn digest(mut file: &File, path: &Path, cancel: &Cancel) -> Result<Sha256Hex, Im
 impl ImageStore {
     /// Removes the interrupted transfers of an earlier daemon, and starts the expiry of uploads.
     pub(crate) fn open(storage_dir: &Path, users: &GuestUsers) -> Arc<Self> {
-        let store =
-            Arc::new(ImageStore { directory: storage_dir.join(DIRECTORY), renaming: Mutex::default() });
-        qemu_img::configure(users, &store.directory);
+        let directory = storage_dir.join(DIRECTORY);
+        let sandbox = Sandbox { users: users.clone(), directory: directory.clone() };
+        let store = Arc::new(ImageStore { directory, sandbox, renaming: Mutex::default() });
         store.expire(PARTIAL, Duration::ZERO);
         store.expire(UPLOAD, UPLOAD_LIFETIME);
         let weak = Arc::downgrade(&store);

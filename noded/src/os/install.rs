@@ -49,7 +49,7 @@ impl Oses {
             }
             Installer::Image(image) => {
                 let failed = |source| OsError::Image { name: os.clone(), source: Box::new(source) };
-                images::install(image, guest, disks, tell, cancel).map_err(failed)?;
+                images::install(&self.sandbox, image, guest, disks, tell, cancel).map_err(failed)?;
             }
             Installer::Nothing => {}
         }

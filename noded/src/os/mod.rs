@@ -34,7 +34,7 @@ use crate::{
     cancel::ENDED,
     guest_users::{GuestUserError, GuestUsers},
     hypervisor::Boot,
-    images::ImageFileError,
+    images::{ImageFileError, Sandbox},
     storage::{StorageError, names},
 };
 
@@ -55,6 +55,7 @@ pub(crate) struct Oses {
     verify_count: AtomicU64,
     /// Held while the output of a failed script is stored.
     failed_log: Mutex<()>,
+    sandbox: Sandbox,
     runtime: Handle,
 }
 
@@ -142,7 +143,7 @@ impl OsError {
 impl Oses {
     /// Opens the definitions in the configured directories. Scripts that an earlier daemon started are ended, because their
     /// calls are repeated or undone; that blocks for some seconds. Must be called within a runtime.
-    pub(crate) fn open(config: &Config, work: PathBuf) -> Result<Self, OsError> {
+    pub(crate) fn open(config: &Config, work: PathBuf, sandbox: Sandbox) -> Result<Self, OsError> {
         fs::create_dir_all(&work).map_err(failed("create", &work))?;
         let secret_work = config.run_dir.join("os");
         for folder in [&work, &secret_work].into_iter().filter(|folder| folder.exists()) {
@@ -157,6 +158,7 @@ impl Oses {
             kernel_mode: if GuestUsers::open(config)?.are_others() { 0o004 } else { 0 },
             verify_count: AtomicU64::default(),
             failed_log: Mutex::default(),
+            sandbox,
             runtime: Handle::current(),
         })
     }

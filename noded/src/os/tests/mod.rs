@@ -13,6 +13,8 @@ use uuid::Uuid;
 use super::Oses;
 use crate::{
     cancel::Cancel,
+    guest_users::GuestUsers,
+    images::Sandbox,
     samples,
     storage::{DiskStores, file_disks},
 };
@@ -40,7 +42,10 @@ impl Bench {
         let disks = DiskStores::new(file_disks(&config.storage_dir).unwrap());
         disks.own().create(DISK, 2).unwrap();
         let runtime = Runtime::new().unwrap();
-        let oses = runtime.block_on(async { Oses::open(&config, folder.path().join("work")) }).unwrap();
+        let sandbox =
+            Sandbox { users: GuestUsers::open(&config).unwrap(), directory: folder.path().join("images") };
+        let oses =
+            runtime.block_on(async { Oses::open(&config, folder.path().join("work"), sandbox) }).unwrap();
         let (guest, context) = (samples::guest("os1"), OsContext::default());
         Bench { folder, oses, disks, guest, context, _runtime: runtime }
     }
