@@ -159,11 +159,13 @@ fn mirror(
     cancel: &Cancel,
 ) -> Result<Output, String> {
     match call {
-        MirrorCall::Serve { copies, peer, listen } => {
+        MirrorCall::Serve { copies, peer, listen, write_back } => {
             let disks: Vec<Uuid> = copies.iter().map(|(copy, _)| *copy).collect();
             mirroring(on)?.forget_copies_of(&disks).map_err(|error| error_chain(&error))?;
-            let ports =
-                on.serving.serve(copies, peer.as_str(), *listen).map_err(|error| error_chain(&error))?;
+            let ports = on
+                .serving
+                .serve(copies, write_back, peer.as_str(), *listen)
+                .map_err(|error| error_chain(&error))?;
             Ok(Output { ports, ..Output::default() })
         }
         MirrorCall::Release { copies } => done(on.serving.release(copies)),

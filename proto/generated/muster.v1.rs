@@ -11773,6 +11773,9 @@ pub struct CopiesServe {
     pub peer: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub listen_ip: ::prost::alloc::string::String,
+    /// The copies whose writes are not flushed one by one: UEFI variable stores.
+    #[prost(string, repeated, tag = "4")]
+    pub write_back_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServedCopy {

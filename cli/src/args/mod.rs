@@ -57,7 +57,9 @@ pub(crate) use hook_policy::{PolicyOperation, PolicyVerb};
 pub(crate) use hook_runs::ScriptPath;
 pub(crate) use hook_runs::{HistoryFlags, RunFlags};
 pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFlag};
-pub(crate) use instance::{DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, Reinstallation, RelocateVerb};
+pub(crate) use instance::{
+    DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, Reinstallation, RelocateVerb,
+};
 pub(crate) use job::JobVerb;
 pub(crate) use list::{
     BackupQuery, FieldsFlags, GroupQuery, InstanceQuery, JobQuery, JobStateFlags, NetworkQuery, NodeQuery,

@@ -49,10 +49,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         ClusterVerb::RedistConf(output) => verify::configuration(connection, output.json).await,
         ClusterVerb::Version(output) => {
             let version = get(&Master::connect(connection).await?).await?.version;
-            match output.json {
-                true => print_json(&json!({ "version": version })),
-                false => print(&format!("Software version: {version}")),
-            }
+            let text = format!("Software version: {version}");
+            if output.json { print_json(&json!({ "version": version })) } else { print(&text) }
         }
         ClusterVerb::MasterPing => get(&Master::connect(connection).await?).await.map(drop),
         ClusterVerb::Tags(verb) => tags::run_cluster(connection, verb).await,

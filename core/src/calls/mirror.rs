@@ -57,6 +57,10 @@ pub enum MirrorCall {
         peer: NodeName,
         /// The serving node's address.
         listen: IpAddr,
+        /// The replicas whose writes are not flushed one by one. These are UEFI variable stores: OVMF writes them byte by
+        /// byte, thousands of times in each boot.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        write_back: Vec<Uuid>,
     },
     /// Ends serving.
     Release { copies: Vec<Uuid> },

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    model::{Cluster, Instance},
     names::NodeName,
     os_image::OsImage,
     params::{Overrides, PrivateOsParams, SecretOsParams},
@@ -23,17 +22,4 @@ pub struct OsContext {
     /// The instance's times, in milliseconds since 1970.
     pub created_ms: u64,
     pub modified_ms: u64,
-}
-
-impl OsContext {
-    /// Describes an instance, without an image or secret parameters.
-    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
-        OsContext {
-            private: cluster.defaults.os_params(&instance.os, &instance.params).1,
-            nodes: std::iter::once(instance.primary.clone()).chain(instance.secondaries()).collect(),
-            created_ms: instance.created_ms,
-            modified_ms: instance.modified_ms,
-            ..OsContext::default()
-        }
-    }
 }

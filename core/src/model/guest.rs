@@ -1,7 +1,8 @@
-//! Builds the specification of a guest from the configuration.
+//! Builds the specification of a guest, and the context of its OS definition, from the configuration.
 
 use super::{Cluster, Disk, Instance, Nic};
 use crate::{
+    calls::OsContext,
     cloud_init::{CloudInit, SshKey},
     devices::{PORTS_MAX, Slot},
     networks::Network,
@@ -111,5 +112,18 @@ impl GuestSpec {
             spec.path_roots = cluster.allowed.directories.iter().cloned().collect();
         }
         spec
+    }
+}
+
+impl OsContext {
+    /// Describes an instance, without an image or secret parameters.
+    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
+        OsContext {
+            private: cluster.defaults.os_params(&instance.os, &instance.params).1,
+            nodes: std::iter::once(instance.primary.clone()).chain(instance.secondaries()).collect(),
+            created_ms: instance.created_ms,
+            modified_ms: instance.modified_ms,
+            ..OsContext::default()
+        }
     }
 }

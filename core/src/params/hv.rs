@@ -140,6 +140,15 @@ impl HvParams {
         HvParams { vga: Some(Vga::None), use_guest_agent: false, ..self }
     }
 
+    /// Returns the device model of each CD-ROM drive that has an image.
+    pub fn cdrom_types(&self) -> [Option<CdromType>; 2] {
+        let second = self.cdrom_disk_type.unwrap_or(CdromType::Ide);
+        // SeaBIOS takes a virtio device for a hard disk, and ignores its El Torito record. Ganeti does the same.
+        let is_unbootable = second == CdromType::Paravirtual && self.boot_order == BootOrder::Cdrom;
+        let first = if is_unbootable { CdromType::Ide } else { second };
+        [self.cdrom_image_path.as_ref().map(|_| first), self.cdrom2_image_path.as_ref().map(|_| second)]
+    }
+
     /// Returns the display adapter.
     pub fn display(&self) -> Vga {
         self.vga.unwrap_or(Vga::Std)

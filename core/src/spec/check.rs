@@ -5,7 +5,7 @@ use crate::{
     devices::Slot,
     node_access::FilePath,
     params::{
-        BootOrder, Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params,
+        BootOrder, CdromType, Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params,
         ScsiController, ValueKind, Vga,
     },
 };
@@ -102,6 +102,13 @@ impl GuestSpec {
                 value,
                 &format!("another type for {count} disks: this one takes {count_max}"),
             );
+        }
+        let drives = hv.cdrom_types().into_iter().filter(|model| *model == Some(CdromType::Ide)).count();
+        if hv.disk_type == DiskType::Ide && count + drives > count_max {
+            let accepted = format!(
+                "scsi-cd, because the IDE controller takes {count_max} devices and has {count} disks"
+            );
+            return wrong("cdrom_disk_type", "ide", &accepted);
         }
         let first = hv.kvm_pci_reservations.0;
         let last_port = self.slots().filter_map(Slot::port).max().map_or(0, u32::from);

@@ -22,6 +22,8 @@ pub(super) struct Export<'a> {
     pub(super) copy: Uuid,
     /// Where it is.
     pub(super) disk: &'a DiskAddress,
+    /// Whether a write completes before it is on stable storage.
+    pub(super) write_back: bool,
     pub(super) peer: &'a str,
     pub(super) listen: IpAddr,
     pub(super) port: u16,
@@ -44,7 +46,7 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     // What the peer is told is written is on stable storage: its guest's flushes don't come here.
     let served = json!({
         "type": "nbd", "id": EXPORT_ID, "node-name": "disk", "name": export.copy.to_string(), "writable": true,
-        "writethrough": true,
+        "writethrough": !export.write_back,
     });
     let socket = format!("socket,id=control,fd={},server=on,wait=off", export.control);
     let monitor = json!({ "chardev": "control" });

@@ -160,18 +160,26 @@ impl Serving {
     pub(crate) fn serve(
         &self,
         copies: &[(Uuid, u64)],
+        write_back: &[Uuid],
         peer: &str,
         listen: IpAddr,
     ) -> Result<BTreeMap<Uuid, u16>, ServingError> {
         let _turn = lock(&self.turn);
         let mut ports = BTreeMap::new();
         for (copy, size_mib) in copies {
-            ports.insert(*copy, self.serve_one(*copy, *size_mib, peer, listen)?);
+            ports.insert(*copy, self.serve_one(*copy, *size_mib, write_back.contains(copy), peer, listen)?);
         }
         Ok(ports)
     }
 
-    fn serve_one(&self, copy: Uuid, size_mib: u64, peer: &str, listen: IpAddr) -> Result<u16, ServingError> {
+    fn serve_one(
+        &self,
+        copy: Uuid,
+        size_mib: u64,
+        write_back: bool,
+        peer: &str,
+        listen: IpAddr,
+    ) -> Result<u16, ServingError> {
         let disk = |source| ServingError::Disk { copy, source };
         let bytes = self.disks.size(copy).map_err(disk)?;
         let address = self.disks.address(copy).map_err(disk)?;
@@ -198,7 +206,7 @@ impl Serving {
             })?;
             let (peer, certificates) = (peer.to_owned(), certificates.clone());
             let record = Record { peer, listen, port, certificates, handed_over: false };
-            match self.launch(copy, &files, (&address, bytes), &record)? {
+            match self.launch(copy, &files, (&address, bytes), write_back, &record)? {
                 None => return Ok(port),
                 Some(words) => {
                     self.end(copy, &files)?;
@@ -227,6 +235,7 @@ impl Serving {
         copy: Uuid,
         files: &Files,
         (disk, bytes): (&DiskAddress, u64),
+        write_back: bool,
         record: &Record,
     ) -> Result<Option<String>, ServingError> {
         fs::create_dir_all(&files.folder).map_err(failed("create", &files.folder))?;
@@ -239,6 +248,7 @@ impl Serving {
         let log = program_log::create(&files.log).map_err(failed("write", &files.log))?;
         let arguments = argv::arguments(&Export {
             copy,
+            write_back,
             disk,
             peer: &record.peer,
             listen: record.listen,

@@ -82,6 +82,7 @@ impl Host {
             copies: vec![ServedCopy { copy_uuid: uuid(copy), size_mib: SIZE_MIB }],
             peer: peer.to_owned(),
             listen_ip: self.address.to_string(),
+            write_back_uuids: Default::default(),
         };
         Ok(self.mirror_call(mirror_call::Call::Serve(serve)).await?.ports[&uuid(copy)])
     }

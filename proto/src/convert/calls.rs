@@ -5,6 +5,7 @@ use muster_core::{
     devices::{DISKS_MAX, PoolName},
     model::Export,
     names::InstanceName,
+    spec::DiskSpec,
 };
 use uuid::Uuid;
 
@@ -18,6 +19,10 @@ const WARNING_CHARS_MAX: usize = 4096;
 /// Reads a pool, or the disk template that a master of protocol 2 sends instead.
 fn pool(text: &str) -> Result<PoolName, WireError> {
     PoolName::parse(text).map_or_else(|| fields::disk_template("disk_template", text).map(PoolName::of), Ok)
+}
+
+fn write_open(instance: Uuid, name: InstanceName, disk: DiskSpec) -> v1::DiskOpen {
+    v1::DiskOpen { instance_uuid: instance.to_string(), name: name.into(), disk: Some(disk.into()) }
 }
 
 fn write_snapshot(instance: Uuid, name: InstanceName, disks: Vec<(Uuid, Uuid)>) -> v1::DisksSnapshot {
@@ -55,11 +60,7 @@ impl From<NodeCall> for v1::NodeCall {
             NodeCall::DiskPresent { disk } => {
                 Wire::DiskPresent(v1::DiskPresent { disk_uuid: disk.to_string() })
             }
-            NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(v1::DiskOpen {
-                instance_uuid: instance.to_string(),
-                name: name.into(),
-                disk: Some(disk.into()),
-            }),
+            NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(write_open(instance, name, disk)),
             NodeCall::DiskClose { instance, name, disk } => Wire::DiskClose(v1::DiskClose {
                 instance_uuid: instance.to_string(),
                 name: name.into(),

@@ -113,11 +113,16 @@ impl From<MirrorCall> for v1::MirrorCall {
     fn from(call: MirrorCall) -> Self {
         use v1::mirror_call::Call as Wire;
         let call = match call {
-            MirrorCall::Serve { copies, peer, listen } => {
+            MirrorCall::Serve { copies, peer, listen, write_back } => {
                 let copy =
                     |(copy, size_mib): (Uuid, u64)| v1::ServedCopy { copy_uuid: copy.to_string(), size_mib };
                 let copies = copies.into_iter().map(copy).collect();
-                Wire::Serve(v1::CopiesServe { copies, peer: peer.into(), listen_ip: listen.to_string() })
+                Wire::Serve(v1::CopiesServe {
+                    copies,
+                    peer: peer.into(),
+                    listen_ip: listen.to_string(),
+                    write_back_uuids: texts(&write_back),
+                })
             }
             MirrorCall::Release { copies } => Wire::Release(v1::CopiesRelease { copy_uuids: texts(&copies) }),
             MirrorCall::Clean { instance, copies } => Wire::Clean(v1::MirrorsClean {
@@ -171,6 +176,7 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
                     copies: w.copies.iter().map(copy).collect::<Result<_, WireError>>()?,
                     peer: fields::node("peer", &w.peer)?,
                     listen: fields::ip("listen_ip", &w.listen_ip)?,
+                    write_back: copies(&w.write_back_uuids)?,
                 }
             }
             Wire::Release(w) => MirrorCall::Release { copies: copies(&w.copy_uuids)? },

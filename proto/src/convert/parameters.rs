@@ -53,6 +53,9 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     if let Some(Value::Array(keys)) = fields.get("ssh_keys") {
         fields.insert("ssh_keys".to_owned(), keys.len().into());
     }
+    if fields.get("dns").and_then(Value::as_array).is_some_and(Vec::is_empty) {
+        fields.insert("dns".to_owned(), "".into());
+    }
     if let Some(Value::Object(content)) = fields.remove("content") {
         fields.retain(|name, _| name != "upload");
         fields.extend(content);

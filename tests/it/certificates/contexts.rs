@@ -31,13 +31,10 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
             answers.push(($path, call(channel, concat!("/muster.v1.", $path), $message).await));
         };
     }
+    let node_name = "taken-over".to_owned();
     ask!(
         "AgentService/Hello",
-        v1::HelloRequest {
-            context: context.clone(),
-            node_name: "taken-over".to_owned(),
-            ..Default::default()
-        }
+        v1::HelloRequest { context: context.clone(), node_name, ..Default::default() }
     );
     ask!(
         "AgentService/EndJob",

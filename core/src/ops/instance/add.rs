@@ -289,6 +289,7 @@ impl Operation for InstanceAdd {
         add_devices(self, &mut draft, export)?;
         let (instance, mut warnings) = draft.finish()?;
         warnings.extend(ignored);
+        warnings.extend(install::address_warnings(cluster, None, &instance));
         guest::check(cluster, &instance)?;
         if self.installs(&instance) {
             warnings.extend(install::check(cluster, &instance, &self.os_params_secret)?);

@@ -1,5 +1,7 @@
 //! The operating system of an instance: its image or definition, its parameters and its cloud-init settings.
 
+use std::net::IpAddr;
+
 use uuid::Uuid;
 
 use crate::{
@@ -95,6 +97,27 @@ pub(super) fn check(
             "{name} gets no SSH key, so a cloud image lets nobody log in: specify one with --ssh-key FILE"
         )
     }))
+}
+
+/// Warns of the addresses that a seed cannot configure, unless the instance had them in a seed `before`.
+pub(super) fn address_warnings(
+    cluster: &Cluster,
+    before: Option<&Instance>,
+    after: &Instance,
+) -> Vec<String> {
+    let unconfigured = |instance: &Instance| -> Vec<IpAddr> {
+        let nics = instance.nics.iter().filter(|nic| instance.cloud_init.is_some() && nic.network.is_none());
+        nics.filter(|nic| cluster.nic_params_of(instance, nic).mode.has_tap())
+            .filter_map(|nic| nic.ip)
+            .collect()
+    };
+    let known = before.map(unconfigured).unwrap_or_default();
+    let warn = |ip| {
+        format!(
+            "cloud-init configures DHCP instead of {ip}, because only a network (network=NAME) supplies a netmask"
+        )
+    };
+    unconfigured(after).into_iter().filter(|ip| !known.contains(ip)).map(warn).collect()
 }
 
 /// Adds the step that fetches the instance's image, if it has one. It comes before any disk is created or overwritten.

@@ -275,6 +275,7 @@ impl Operation for InstanceModify {
         let (after, of_settings) = self.change_settings(given, before)?;
         let (after, mut warnings) = self.change_devices(given, &after)?;
         warnings.extend(of_settings);
+        warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;
         warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
         warnings.extend(pending_warning(cluster, before, &after));

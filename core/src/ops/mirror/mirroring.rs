@@ -67,10 +67,12 @@ pub(crate) fn data_address(cluster: &Cluster, node: &NodeName) -> IpAddr {
 /// Makes the copies' node serve them to the primary; all are on one node.
 pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Option<Call> {
     let node = &copies.first()?.mirror.node;
+    let is_of_store = |copy: &Uuid| instance.firmware_store().is_some_and(|store| store.has_volume(*copy));
     let call = MirrorCall::Serve {
         copies: copies.iter().map(|copy| (copy.mirror.volume.name, copy.size_mib)).collect(),
         peer: instance.primary.clone(),
         listen: data_address(cluster, node),
+        write_back: uuids(copies).into_iter().filter(is_of_store).collect(),
     };
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
 }

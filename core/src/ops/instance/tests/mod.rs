@@ -2,7 +2,9 @@
 
 mod add;
 mod disks;
+mod firmware;
 mod import;
+mod install;
 mod nics;
 mod params;
 

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use muster_core::{
-    params::{BootOrder, CdromType, Chipset, DiskType, HvParams},
+    params::{CdromType, DiskType, HvParams},
     spec::GuestSpec,
 };
 use serde_json::{Value, json};
@@ -32,11 +32,7 @@ pub(in super::super) struct Drive<'a> {
 pub(in super::super) fn drives(hv: &HvParams) -> impl Iterator<Item = Drive<'_>> {
     let images = [("cdrom_image_path", &hv.cdrom_image_path), ("cdrom2_image_path", &hv.cdrom2_image_path)];
     images.into_iter().enumerate().filter_map(|(index, (parameter, image))| {
-        let model = match hv.cdrom_disk_type.unwrap_or(CdromType::Ide) {
-            // SeaBIOS takes a virtio device for a hard disk, and ignores its El Torito record. Ganeti does the same.
-            CdromType::Paravirtual if index == 0 && hv.boot_order == BootOrder::Cdrom => CdromType::Ide,
-            model @ (CdromType::Ide | CdromType::ScsiCd | CdromType::Paravirtual) => model,
-        };
+        let model = hv.cdrom_types()[index]?;
         Some(Drive { index, parameter, image: Path::new(image.as_ref()?.0.as_str()), model })
     })
 }
@@ -46,24 +42,6 @@ fn ide_disks(guest: &GuestSpec) -> usize {
         DiskType::Ide => disks::attached(guest).count(),
         DiskType::Paravirtual | DiskType::ScsiHd => 0,
     }
-}
-
-/// Refuses CD-ROM drives for which the IDE controller has no room.
-pub(super) fn check(guest: &GuestSpec) -> Result<(), String> {
-    let (disks, drives) =
-        (ide_disks(guest), drives(&guest.hv).filter(|it| it.model == CdromType::Ide).count());
-    let devices_max = match guest.hv.machine_version.chipset() {
-        Chipset::Q35 => 6,
-        Chipset::Pc => 4,
-    };
-    if disks + drives > devices_max {
-        return Err(format!(
-            "its disks and CD-ROM drives are {} IDE devices, but the controller takes {devices_max}; set \
-             cdrom_disk_type=scsi-cd or another disk_type",
-            disks + drives
-        ));
-    }
-    Ok(())
 }
 
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>) {

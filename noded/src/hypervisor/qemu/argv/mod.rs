@@ -66,12 +66,12 @@ pub(super) enum StartMode {
     Incoming,
 }
 
-/// Refuses a guest whose devices do not fit its machine or its firmware. `of_os` is the kernel of its OS definition.
+/// Refuses a guest whose firmware cannot boot from its disks. `of_os` is the kernel of its OS definition.
 pub(super) fn check(guest: &GuestSpec, of_os: Option<&Boot>) -> Result<(), String> {
     if boot::kernel(&guest.hv, of_os).is_none() {
         firmware::check_boot_disks(guest)?;
     }
-    media::check(guest)
+    Ok(())
 }
 
 /// Returns all arguments, without the program's name. `machine` is the resolved [`GuestSpec::machine`].

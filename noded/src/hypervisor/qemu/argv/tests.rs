@@ -225,9 +225,10 @@ fn cdrom_parameters() {
     check(&with("cdrom_disk_type=scsi-cd"), &["'id':'cdrom-scsi'", "'id':'vd-cdrom1','lun':0,'scsi-id':1"]);
     let mut full = with("machine_version=pc disk_type=ide");
     check(&full, &["'id':'vd-cdrom0','unit':0", "'id':'vd-cdrom1','unit':1", "!pci-bridge"]);
-    assert_eq!(super::check(&full, None), Ok(()));
+    let roots = ["/1", "/2"].map(|root| root.parse().unwrap());
+    assert_eq!(full.check(roots.iter()), Ok(()));
     full.disks.push(full.disks[0].clone());
-    assert!(super::check(&full, None).unwrap_err().contains("are 5 IDE devices, but the controller takes 4"));
+    assert!(full.check(roots.iter()).unwrap_err().0.contains("controller takes 4 devices and has 3 disks"));
 }
 
 #[test]
