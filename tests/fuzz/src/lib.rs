@@ -10,6 +10,8 @@ mod enrolment;
 mod filters;
 mod frames;
 mod group;
+mod guest_input;
+mod images;
 mod journal;
 mod master;
 mod node_requests;
@@ -45,12 +47,14 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 17] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
+    Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
+    Target { name: "images", read: images::read, seeds: images::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
