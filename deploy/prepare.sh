@@ -77,7 +77,6 @@ if [ "$purpose" = tests ]; then
     if lacks shellcheck; then missing="$missing shellcheck"; fi
     if lacks faketime; then missing="$missing faketime"; fi
     if lacks chromedriver; then missing="$missing chromium chromium-driver"; fi
-    if lacks ssh; then missing="$missing openssh-client"; fi
     if lacks vncsnapshot; then missing="$missing vncsnapshot"; fi
     if lacks djpeg; then missing="$missing libjpeg-turbo-progs"; fi
     # Ganeti's tools, which are unpacked below, need it.
@@ -91,6 +90,7 @@ if [ -n "$labs" ]; then
     done
 fi
 if [ -n "$purpose" ] && [ ! -e /usr/share/OVMF/OVMF_CODE_4M.fd ]; then missing="$missing ovmf"; fi
+if [ -n "$purpose" ] && lacks ssh; then missing="$missing openssh-client"; fi
 # Which of the two packages has the storage daemon differs by release.
 if [ -n "$purpose" ] && { lacks qemu-system-x86_64 || lacks qemu-img || lacks qemu-storage-daemon; }; then
     missing="$missing qemu-system-x86 qemu-utils"

@@ -3,20 +3,33 @@
 #
 #   deploy/quickstart.sh [DIR]          DIR holds the cluster; default /tmp/muster-quickstart
 #   deploy/quickstart.sh --qemu [DIR]   the same with a real guest; asks for root once, to install QEMU
+#   deploy/quickstart.sh --qemu --image FILE|URL [DIR]
+#                                       also boots a cloud image, and prints the ssh command that logs in to it
 #
 # Needs Rust and a C compiler, and no root. The cluster stays up; the last lines say how to go on with it, and how to end it.
 set -eu
+caller=$PWD
 cd "$(dirname "$0")/.."
 top=$PWD
 began=$(date +%s)
 
 usage() {
-    echo "usage: deploy/quickstart.sh [--qemu] [DIR]"
+    echo "usage: deploy/quickstart.sh [--qemu [--image FILE|URL]] [DIR]"
 }
-hypervisor=fake os=none dir=
-for word in "$@"; do
+hypervisor=fake os=none dir= image=
+while [ $# -gt 0 ]; do
+    word=$1
+    shift
     case $word in
     --qemu) hypervisor=qemu os=tiny ;;
+    --image)
+        [ -n "${1-}" ] || {
+            usage >&2
+            exit 2
+        }
+        hypervisor=qemu os=tiny image=$1
+        shift
+        ;;
     -h | --help)
         usage
         exit 0
@@ -35,6 +48,17 @@ for word in "$@"; do
     esac
 done
 dir=${dir:-/tmp/muster-quickstart}
+
+case $image in
+'' | http://* | https://*) ;;
+*)
+    case $image in /*) ;; *) image=$caller/$image ;; esac
+    [ -f "$image" ] && [ -r "$image" ] || {
+        echo "quickstart: cannot read the image $image" >&2
+        exit 1
+    }
+    ;;
+esac
 
 # Whatever is wrong with the directory is said before the build.
 if [ ! -e "$dir/devcluster.json" ] && [ -n "$(ls -A "$dir" 2>/dev/null)" ]; then
@@ -187,6 +211,40 @@ run gnt-cluster verify
 say "The log of the example audit hook on the master, one line per job:"
 cat "$dir/node1/hooks/audit.log"
 
+if [ -n "$image" ]; then
+    say "A cloud image. cloud-init gives the guest its name, a user and a new SSH key."
+    rm -rf "$dir/ssh"
+    mkdir -m 700 "$dir/ssh"
+    ssh-keygen -q -t ed25519 -N '' -C quickstart -f "$dir/ssh/key"
+    # Each distribution has its own name for the default user.
+    printf '#cloud-config\nuser: {name: muster}\n' >"$dir/ssh/user-data"
+    port=2222
+    while grep -qs ":$(printf %04X "$port") " /proc/net/tcp /proc/net/tcp6; do port=$((port + 1)); done
+    cat >"$dir/ssh/config" <<END
+Host web3
+    HostName 127.0.0.1
+    Port $port
+    User muster
+    IdentityFile "$dir/ssh/key"
+    IdentitiesOnly yes
+    UserKnownHostsFile "$dir/ssh/known_hosts"
+    StrictHostKeyChecking accept-new
+END
+    run gnt-os add cloud "$image"
+    run gnt-instance add -t file -n node2 -s 20G -m 1G -o cloud --net "0:ssh_port=$port" \
+        --ssh-key "$dir/ssh/key.pub" --user-data "$dir/ssh/user-data" web3
+    echo "Waiting for the guest's SSH server: seconds with KVM, minutes without ..."
+    deadline=$(($(date +%s) + 900))
+    until timeout 60 ssh -nq -F "$dir/ssh/config" -o BatchMode=yes -o ConnectTimeout=20 web3 true; do
+        [ "$(date +%s)" -lt "$deadline" ] || {
+            gnt-instance console --log web3 | tail -n 30 >&2
+            echo "quickstart: cannot log in to the guest after 15 minutes; does the image have cloud-init and an SSH server?" >&2
+            exit 1
+        }
+        sleep 2
+    done
+fi
+
 say "The web console shows the same, with live output from the scripts."
 address=$(gnt-node list --no-headers -o pip node1):5080
 password=$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
@@ -218,3 +276,4 @@ To stop it:
 
     muster-devcluster down --dir $dir
 END
+[ -z "$image" ] || printf "\nTo log in to the guest:\n\n    ssh -F '%s' web3\n" "$dir/ssh/config"

@@ -2,7 +2,7 @@
 # Installs what the tests need and runs them. docs/development.md describes the tiers.
 #
 #   deploy/test.sh          the lints, and every feature at least once
-#   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists
+#   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists, and a full Debian guest
 #   deploy/test.sh --long   both, with full counts where a test repeats something, upgrades from builds of the releases, and QEMU 10
 set -eu
 cd "$(dirname "$0")/.."
@@ -37,7 +37,7 @@ step() {
 }
 
 step "test dependencies"
-deploy/prepare.sh tests
+if [ $# = 0 ]; then deploy/prepare.sh tests; else deploy/prepare.sh labs; fi
 
 step "format"
 cargo fmt --all --check
@@ -89,6 +89,14 @@ if cargo nextest --version >/dev/null 2>&1; then
 else
     # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
     RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- $selection || failed=1
+fi
+if [ $# -gt 0 ]; then
+    step "quickstart with a cloud image"
+    if [ "$(id -u)" = 0 ]; then
+        tests/quickstart-image.sh || failed=1
+    else
+        not_run "the quickstart with a cloud image: this needs root"
+    fi
 fi
 [ -z "$failed" ]
 if [ -n "${MUSTER_TEST_LONG-}" ]; then

@@ -1,1 +1,8 @@
-//! A full Debian guest: cloud image, UEFI, debootstrap and ISO.
+//! A full Debian guest, made in the three usual ways. `tests/guest/debian.sh` builds it from Debian's packages.
+//!
+//! Each cluster has its own network namespace, whose only link is the guests' bridge.
+
+mod cloud_image;
+mod debootstrap;
+mod iso;
+mod lab;
