@@ -39,8 +39,8 @@ use std::sync::Arc;
 use muster_proto::v1::{
     backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    image_service_server::ImageServiceServer, job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
-    query_service_server::QueryServiceServer,
+    image_service_server::ImageServiceServer, job_service_server::JobServiceServer,
+    operation_service_server::OperationServiceServer, query_service_server::QueryServiceServer,
 };
 use tonic::service::Routes;
 
