@@ -63,11 +63,14 @@ fn the_quickstart_leaves_other_directories_alone() {
     command.arg(dir.path());
     run(command).exits(1).says(&[&dir.path().display().to_string(), "name a new directory"]);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
-    for wrong in [&["--qmeu"][..], &["a", "b"], &[""]] {
+    for wrong in [&["--qmeu"][..], &["a", "b"], &[""], &["--image"]] {
         let mut command = Command::new(&quickstart);
         command.args(wrong);
-        run(command).exits(2).says(&["usage: deploy/quickstart.sh [--qemu] [DIR]"]);
+        run(command).exits(2).says(&["usage: deploy/quickstart.sh [--qemu [--image FILE|URL]] [DIR]"]);
     }
+    let mut command = Command::new(&quickstart);
+    command.current_dir(dir.path()).args(["--qemu", "--image", "absent.qcow2"]);
+    run(command).exits(1).says(&[&format!("cannot read the image {}/absent.qcow2", dir.path().display())]);
 }
 
 #[test]

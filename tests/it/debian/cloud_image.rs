@@ -76,6 +76,11 @@ fn a_guest_has_its_name_address_and_disk_and_keeps_ssh_open_through_a_migration(
     );
     slowly(&cluster, "instance shutdown --timeout 120 web1");
     cluster.ok("instance console --log web1").says(&["reboot: Power down"]);
+
+    cluster.ok("instance rename web1 web2");
+    slowly(&cluster, "instance start web2");
+    booted(&cluster, 2, "web2");
+    assert_eq!(in_guest(&cluster, "web2", "hostname"), "web2");
 }
 
 #[test]
