@@ -175,6 +175,25 @@ fn devices(cluster: &Cluster) -> Vec<String> {
     found.split_whitespace().map(str::to_owned).collect()
 }
 
+/// Checks a cluster in which only node2 runs the old release.
+fn old_node_refuses_images_seeds_and_logs(cluster: &Cluster) {
+    let image = cluster.dir().join("disk.raw");
+    std::fs::write(&image, [7; 4096]).unwrap();
+    cluster.ok(&format!("os add cloud {}", image.display()));
+    cluster.ok("instance add -t diskless -n node2 -o tiny --cloud-init --no-start web3");
+    for line in [
+        "instance add -t file -n node2 -s 1M -o cloud --no-start web2",
+        "instance start web3",
+        "instance console --log --node node2 web1",
+    ] {
+        cluster.gnt(line).exits(1).says(&["node2", "upgrade"]);
+    }
+    cluster.ok("instance remove -f web3");
+    cluster.ok("os remove cloud");
+    cluster.gnt("cluster verify").does_not_say("ECLEANUP");
+    cluster.gnt("instance console --vnc web1").exits(1).says(&["has no screen"]);
+}
+
 #[test]
 fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_after_a_restart() {
     let old = programs(FIRST_RAFT);
@@ -196,6 +215,7 @@ fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_afte
     in_sync(&cluster, "web1");
     cluster.gnt("instance migrate -f web1").exits(1).says(&["node2", "upgrade"]);
     cluster.gnt("instance add -t diskless -n node2 -o tiny web2").exits(1).says(&["node2", "upgrade"]);
+    old_node_refuses_images_seeds_and_logs(&cluster);
     upgrade(&cluster, "node2");
     wait_for("node2 is upgraded", || {
         let verified = cluster.gnt("cluster verify");
@@ -212,7 +232,8 @@ fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_afte
     cluster.ok("instance start web1");
     booted(&cluster, 2, "web1", 1);
     assert_ne!(boot_id(&cluster), boot);
-    assert_eq!(devices(&cluster), before);
+    let (kept, new): (Vec<_>, Vec<_>) = devices(&cluster).into_iter().partition(|line| before.contains(line));
+    assert_eq!((kept, new.len()), (before, 2), "only the VGA adapter and the agent's port are new: {new:?}");
     cluster.ok("instance info web1").does_not_say("be/maxmem");
     let disk = cluster.ok("instance list --no-headers -o disk.uuid/1 web1").stdout.replace('-', "");
     let serial = guests::ask(&cluster, "web1", "echo $(cat /sys/block/vdb/serial)=\"end\"\n", "=end");

@@ -12,8 +12,10 @@ use crate::{
     ops::{Plan, Refusal, os},
     params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
-    text::size,
 };
+
+/// With the default of 128 MiB, Debian's kernel hangs after its boot loader without a message.
+const CLOUD_MEMORY_MIB_MIN: u64 = 256;
 
 /// Gives an instance an OS. An uploaded image takes precedence over a definition of the same name.
 pub(super) fn set_os(cluster: &Cluster, instance: &mut Instance, os: &OsName) -> Result<(), Refusal> {
@@ -68,15 +70,15 @@ pub(super) fn change_cloud_init(
     Ok(())
 }
 
-/// Checks that the OS can be installed, and returns a warning if nobody could log in to the guest.
+/// Checks that the OS can be installed, and returns warnings about a cloud image that nobody could use.
 pub(super) fn check(
     cluster: &Cluster,
     instance: &Instance,
     secret: &SecretOsParams,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Vec<String>, Refusal> {
     secret.check_present()?;
     if !instance.os_is_image {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let (name, os) = (&instance.name, &instance.os);
     let image = cluster.images.get(os).ok_or_else(|| {
@@ -84,19 +86,26 @@ pub(super) fn check(
     })?;
     let (needed, found) = (image.content.disk_mib_min(), instance.disk_size_mib(0));
     if found < needed {
-        let (needed, found) = (size(needed), size(found));
         return Err(Refusal(format!(
-            "image {os} does not fit on disk 0: it needs {needed}, and the disk has {found}"
+            "image {os} does not fit on disk 0: it needs {needed}M, and the disk has {found}M"
         )));
     }
     let has_no_login = |seed: &CloudInit| {
         seed.ssh_keys.is_empty() && seed.user_data.is_empty() && cluster.defaults.ssh_keys.is_empty()
     };
-    Ok(instance.cloud_init.as_deref().is_some_and(has_no_login).then(|| {
-        format!(
+    let mut warnings = Vec::new();
+    if instance.cloud_init.as_deref().is_some_and(has_no_login) {
+        warnings.push(format!(
             "{name} gets no SSH key, so a cloud image lets nobody log in: specify one with --ssh-key FILE"
-        )
-    }))
+        ));
+    }
+    let memory_mib = cluster.be_of(instance).memory_mib();
+    if cluster.hypervisor.boots() && memory_mib < CLOUD_MEMORY_MIB_MIN {
+        warnings.push(format!(
+            "{name} has {memory_mib}M of memory, which is too little for most cloud images: use -m 1G"
+        ));
+    }
+    Ok(warnings)
 }
 
 /// Warns of the addresses that a seed cannot configure, unless the instance had them in a seed `before`.

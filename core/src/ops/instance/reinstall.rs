@@ -71,8 +71,8 @@ impl Operation for InstanceReinstall {
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reinstall", "OP_INSTANCE_REINSTALL", hooks::INSTANCE_NODES)),
     };
-    /// The instance afterwards, and a warning.
-    type Checked = (Instance, Option<String>);
+    /// The instance afterwards, and warnings.
+    type Checked = (Instance, Vec<String>);
 
     fn target(&self) -> String {
         self.instance.to_string()
@@ -110,17 +110,17 @@ impl Operation for InstanceReinstall {
         let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
         install::change_cloud_init(&mut after, &self.cloud_init, is_implied, fresh_id)?;
         guest::check(given.cluster, &after)?;
-        let warning = install::check(given.cluster, &after, &self.os_params_secret)?;
-        Ok((after, warning))
+        let warnings = install::check(given.cluster, &after, &self.os_params_secret)?;
+        Ok((after, warnings))
     }
 
     fn hooks(&self, given: CheckInput<'_>, _checked: &Self::Checked) -> Hooks {
         Hooks::instance(given, &self.as_checked(hooks::instance_before(given, &self.instance)))
     }
 
-    fn plan(&self, given: CheckInput<'_>, (instance, warning): &Self::Checked) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, (instance, warnings): &Self::Checked) -> Plan {
         let (cluster, secret) = (given.cluster, &self.os_params_secret);
-        let plan = Plan { warnings: Vec::from_iter(warning.clone()), ..Plan::new() };
+        let plan = Plan { warnings: warnings.clone(), ..Plan::new() };
         let plan =
             install::plan_verify(install::plan_fetch(plan, cluster, instance), cluster, instance, secret);
         let plan = plan.last(install::create(cluster, instance, secret, true));

@@ -5,6 +5,7 @@ use crate::{
     cloud_init::{CloudInitChange, SshKey},
     devices::DiskSettings,
     disk_template::DiskTemplate,
+    hypervisor::HypervisorKind,
     model::Cluster,
     names::OsName,
     ops::{InstanceAdd, InstanceModify, InstanceReinstall, OsRemove, examples},
@@ -31,6 +32,16 @@ fn an_image_is_fetched_before_any_disk_is_created() {
     let small = InstanceAdd { disks: DiskSettings::from_short_form(Some(15), None), ..add("debian13") };
     refused(&small, &cluster(), "image debian13 does not fit on disk 0: it needs 16M, and the disk has 15M");
     refused(&add("debian13+sid"), &cluster(), "debian13 is an image, and has no variants");
+}
+
+#[test]
+fn a_real_guest_with_little_memory_gets_a_warning() {
+    let cluster = Cluster { hypervisor: HypervisorKind::Qemu, ..cluster() };
+    let warns = |memory| {
+        let op = InstanceAdd { be: examples::params(memory), ..add("debian13") };
+        plan(&op, &cluster).warnings.concat().contains("too little for most cloud images")
+    };
+    assert_eq!(["memory=128", "memory=256"].map(warns), [true, false]);
 }
 
 #[test]
