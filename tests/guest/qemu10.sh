@@ -32,6 +32,7 @@ if [ ! -d "$cache" ]; then
 root=$(readlink -f "$0")
 root=${root%/bin/*}
 [ "${0##*/}" != qemu-system-x86_64 ] || set -- -L "$root/usr/share/qemu" "$@"
+export QEMU_MODULE_DIR=$root/usr/lib/x86_64-linux-gnu/qemu
 LD_LIBRARY_PATH=$root/usr/lib/x86_64-linux-gnu exec "$root/usr/bin/${0##*/}" "$@"
 END
         chmod 755 "$work/bin/$program"

@@ -121,7 +121,9 @@ impl Bench {
             let Ok(number) = entry.expect("an entry").file_name().to_string_lossy().parse() else { continue };
             let line = fs::read(format!("/proc/{number}/cmdline")).unwrap_or_default();
             let line = String::from_utf8_lossy(&line).into_owned();
-            if line.starts_with("/usr/bin/qemu-system") && line.contains(&folder) {
+            if line.split('\0').next().is_some_and(|program| program.contains("/qemu-system"))
+                && line.contains(&folder)
+            {
                 found.push(number);
             }
         }
