@@ -168,7 +168,7 @@ impl GuestSpec {
         self.nics.iter().any(|nic| nic.params.mode == NicMode::User && !nic.params.restrict)
     }
 
-    /// Returns the specification without the content of its seed, as a node reports it to every reader.
+    /// Returns the specification without the content of its seed, which is secret and too large for a node's state report.
     #[must_use]
     pub fn public(&self) -> GuestSpec {
         GuestSpec { cloud_init: self.cloud_init.as_ref().map(|seed| CloudInit::new(seed.id)), ..self.clone() }

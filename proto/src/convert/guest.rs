@@ -21,7 +21,7 @@ const WORD_BYTES_MAX: usize = 2048;
 /// Longest serial number that virtio shows.
 const SERIAL_BYTES_MAX: usize = 20;
 
-/// Encodes a specification for `GuestState.spec`, which readers see: without secrets, and without the fields that only
+/// Encodes a specification for `GuestState.spec`: without the content of its seed, and without the fields that only
 /// protocol 2 needs.
 pub fn encode_spec(spec: &GuestSpec) -> Vec<u8> {
     write(spec.public()).encode_to_vec()

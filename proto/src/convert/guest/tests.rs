@@ -2,6 +2,7 @@
 
 use muster_core::{
     calls::{Image, MigrationCall, NodeCall, Output},
+    cloud_init::CloudInit,
     names::OsName,
     ops::examples,
     params::{NicMode, ParamChange, resolve},
@@ -73,6 +74,15 @@ fn a_guest_survives_the_wire_and_the_node_state() {
     assert_eq!(GuestSpec::try_from(v1::Guest::from(spec.clone())).as_ref(), Ok(&spec));
     assert_eq!(decode_spec(&encode_spec(&spec)), Some(spec));
     assert_eq!((decode_spec(&[]), decode_spec(&[0xff; 9])), (None, None));
+}
+
+#[test]
+fn only_calls_carry_the_content_of_a_seed() {
+    let (id, change) = (uuid::Uuid::from_u128(7), muster_core::ops::examples::cloud_init());
+    let seed = CloudInit { id, ssh_keys: change.ssh_keys.unwrap(), user_data: change.user_data.unwrap() };
+    let spec = GuestSpec { cloud_init: Some(seed), ..complete() };
+    assert_eq!(GuestSpec::try_from(v1::Guest::from(spec.clone())).as_ref(), Ok(&spec));
+    assert_eq!(decode_spec(&encode_spec(&spec)).unwrap().cloud_init, Some(CloudInit::new(id)));
 }
 
 #[test]
