@@ -151,6 +151,10 @@ fn set_up_os(
     if let Some(os) = op.os.as_ref().filter(|os| export.is_none_or(|export| export.os != **os)) {
         install::set_os(cluster, instance, os)?;
     }
+    if instance.os_is_image && !op.template.has_disks() && export.is_none() && !op.no_install {
+        let (os, template) = (&instance.os, op.template.as_str());
+        return Err(Refusal(format!("image {os} needs a disk, but the disk template {template} has none")));
+    }
     install::change_params(instance, &op.os_params, &op.os_params_private)?;
     // Under its own name an import restores a machine. Under another it is a clone, which needs its own SSH host keys.
     if let Some(seed) = &mut instance.cloud_init

@@ -31,6 +31,9 @@ fn an_image_is_fetched_before_any_disk_is_created() {
     assert!(steps[0].ends_with(": fetch image debian13"), "{steps:?}");
     let small = InstanceAdd { disks: DiskSettings::from_short_form(Some(15), None), ..add("debian13") };
     refused(&small, &cluster(), "image debian13 does not fit on disk 0: it needs 16M, and the disk has 15M");
+    let diskless =
+        InstanceAdd { os: add("debian13").os, ..examples::instance_add(DiskTemplate::Diskless, None) };
+    refused(&diskless, &cluster(), "image debian13 needs a disk, but the disk template diskless has none");
     refused(&add("debian13+sid"), &cluster(), "debian13 is an image, and has no variants");
 }
 
