@@ -102,7 +102,11 @@ pub(crate) fn perform(
         NodeCall::DiskClose { instance, disk, .. } => {
             done(on.hypervisors.of_guest(*instance).close_disk(*instance, *disk))
         }
-        NodeCall::GuestStart { guest, force, paused } => start(on, guest, *force, *paused, cancel),
+        NodeCall::Hotplug { instance, change, .. } => {
+            done(on.hypervisors.of_guest(*instance).hotplug(*instance, change, cancel))
+        }
+        // PLACEHOLDER: lock_wait_ms
+        NodeCall::GuestStart { guest, force, paused, .. } => start(on, guest, *force, *paused, cancel),
         NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
         NodeCall::GuestStop { instance, timeout_ms, .. } => {
             let limit = Duration::from_millis(*timeout_ms);
@@ -336,7 +340,7 @@ mod tests {
             Call::GuestStart(v1::GuestStart {
                 guest: Some(v1::Guest { instance_uuid: some.clone(), ..v1::Guest::default() }),
                 force: true,
-                paused: false,
+                ..v1::GuestStart::default()
             }),
             Call::GuestStart(v1::GuestStart {
                 guest: Some(v1::Guest {
@@ -352,7 +356,7 @@ mod tests {
                     ..v1::Guest::default()
                 }),
                 force: true,
-                paused: false,
+                ..v1::GuestStart::default()
             }),
             Call::ExportPublish(v1::ExportPublish { export_uuid: some, manifest: "{".to_owned() }),
         ] {

@@ -14,7 +14,7 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
-    hypervisor::{HypervisorError, MirrorReport, RunState},
+    hypervisor::{HypervisorError, IoError, MirrorReport, RunState},
     images::{self, ImageGrpc},
     node::Node,
     service::NodeGrpc,
@@ -52,6 +52,9 @@ impl Node {
             spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
             mirrors: reports(guest.instance).into_iter().map(mirror_state).collect(),
             vnc_address: guest.vnc_address.unwrap_or_default(),
+            io_error: guest.io_error.map(io_error),
+            stats: guest.stats.map(Into::into),
+            disk_io: guest.disk_io.unwrap_or_default(),
         }));
         problems
     }
@@ -91,7 +94,16 @@ fn run_state(state: RunState) -> v1::RunState {
         RunState::Paused => v1::RunState::Paused,
         RunState::ShutDown => v1::RunState::ShutDown,
         RunState::Crashed => v1::RunState::Crashed,
+        RunState::HostShutdown => v1::RunState::HostShutdown,
         RunState::Stopped => v1::RunState::Stopped,
+    }
+}
+
+fn io_error(IoError { volume, no_space, reason }: IoError) -> v1::GuestIoError {
+    v1::GuestIoError {
+        volume_uuid: volume.map(|volume| volume.to_string()).unwrap_or_default(),
+        no_space,
+        reason,
     }
 }
 

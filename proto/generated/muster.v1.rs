@@ -2437,6 +2437,71 @@ pub struct GuestState {
     /// ADDRESS:PORT of the VNC server that vnc_bind_address opens; empty without one.
     #[prost(string, tag = "8")]
     pub vnc_address: ::prost::alloc::string::String,
+    /// Set while it is paused for an I/O error.
+    #[prost(message, optional, tag = "9")]
+    pub io_error: ::core::option::Option<GuestIoError>,
+    /// Set while it is up, from the first sample on.
+    #[prost(message, optional, tag = "10")]
+    pub stats: ::core::option::Option<GuestStats>,
+    /// The I/O mode that the node chose for its disks, such as "direct, io_uring"; empty if that is not known.
+    #[prost(string, tag = "11")]
+    pub disk_io: ::prost::alloc::string::String,
+}
+/// The I/O error for which QEMU has paused a guest.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestIoError {
+    /// The name of the volume; empty if it is not known.
+    #[prost(string, tag = "1")]
+    pub volume_uuid: ::prost::alloc::string::String,
+    /// The storage is full, rather than failing.
+    #[prost(bool, tag = "2")]
+    pub no_space: bool,
+    /// For example: No space left on device.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+/// The resource use of a guest, counted since its process started on this node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestStats {
+    #[prost(uint64, tag = "1")]
+    pub uptime_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub cpu_ms: u64,
+    /// The memory of the node that its process occupies.
+    #[prost(uint64, tag = "3")]
+    pub resident_bytes: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub disks: ::prost::alloc::vec::Vec<GuestDiskStats>,
+    /// Without user-mode NICs, which have no counters.
+    #[prost(message, repeated, tag = "5")]
+    pub nics: ::prost::alloc::vec::Vec<GuestNicStats>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestDiskStats {
+    #[prost(string, tag = "1")]
+    pub volume_uuid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub read_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub written_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub reads: u64,
+    #[prost(uint64, tag = "5")]
+    pub writes: u64,
+}
+/// From the guest's point of view.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestNicStats {
+    #[prost(string, tag = "1")]
+    pub nic_uuid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub received_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub sent_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub received_packets: u64,
+    #[prost(uint64, tag = "5")]
+    pub sent_packets: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorState {
@@ -2524,6 +2589,9 @@ pub struct NodeState {
     /// The master daemon on this host, as it has described itself; unset where it has not.
     #[prost(message, optional, tag = "32")]
     pub master_daemon: ::core::option::Option<MasterDaemon>,
+    /// The host is shutting down, and the node starts no guests.
+    #[prost(bool, tag = "33")]
+    pub stopping: bool,
 }
 /// The first message says what is to be fenced. Each one that follows is empty: the caller is still the master.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2632,6 +2700,8 @@ pub enum RunState {
     ShutDown = 4,
     /// It ended and nobody knows why.
     Crashed = 5,
+    /// Its node shut it down, because the host was going down.
+    HostShutdown = 6,
 }
 impl RunState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2646,6 +2716,7 @@ impl RunState {
             Self::Paused => "RUN_STATE_PAUSED",
             Self::ShutDown => "RUN_STATE_SHUT_DOWN",
             Self::Crashed => "RUN_STATE_CRASHED",
+            Self::HostShutdown => "RUN_STATE_HOST_SHUTDOWN",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2657,6 +2728,7 @@ impl RunState {
             "RUN_STATE_PAUSED" => Some(Self::Paused),
             "RUN_STATE_SHUT_DOWN" => Some(Self::ShutDown),
             "RUN_STATE_CRASHED" => Some(Self::Crashed),
+            "RUN_STATE_HOST_SHUTDOWN" => Some(Self::HostShutdown),
             _ => None,
         }
     }
@@ -8464,6 +8536,9 @@ pub struct InstanceStart {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
+    #[prost(uint64, optional, tag = "5")]
+    pub restart_generation: ::core::option::Option<u64>,
 }
 /// OP_INSTANCE_SHUTDOWN.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8542,6 +8617,10 @@ pub struct InstanceModify {
     >,
     #[prost(message, optional, tag = "43")]
     pub cloud_init: ::core::option::Option<CloudInitChange>,
+    /// The changes of devices that a running guest gets at once. Empty: additions and removals, where possible. if-possible:
+    /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
+    #[prost(string, tag = "44")]
+    pub hotplug: ::prost::alloc::string::String,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11290,7 +11369,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -11344,6 +11423,8 @@ pub mod node_call {
         ImagePublish(super::ImagePublish),
         #[prost(message, tag = "23")]
         ImageRemove(super::ImageRemove),
+        #[prost(message, tag = "24")]
+        Hotplug(super::Hotplug),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -11395,6 +11476,45 @@ pub struct DiskClose {
     /// The volume's name.
     #[prost(string, tag = "3")]
     pub disk_uuid: ::prost::alloc::string::String,
+}
+/// Changes the devices of a guest; fine if the guest is down or has the change already.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Hotplug {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7")]
+    pub change: ::core::option::Option<hotplug::Change>,
+}
+/// Nested message and enum types in `Hotplug`.
+pub mod hotplug {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Change {
+        /// Its volume is open already.
+        #[prost(message, tag = "3")]
+        PlugDisk(super::GuestDisk),
+        /// The volume's name.
+        #[prost(string, tag = "4")]
+        UnplugDisk(::prost::alloc::string::String),
+        /// The volume has this size already.
+        #[prost(message, tag = "5")]
+        GrowDisk(super::DiskResize),
+        #[prost(message, tag = "6")]
+        PlugNic(super::PlugNic),
+        /// The NIC's UUID.
+        #[prost(string, tag = "7")]
+        UnplugNic(::prost::alloc::string::String),
+    }
+}
+/// Adds a NIC, or changes the one with the same UUID.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PlugNic {
+    /// Its position in the configuration.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    #[prost(message, optional, tag = "2")]
+    pub nic: ::core::option::Option<GuestNic>,
 }
 /// The specification of a guest. Protocol 2 has only the fields below 20, which protocol 3 still sets.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11578,6 +11698,9 @@ pub struct GuestStart {
     /// It does not compute until it is resumed.
     #[prost(bool, tag = "3")]
     pub paused: bool,
+    /// How long to wait for the locks that a fenced node holds on shared disks to expire.
+    #[prost(uint64, tag = "4")]
+    pub lock_wait_ms: u64,
 }
 /// Makes a guest that was started paused, or has arrived from another node, compute; one that does is fine.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11682,7 +11805,7 @@ pub struct ImageRemove {
     #[prost(string, tag = "1")]
     pub image_uuid: ::prost::alloc::string::String,
 }
-/// Gives a disk's file that nothing uses another size.
+/// Resizes a volume, unless that would cut off data.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskResize {
     #[prost(string, tag = "1")]
@@ -11926,9 +12049,10 @@ pub struct MigrateSend {
     /// The peer sees the same disks; else each must have a mirror there that is in sync.
     #[prost(bool, tag = "6")]
     pub sees_disks: bool,
-    /// 0 keeps QEMU's limit.
+    /// 0 for no limit.
     #[prost(uint32, tag = "7")]
     pub bandwidth_mib_s: u32,
+    /// 0 for QEMU's default.
     #[prost(uint32, tag = "8")]
     pub downtime_ms: u32,
 }
@@ -13132,6 +13256,25 @@ pub mod node_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// The automatic restarts of one instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestartInfo {
+    /// Restarts that were tried since the guest last ran for ten minutes.
+    #[prost(uint32, tag = "1")]
+    pub attempts: u32,
+    /// The job of the last attempt.
+    #[prost(uint64, optional, tag = "2")]
+    pub last_job: ::core::option::Option<u64>,
+    /// Why the last attempt failed: the job's error, or that the guest crashed again.
+    #[prost(string, optional, tag = "3")]
+    pub last_failure: ::core::option::Option<::prost::alloc::string::String>,
+    /// The time until the next attempt; unset if none is scheduled.
+    #[prost(uint64, optional, tag = "4")]
+    pub next_attempt_in_ms: ::core::option::Option<u64>,
+    /// Why no attempt is scheduled for a guest that is down, or what else it waits for: for example a paused watcher.
+    #[prost(string, optional, tag = "5")]
+    pub waiting_for: ::core::option::Option<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodeOsesRequest {
     /// Empty for all.
@@ -13495,6 +13638,9 @@ pub struct InstanceInfo {
     /// The volume with its UEFI variables.
     #[prost(message, optional, tag = "61")]
     pub firmware_store: ::core::option::Option<DiskInfo>,
+    /// Set if its guest has failed, or was restarted automatically in the last ten minutes.
+    #[prost(message, optional, tag = "62")]
+    pub restart: ::core::option::Option<RestartInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -13539,6 +13685,13 @@ pub struct RunningGuest {
     /// A NIC in user mode without restrict lets the guest reach the local services of its node.
     #[prost(bool, tag = "9")]
     pub reaches_node: bool,
+    /// As in GuestState.
+    #[prost(message, optional, tag = "10")]
+    pub io_error: ::core::option::Option<GuestIoError>,
+    #[prost(message, optional, tag = "11")]
+    pub stats: ::core::option::Option<GuestStats>,
+    #[prost(string, tag = "12")]
+    pub disk_io: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingChange {

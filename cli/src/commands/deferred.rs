@@ -37,7 +37,9 @@ pub(super) enum Action {
 impl Action {
     pub(super) fn on(&self, instance: InstanceName) -> Op {
         match self.clone() {
-            Action::Start { force, hv, be } => InstanceStart { instance, force, hv, be }.into(),
+            Action::Start { force, hv, be } => {
+                InstanceStart { instance, force, hv, be, restart_generation: None }.into()
+            }
             Action::Shutdown { timeout_s, fenced, force } => {
                 InstanceShutdown { instance, timeout_s, fenced, force }.into()
             }

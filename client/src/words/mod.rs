@@ -120,6 +120,7 @@ pub fn run_state(value: RunState) -> &'static str {
         RunState::Paused => "paused",
         RunState::ShutDown => "shut down",
         RunState::Crashed => "crashed",
+        RunState::HostShutdown => "shut down with its host",
     }
 }
 

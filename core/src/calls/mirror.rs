@@ -146,7 +146,7 @@ impl MirrorCall {
     }
 }
 
-/// The limits of a live migration; 0 keeps QEMU's own.
+/// The limits of a live migration. A bandwidth of 0 is unlimited, and a downtime of 0 is QEMU's default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MigrationLimits {
     pub bandwidth_mib_s: u32,

@@ -10,10 +10,12 @@ use crate::{
     master_address::MasterAddress, names::NodeName, os_image::OsImage, spec::GuestSpec,
 };
 
+mod hotplug;
 mod mirror;
 mod node;
 mod os;
 
+pub use hotplug::HotplugChange;
 pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
 pub use node::NodeCall;
 pub use os::OsContext;

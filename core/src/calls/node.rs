@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{MigrationCall, MirrorCall, OsContext, Output, Sync};
+use super::{HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync};
 use crate::{
     devices::PoolName,
     names::{InstanceName, OsName},
@@ -45,6 +45,9 @@ pub enum NodeCall {
         /// The volume's name.
         disk: Uuid,
     },
+    /// Changes the devices of a guest that is up.
+    Hotplug { instance: Uuid, name: InstanceName, change: HotplugChange },
+    /// Starts a guest. One that is up is left alone, or resumed if it is paused and `paused` is false.
     GuestStart {
         /// All that the hypervisor must know.
         guest: Box<GuestSpec>,
@@ -52,8 +55,11 @@ pub enum NodeCall {
         force: bool,
         /// It does not compute until [`NodeCall::GuestResume`]: its mirrors come first.
         paused: bool,
+        /// How long to wait for the locks that a fenced node holds on shared disks to expire.
+        #[serde(default)]
+        lock_wait_ms: u64,
     },
-    /// Makes a guest that was started paused compute; one that does is fine.
+    /// Resumes a paused guest, and fails if it does not keep running. One that runs is left alone.
     GuestResume { instance: Uuid, name: InstanceName },
     GuestStop {
         instance: Uuid,
@@ -91,7 +97,7 @@ pub enum NodeCall {
     ImagePublish { upload: Uuid, image: OsImage },
     /// Removes the file of an image, if it exists.
     ImageRemove { image: Uuid },
-    /// Gives a disk's file another size; nothing uses it, and what is cut off holds no data.
+    /// Resizes a volume, unless that would cut off data. A running guest sees the new size after [`HotplugChange::GrowDisk`].
     DiskResize {
         disk: Uuid,
         /// The size afterwards, in MiB.
@@ -133,6 +139,7 @@ impl NodeCall {
             NodeCall::DiskPresent { disk } => format!("verify that disk {disk} exists"),
             NodeCall::DiskOpen { disk, .. } => format!("open disk {}", disk.volume.name),
             NodeCall::DiskClose { disk, .. } => format!("close disk {disk}"),
+            NodeCall::Hotplug { name, change, .. } => change.text(name),
             NodeCall::GuestStart { guest, .. } => format!("start {}", guest.name),
             NodeCall::GuestResume { name, .. } => format!("resume {name}"),
             NodeCall::GuestStop { name, .. } => format!("stop {name}"),
@@ -174,6 +181,7 @@ impl NodeCall {
             | NodeCall::OsCreate { guest, .. }
             | NodeCall::OsRename { guest, .. } => Some(guest.uuid),
             NodeCall::GuestStop { instance, .. }
+            | NodeCall::Hotplug { instance, .. }
             | NodeCall::GuestResume { instance, .. }
             | NodeCall::GuestReboot { instance, .. }
             | NodeCall::DisksSnapshot { instance, .. } => Some(*instance),
@@ -219,6 +227,7 @@ impl NodeCall {
             | NodeCall::DiskPresent { .. }
             | NodeCall::DiskOpen { .. }
             | NodeCall::DiskClose { .. }
+            | NodeCall::Hotplug { .. }
             | NodeCall::GuestStart { .. }
             | NodeCall::GuestResume { .. }
             | NodeCall::GuestStop { .. }

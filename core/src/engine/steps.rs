@@ -138,6 +138,7 @@ impl Engine {
                 return self.step_failed(id, index, why, now);
             }
             StepKind::Kept { advice } => self.job_mut(id).left_out.push(format!("{why}; {advice}")),
+            StepKind::Attempted { advice } => self.leave_out(id, &[], format!("{why}; {advice}"), now),
             StepKind::Optional { edits } => self.leave_out(id, &edits, why, now),
         }
         self.step_done(id, calls::Output::default(), now);

@@ -429,6 +429,7 @@ pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
+pub use instance::hotplug::Hotplug;
 pub use instance::import::{ImportSource, Omitted};
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;

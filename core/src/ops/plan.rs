@@ -28,6 +28,8 @@ pub enum StepKind {
         /// What the configuration then says.
         edits: Vec<Edit>,
     },
+    /// Like [`StepKind::Kept`], but one that does not succeed is only a warning.
+    Attempted { advice: String },
     /// What is done stays and must be committed, so the job only goes forward; one that does not succeed makes an error of
     /// the job's end.
     Kept {
@@ -55,6 +57,7 @@ impl Step {
             StepKind::Harmless
             | StepKind::ChecksCopies { .. }
             | StepKind::Optional { .. }
+            | StepKind::Attempted { .. }
             | StepKind::Kept { .. }
             | StepKind::Final => None,
         }
@@ -94,7 +97,9 @@ impl Plan {
     /// Whether a final step, or one whose effect stays, is done or going at step `index`: the job only goes forward.
     pub(crate) fn is_past_final(&self, index: usize) -> bool {
         let mut begun = self.steps.iter().take(index + 1);
-        begun.any(|step| matches!(step.kind, StepKind::Final | StepKind::Kept { .. }))
+        begun.any(|step| {
+            matches!(step.kind, StepKind::Final | StepKind::Attempted { .. } | StepKind::Kept { .. })
+        })
     }
 
     /// The nodes without which it can't be carried out.
@@ -104,7 +109,7 @@ impl Plan {
             | StepKind::Harmless
             | StepKind::ChecksCopies { .. }
             | StepKind::Final => true,
-            StepKind::Optional { .. } | StepKind::Kept { .. } => false,
+            StepKind::Optional { .. } | StepKind::Attempted { .. } | StepKind::Kept { .. } => false,
         };
         self.steps.iter().filter(is_needed).filter_map(|step| step.call.node()).collect()
     }
@@ -141,6 +146,13 @@ impl Plan {
     #[must_use]
     pub fn kept(mut self, call: Call, advice: String) -> Self {
         self.steps.push(Step { call, kind: StepKind::Kept { advice } });
+        self
+    }
+
+    /// Adds a step whose effect stays, and whose failure is a warning with this advice.
+    #[must_use]
+    pub fn attempt(mut self, call: Call, advice: String) -> Self {
+        self.steps.push(Step { call, kind: StepKind::Attempted { advice } });
         self
     }
 

@@ -7,7 +7,7 @@ use super::{
     CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, hooks, lookup, network::allocation,
 };
 use crate::{
-    calls::{Call, Image, MasterCall, NodeCall},
+    calls::{Call, HotplugChange, Image, MasterCall, NodeCall},
     devices::{PoolName, VolumeRef},
     disk_template::{DiskTemplate, Reach},
     locks::{LockName, Locks},
@@ -23,6 +23,10 @@ pub(super) const FILES: usize = 1;
 
 /// How long a guest may take to shut down cleanly where the operator gives no limit.
 pub(super) const SHUTDOWN_TIMEOUT_MS: u64 = 120_000;
+
+/// How long an NFSv4 server may keep the locks of a dead client: twice the usual lease of 90 s, because a server looks for
+/// expired leases only once in each lease period.
+const LOCK_WAIT_MS: u64 = 180_000;
 
 /// At most this many copies of one disk, so that one can be added before the other is removed.
 pub(super) const COPIES_MAX: usize = 2;
@@ -94,7 +98,22 @@ pub(super) fn instance_nodes_and(given: CheckInput<'_>, instance: &Instance, mor
 /// Starts an instance's guest on its primary.
 pub(super) fn guest_start(cluster: &Cluster, instance: &Instance, force: bool) -> Call {
     let guest = Box::new(GuestSpec::of(cluster, instance));
-    Call::Node(instance.primary.clone(), NodeCall::GuestStart { guest, force, paused: false })
+    Call::Node(
+        instance.primary.clone(),
+        NodeCall::GuestStart { guest, force, paused: false, lock_wait_ms: 0 },
+    )
+}
+
+/// Returns how long a start waits for the locks on an instance's disks. Only a primary that is offline may still hold them.
+pub(super) fn lock_wait_ms(cluster: &Cluster, before: &Instance) -> u64 {
+    let is_gone = lookup::node_online(cluster, &before.primary).is_err();
+    if is_gone && before.template.is_shared() { LOCK_WAIT_MS } else { 0 }
+}
+
+/// Changes the devices of an instance's guest.
+pub(super) fn hotplug(instance: &Instance, change: HotplugChange) -> Call {
+    let call = NodeCall::Hotplug { instance: instance.uuid, name: instance.name.clone(), change };
+    Call::Node(instance.primary.clone(), call)
 }
 
 /// Stops an instance's guest on its primary.

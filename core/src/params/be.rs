@@ -1,7 +1,12 @@
 //! Backend parameters (`-B`): the resources of an instance.
 
-use super::{Count, Memory, table::params};
+use super::{Count, Memory, table::params, value::choice};
 use crate::amounts::VCPUS_MAX;
+
+choice! {
+    /// The reaction to a guest that crashed, or that went down with its host.
+    OnFailure { None = "none", Restart = "restart" }
+}
 
 params! {
     /// The resolved backend parameters of an instance.
@@ -21,6 +26,11 @@ params! {
     auto_balance: bool = "True", Immediately;
     /// Share of a node's disk throughput that placement tools charge to the instance.
     spindle_use: Count<0, 1024> = "1", Immediately;
+    /// `restart` starts the guest again after a crash or a reboot of its host. `gnt-cluster init` makes that the cluster's
+    /// default. Ganeti does not have this parameter.
+    on_failure: OnFailure = "none", Immediately;
+    /// Order of automatic restarts on a node, highest first. Ganeti does not have this parameter.
+    start_priority: Count<0, 100> = "50", Immediately;
 }
 
 impl BeParams {

@@ -65,25 +65,28 @@ params! {
     disk_type: DiskType = "paravirtual", AtStart;
     /// SCSI controller for `disk_type=scsi-hd`.
     scsi_controller_type: ScsiController = "lsi", AtStart;
-    /// Use of the node's page cache. `none` is direct I/O.
-    disk_cache: DiskCache = "writeback", AtStart;
-    /// Asynchronous I/O interface. `native` needs `disk_cache=none`.
-    disk_aio: DiskAio = "threads", AtStart;
+    /// Use of the node's page cache. `none` is direct I/O. `auto` is `none` where the file system supports it, and `writeback`
+    /// elsewhere and for disks that a release before 0.2.0 created.
+    disk_cache: DiskCache = "auto", AtStart;
+    /// Asynchronous I/O interface. `native` needs `disk_cache=none`. With direct I/O, `auto` is `io_uring` where the node
+    /// supports it, else `native`; without, it is `threads`.
+    disk_aio: DiskAio = "auto", AtStart;
     /// Handling of the guest's TRIM requests. `unmap` frees the space, except while the disk is mirrored.
     disk_discard: DiskDiscard = "unmap", AtStart;
     /// Device model of all NICs.
     nic_type: NicType = "paravirtual", AtStart;
-    /// Moves the packet processing of bridged and routed paravirtual NICs into the node's kernel.
-    vhost_net: bool = "False", AtStart;
+    /// Moves the packet processing of bridged and routed paravirtual NICs into the node's kernel. Empty does so
+    /// where the node supports it, except for NICs that a release before 0.2.0 created.
+    vhost_net: Option<bool> = "", AtStart;
     /// Queue pairs of each bridged or routed paravirtual NIC.
     virtio_net_queues: Count<1, 16> = "1", AtStart;
     /// Starts the real-time clock at the node's local time instead of UTC, as Windows expects.
     use_localtime: bool = "False", AtStart;
     /// Effect of a reboot from within the guest. `exit` leaves it shut down.
     reboot_behavior: RebootBehavior = "reboot", AtStart;
-    /// Bandwidth limit of a live migration in MiB/s; 0 keeps QEMU's limit.
+    /// Bandwidth limit of a live migration in MiB/s; 0 for none.
     migration_bandwidth: Count<0, 1_000_000> = "0", AtMigration, cluster_only;
-    /// Longest pause at the end of a live migration in milliseconds; 0 keeps QEMU's limit.
+    /// Longest pause at the end of a live migration in milliseconds; 0 for QEMU's default of 300.
     migration_downtime: Count<0, 2_000_000> = "0", AtMigration;
 }
 

@@ -54,12 +54,12 @@ choice! {
 
 choice! {
     /// The cache mode of a disk.
-    DiskCache { Writeback = "writeback", None = "none", Writethrough = "writethrough" }
+    DiskCache { Auto = "auto", Writeback = "writeback", None = "none", Writethrough = "writethrough" }
 }
 
 choice! {
     /// The asynchronous I/O interface of a disk.
-    DiskAio { Threads = "threads", Native = "native", IoUring = "io_uring" }
+    DiskAio { Auto = "auto", Threads = "threads", Native = "native", IoUring = "io_uring" }
 }
 
 choice! {

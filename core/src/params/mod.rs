@@ -28,7 +28,7 @@ mod table;
 mod tests;
 mod value;
 
-pub use be::BeParams;
+pub use be::{BeParams, OnFailure};
 pub use disk::{AccessMode, DiskParams};
 pub use error::ParamError;
 pub(crate) use error::shown;

@@ -71,7 +71,7 @@ fn errors_name_the_parameter_the_value_and_the_accepted_values() {
     for (list, expected) in [
         (
             "disk_cache=fast",
-            "invalid hypervisor parameter disk_cache=fast: expected writeback, none or writethrough",
+            "invalid hypervisor parameter disk_cache=fast: expected auto, writeback, none or writethrough",
         ),
         ("disk_cach=none", "unknown hypervisor parameter disk_cach: did you mean disk_cache?"),
         (

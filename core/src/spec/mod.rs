@@ -100,8 +100,8 @@ pub struct DiskSpec {
     pub id: Uuid,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<DeviceName>,
-    /// `None` for a disk that was added while the guest runs. Its volume is open, so that it is mirrored, exported and
-    /// migrated like the others, but the guest has no device for it until its next start.
+    /// `None` for a disk that is not plugged in. Its volume is open, so that it is mirrored, exported and migrated like the
+    /// others, but the guest has no device for it.
     pub slot: Option<Slot>,
     /// Empty for a guest that a release before 0.2.0 started.
     pub serial: String,

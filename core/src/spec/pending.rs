@@ -58,6 +58,8 @@ impl GuestSpec {
                     changes.extend(of_params(&running.params, &disk.params, |name| {
                         format!("disk.{name}/{index}")
                     }));
+                    let sizes = [running.size_mib, disk.size_mib].map(|mib| mib.to_string());
+                    changes.extend(change(format!("disk.size/{index}"), &sizes[0], &sizes[1]));
                 }
                 None => changes.extend(change(format!("disk/{index}"), "absent", "present")),
             }

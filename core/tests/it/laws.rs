@@ -199,7 +199,7 @@ fn a_failure_before_the_first_final_step_leaves_everything_as_it_was() {
                         assert_eq!(error_kind(&drive), ErrorKind::Failed, "{} step {index}", case.name);
                         drive.assert_unchanged();
                     }
-                    StepKind::Optional { .. } if !half_done => {
+                    StepKind::Optional { .. } | StepKind::Attempted { .. } if !half_done => {
                         assert_eq!(drive.outcome(), &Outcome::Success, "{} step {index}", case.name);
                         assert!(!drive.warnings().is_empty(), "{}", case.name);
                     }
@@ -209,7 +209,10 @@ fn a_failure_before_the_first_final_step_leaves_everything_as_it_was() {
                         assert!(drive.job().committed, "{}", case.name);
                     }
                     // What such a step did half is not undone.
-                    StepKind::Final | StepKind::Optional { .. } | StepKind::Kept { .. } => {}
+                    StepKind::Final
+                    | StepKind::Optional { .. }
+                    | StepKind::Attempted { .. }
+                    | StepKind::Kept { .. } => {}
                 }
             }
         }

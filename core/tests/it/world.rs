@@ -210,7 +210,7 @@ impl World {
                 }
                 self.present_volumes(node, guest)?;
             }
-            NodeCall::OsVerify { .. } => {}
+            NodeCall::OsVerify { .. } | NodeCall::Hotplug { .. } => {}
             NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
             NodeCall::DiskPresent { disk } => {

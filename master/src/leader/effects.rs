@@ -222,6 +222,7 @@ fn changes_guests(call: &NodeCall) -> bool {
         | NodeCall::GuestResume { .. }
         | NodeCall::GuestStop { .. }
         | NodeCall::GuestReboot { .. }
+        | NodeCall::Hotplug { .. }
         | NodeCall::DiskOpen { .. }
         | NodeCall::DiskClose { .. }
         | NodeCall::Migration(

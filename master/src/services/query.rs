@@ -410,7 +410,9 @@ fn guest_seen(state: v1::RunState) -> ObservedGuest {
         v1::RunState::Paused => ObservedGuest::Paused,
         v1::RunState::ShutDown => ObservedGuest::ShutDown,
         v1::RunState::Crashed => ObservedGuest::Crashed,
-        v1::RunState::Stopped | v1::RunState::Unspecified => ObservedGuest::Absent,
+        v1::RunState::Stopped | v1::RunState::HostShutdown | v1::RunState::Unspecified => {
+            ObservedGuest::Absent
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! A fake hypervisor for tests and demonstrations, whose guests are state files and execute nothing.
 //!
 //! `guests/<uuid>.json` marks a guest as running, and survives a restart of the daemon as a real guest does. A stopped
-//! guest has no file. Writing `"state": "stopped"` into the file simulates a guest that exited by itself, and
-//! `"shutdown_ms": 5000` one that takes that long to shut down.
+//! guest has no file. The file can be edited to simulate a guest: `"state"` may be `"crashed"`, `"shut_down"` (by the guest
+//! itself) or `"stopped"` (gone without a trace), and `"shutdown_ms": 5000` makes it take that long to shut down.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use muster_core::spec::{DiskSpec, GuestSpec};
+use muster_core::{
+    calls::HotplugChange,
+    spec::{DiskSpec, GuestSpec},
+};
 use muster_host::{FileError, JsonFormat, lock};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -54,6 +57,9 @@ impl GuestFile {
             FileState::Running => RunState::Running,
             FileState::Paused => RunState::Paused,
             FileState::Stopped => RunState::Stopped,
+            FileState::Crashed => RunState::Crashed,
+            FileState::ShutDown => RunState::ShutDown,
+            FileState::HostShutdown => RunState::HostShutdown,
         };
         let GuestFile { memory_mib, vcpus, generation, spec, .. } = self;
         GuestReport {
@@ -64,6 +70,9 @@ impl GuestFile {
             generation,
             spec: spec.map(Arc::new),
             vnc_address: None,
+            io_error: None,
+            stats: None,
+            disk_io: None,
         }
     }
 }
@@ -74,13 +83,16 @@ enum FileState {
     Running,
     Paused,
     Stopped,
+    Crashed,
+    ShutDown,
+    HostShutdown,
 }
 
 impl FileState {
     fn is_up(self) -> bool {
         match self {
             FileState::Running | FileState::Paused => true,
-            FileState::Stopped => false,
+            FileState::Stopped | FileState::Crashed | FileState::ShutDown | FileState::HostShutdown => false,
         }
     }
 }
@@ -150,10 +162,11 @@ impl Hypervisor for Fake {
         self.path(instance).exists()
     }
 
-    fn start(&self, request: &StartRequest, _cancel: &Cancel) -> Result<(), HypervisorError> {
+    fn start(&self, request: &StartRequest, cancel: &Cancel) -> Result<(), HypervisorError> {
         let guest = &request.guest;
-        if self.read_up(guest.uuid)?.is_some_and(|kept| kept.generation >= guest.generation) {
-            return Ok(());
+        if let Some(kept) = self.read_up(guest.uuid)?.filter(|kept| kept.generation >= guest.generation) {
+            let stays = request.paused || kept.state == FileState::Running;
+            return if stays { Ok(()) } else { self.resume(guest.uuid, cancel) };
         }
         guest.disks.iter().try_for_each(|disk| self.check_disk(guest.uuid, disk))?;
         let nic = guest.nics.first();
@@ -181,6 +194,30 @@ impl Hypervisor for Fake {
     fn resume(&self, instance: Uuid, _cancel: &Cancel) -> Result<(), HypervisorError> {
         let kept = self.read_up(instance)?.ok_or(HypervisorError::NotRunning(instance))?;
         self.write(instance, &GuestFile { state: FileState::Running, ..kept })
+    }
+
+    fn stop_for_host(&self, instance: Uuid, limit: Duration) -> Result<bool, HypervisorError> {
+        let Some(kept) = self.read_up(instance)? else { return Ok(true) };
+        let needed = Duration::from_millis(kept.shutdown_ms);
+        std::thread::sleep(needed.min(limit));
+        self.write(instance, &GuestFile { state: FileState::HostShutdown, ..kept })?;
+        Ok(needed <= limit)
+    }
+
+    fn hotplug(
+        &self,
+        instance: Uuid,
+        change: &HotplugChange,
+        _cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        let Some(mut kept) = self.read_up(instance)? else { return Ok(()) };
+        // PLACEHOLDER: refuse what a real guest refuses
+        if let Some(spec) = &mut kept.spec {
+            change.apply(spec);
+            kept.disks =
+                spec.disks.iter().filter(|disk| disk.slot.is_some()).map(|disk| disk.volume.name).collect();
+        }
+        self.write(instance, &kept)
     }
 
     fn open_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
@@ -220,15 +257,10 @@ impl Hypervisor for Fake {
     }
 
     fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
-        match self.read(&self.path(instance))? {
-            Some(GuestFile { state: FileState::Running | FileState::Paused, shutdown_ms, .. }) => {
-                let needed = Duration::from_millis(shutdown_ms).min(limit);
-                cancel.wait(needed).map_err(|_| HypervisorError::Cancelled(instance))
-            }
-            Some(GuestFile { state: FileState::Stopped, .. }) | None => {
-                Err(HypervisorError::NotRunning(instance))
-            }
-        }
+        let kept = self.read_up(instance)?.ok_or(HypervisorError::NotRunning(instance))?;
+        let needed = Duration::from_millis(kept.shutdown_ms).min(limit);
+        cancel.wait(needed).map_err(|_| HypervisorError::Cancelled(instance))?;
+        if kept.state == FileState::Paused { self.resume(instance, cancel) } else { Ok(()) }
     }
 
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError> {
@@ -310,7 +342,18 @@ mod tests {
         let fake = bench.hypervisor();
         let (instance, state) = (bench.guest.guest.uuid, RunState::Running);
         let (memory_mib, vcpus, generation, spec) = (512, 2, 3, Some(Arc::new(bench.guest.guest.clone())));
-        let running = GuestReport { instance, state, memory_mib, vcpus, generation, spec, vnc_address: None };
+        let running = GuestReport {
+            instance,
+            state,
+            memory_mib,
+            vcpus,
+            generation,
+            spec,
+            vnc_address: None,
+            io_error: None,
+            stats: None,
+            disk_io: None,
+        };
         for _ in 0..2 {
             fake.start(&bench.guest, &Cancel::default()).unwrap();
             assert_eq!(fake.states().unwrap(), vec![running.clone()]);
@@ -408,6 +451,9 @@ mod tests {
             generation: 3,
             spec: None,
             vnc_address: None,
+            disk_io: Default::default(),
+            io_error: Default::default(),
+            stats: Default::default(),
         };
         assert_eq!(fake.states().unwrap(), [report]);
         assert!(matches!(fake.close_disk(instance, DISK), Err(HypervisorError::DiskInUse { .. })));

@@ -9,20 +9,24 @@
 mod access;
 mod all;
 mod fake;
+mod hotplug_error;
 mod qemu;
+mod stats;
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use muster_core::{
-    calls::{MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
+    calls::{HotplugChange, MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
     spec::{DiskSpec, GuestSpec},
 };
 use uuid::Uuid;
 
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
+pub use hotplug_error::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
 pub use qemu::parse_agent_interfaces;
+pub use stats::{DiskStats, GuestStats, NicStats};
 
 use crate::{
     cancel::{Cancel, ENDED},
@@ -61,8 +65,20 @@ pub enum RunState {
     ShutDown,
     /// It is gone, and nobody knows why.
     Crashed,
+    /// This node shut it down, because the host was going down.
+    HostShutdown,
     /// It is down.
     Stopped,
+}
+
+/// The I/O error for which a guest is paused.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IoError {
+    /// `None` if it is not known.
+    pub volume: Option<Uuid>,
+    /// Whether the storage is full, rather than failing.
+    pub no_space: bool,
+    pub reason: String,
 }
 
 /// A hypervisor's report of one guest.
@@ -79,6 +95,11 @@ pub struct GuestReport {
     pub spec: Option<Arc<GuestSpec>>,
     /// `ADDRESS:PORT` of its VNC port, while it is up and has one.
     pub vnc_address: Option<String>,
+    pub io_error: Option<IoError>,
+    /// Set while it is up, from the first sample on.
+    pub stats: Option<GuestStats>,
+    /// The I/O mode of its disks, in words.
+    pub disk_io: Option<String>,
 }
 
 impl GuestReport {
@@ -86,7 +107,7 @@ impl GuestReport {
     pub fn is_up(&self) -> bool {
         match self.state {
             RunState::Running | RunState::Paused => true,
-            RunState::ShutDown | RunState::Crashed | RunState::Stopped => false,
+            RunState::ShutDown | RunState::Crashed | RunState::HostShutdown | RunState::Stopped => false,
         }
     }
 }
@@ -129,6 +150,8 @@ pub enum HypervisorError {
     /// The volume cannot be closed, because the guest has a device for it.
     #[error("cannot detach disk {volume}: the guest uses it; shut the instance down first")]
     DiskInUse { volume: Uuid },
+    #[error(transparent)]
+    Hotplug(#[from] HotplugError),
     /// The guest was started and is down again.
     #[error("cannot start guest {instance}: {words}")]
     Start { instance: Uuid, words: String },
@@ -216,6 +239,17 @@ pub trait Hypervisor: Send + Sync {
     ///
     /// Returns warnings for the call's output: the log of a guest that failed to receive a migration.
     fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError>;
+
+    /// Shuts a guest down as [`Hypervisor::stop`] does, because the host is going down, and reports it as
+    /// [`RunState::HostShutdown`] until it is started or stopped. One that is down is left as it is.
+    ///
+    /// Returns whether it shut down within the limit.
+    fn stop_for_host(&self, instance: Uuid, limit: Duration) -> Result<bool, HypervisorError>;
+
+    /// Changes the devices of a guest, and its specification. Does nothing if the guest is down or unknown. The call may be
+    /// repeated.
+    fn hotplug(&self, instance: Uuid, change: &HotplugChange, cancel: &Cancel)
+    -> Result<(), HypervisorError>;
 
     /// Opens a disk's volume in a running guest without giving it a device, and adds it to the guest's specification with
     /// no slot. Does nothing if the guest is down or unknown, or has the volume open. The call may be repeated.

@@ -32,7 +32,7 @@ fn guest_start() -> Call {
         nic: "user".to_owned(),
         ..Guest::default()
     };
-    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false })
+    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false, lock_wait_ms: 0 })
 }
 
 fn guest_stop() -> Call {

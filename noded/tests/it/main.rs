@@ -2,12 +2,15 @@
 
 mod calls;
 mod data_certificates;
+mod disk_io;
 mod guest_agents;
 mod guest_devices;
 mod guest_logs;
 mod guests;
 mod hosts;
+mod hotplug;
 mod images;
+mod io_errors;
 mod migrated_specs;
 mod mirror_ends;
 mod mirrors;

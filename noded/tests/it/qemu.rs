@@ -269,11 +269,11 @@ pub(crate) fn without_bridge(mut guest: Guest) -> Guest {
 }
 
 pub(crate) fn start_paused(guest: Guest) -> Call {
-    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: true })
+    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: true, lock_wait_ms: 0 })
 }
 
 pub(crate) fn start(guest: Guest) -> Call {
-    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false })
+    Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false, lock_wait_ms: 0 })
 }
 
 pub(crate) fn stop(timeout_ms: u64) -> Call {

@@ -9,7 +9,7 @@ use muster_core::{
 };
 use uuid::Uuid;
 
-use super::{WireError, fields, guest, mirror, os};
+use super::{WireError, fields, guest, hotplug, mirror, os};
 use crate::v1;
 
 /// Most warnings of one call that are kept, and their length. They are stored with the job, whatever the node sends.
@@ -66,8 +66,11 @@ impl From<NodeCall> for v1::NodeCall {
                 name: name.into(),
                 disk_uuid: disk.to_string(),
             }),
-            NodeCall::GuestStart { guest, force, paused } => {
-                Wire::GuestStart(v1::GuestStart { guest: Some((*guest).into()), force, paused })
+            NodeCall::Hotplug { instance, name, change } => {
+                Wire::Hotplug(hotplug::write(instance, name, change))
+            }
+            NodeCall::GuestStart { guest, force, paused, lock_wait_ms } => {
+                Wire::GuestStart(v1::GuestStart { guest: Some((*guest).into()), force, paused, lock_wait_ms })
             }
             NodeCall::GuestResume { instance, name } => {
                 Wire::GuestResume(v1::GuestResume { instance_uuid: instance.to_string(), name: name.into() })
@@ -144,8 +147,9 @@ impl TryFrom<v1::NodeCall> for NodeCall {
                 name: fields::instance("name", &w.name)?,
                 disk: fields::uuid("disk_uuid", &w.disk_uuid)?,
             },
-            Wire::GuestStart(w) => {
-                NodeCall::GuestStart { guest: guest::required(w.guest)?, force: w.force, paused: w.paused }
+            Wire::Hotplug(w) => hotplug::read(w)?,
+            Wire::GuestStart(v1::GuestStart { guest, force, paused, lock_wait_ms }) => {
+                NodeCall::GuestStart { guest: guest::required(guest)?, force, paused, lock_wait_ms }
             }
             Wire::GuestResume(w) => NodeCall::GuestResume {
                 instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
@@ -336,7 +340,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 23, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 24, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]

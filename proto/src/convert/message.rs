@@ -11,7 +11,7 @@ use muster_core::{
     groups::AllocPolicy,
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
-    ops::{Change, EvacuationScope, IpChange, RebootKind},
+    ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind},
     tags::{Tag, TagObject, Tags},
 };
 
@@ -93,6 +93,8 @@ texts! {
         |policy| policy.as_str().to_owned();
     RebootKind: |field, text| word(field, text, RebootKind::parse, "expected soft, hard or full"),
         |kind| kind.as_str().to_owned();
+    Hotplug: |field, text| word(field, text, Hotplug::parse, "expected if-possible, required, never or an empty value"),
+        |mode| mode.as_str().to_owned();
     EvacuationScope: |field, text| word(field, text, EvacuationScope::parse, "expected all, primaries or secondaries"),
         |which| which.as_str().to_owned();
     IpChange: ip_change, |change| match change {

@@ -11,6 +11,7 @@ pub mod hook_runs;
 pub mod hooks;
 pub mod hookset;
 pub mod host;
+mod hotplug;
 pub mod job;
 pub mod message;
 pub mod mirror;

@@ -29,6 +29,7 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
         NodeCall::DiskOpen { .. } | NodeCall::DiskClose { .. } => {
             Some("adding or removing a disk of a running instance".to_owned())
         }
+        NodeCall::Hotplug { .. } => Some("changing the disks or NICs of a running guest".to_owned()),
         NodeCall::Migration(
             MigrationCall::Machine { .. } | MigrationCall::Receive { .. } | MigrationCall::Send { .. },
         ) => Some("live migration under this master".to_owned()),
@@ -121,14 +122,14 @@ new_fields! {
     InstanceMigrate { ignore_cpu_mismatch, allow_failover }
     InstanceModify {
         disks, nics, os, hv_params, be_params, os_params, force_variant, ignore_ipolicy, disk_template, secondary,
-        no_wait_for_sync, offline, os_params_private, cloud_init
+        no_wait_for_sync, offline, os_params_private, cloud_init, hotplug
     }
     InstanceMove { shutdown_timeout_s }
     InstanceReboot { shutdown_timeout_s }
     InstanceReinstall { os_params, force_variant, os_params_private, os_params_secret, cloud_init }
     InstanceRemove { shutdown_timeout_s }
     InstanceShutdown { force }
-    InstanceStart { hv_params, be_params }
+    InstanceStart { hv_params, be_params, restart_generation }
     NetworkAdd { dns }
     NetworkConnect { vlan }
     NetworkModify { dns }

@@ -187,6 +187,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         blocked_by: None,
         degraded: false,
         running: None,
+        restart: None,
     }
 }
 
@@ -204,12 +205,11 @@ pub fn running_guest(cluster: &Cluster, instance: &Instance, running: GuestSpec)
         memory_mib: running.be.memory_mib(),
         vcpus: running.be.vcpus.0,
         reaches_node: running.reaches_node(),
-        vnc_address: String::new(),
-        agent: None,
         machine: running.machine.map(Into::into),
         hv_params: params::map(running.once.hv.iter()),
         be_params: params::map(running.once.be.iter()),
         pending: pending.into_iter().map(change).collect(),
+        ..v1::RunningGuest::default()
     }
 }
 

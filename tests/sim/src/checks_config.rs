@@ -189,6 +189,7 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::OsRename { guest, .. } => guest.uuid,
         NodeCall::GuestStop { instance, .. }
         | NodeCall::GuestReboot { instance, .. }
+        | NodeCall::Hotplug { instance, .. }
         | NodeCall::GuestResume { instance, .. }
         | NodeCall::DisksSnapshot { instance, .. } => *instance,
         NodeCall::Migration(call) => call.instance(),

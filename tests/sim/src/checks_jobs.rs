@@ -260,7 +260,7 @@ impl Simulation {
                 | StepKind::Harmless
                 | StepKind::ChecksCopies { .. }
                 | StepKind::Final => true,
-                StepKind::Optional { .. } | StepKind::Kept { .. } => false,
+                StepKind::Optional { .. } | StepKind::Attempted { .. } | StepKind::Kept { .. } => false,
             };
             if must_be_done && !self.context.witness.done.contains(&(job.id(), index.to_string())) {
                 let what = format!("job {} is committed, step {index} was not carried out", job.id());
@@ -333,6 +333,7 @@ fn keys_of_edits(job: &Job) -> BTreeSet<String> {
         StepKind::Undoable { .. }
         | StepKind::Harmless
         | StepKind::ChecksCopies { .. }
+        | StepKind::Attempted { .. }
         | StepKind::Kept { .. }
         | StepKind::Final => &[],
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use muster_core::{
-    calls::{CallAnswer, Image, NodeCall, Output},
+    calls::{CallAnswer, HotplugChange, Image, NodeCall, Output},
     model::{Cluster, Export},
     names::NodeName,
     spec::{DiskSpec, GuestSpec},
@@ -88,6 +88,7 @@ impl Holdings {
             NodeCall::DiskRemove { disk } => drop(self.disks.remove(disk)),
             NodeCall::DiskOpen { instance, disk, .. } => self.open(*instance, disk)?,
             NodeCall::DiskClose { instance, disk, .. } => self.close(*instance, *disk)?,
+            NodeCall::Hotplug { instance, change, .. } => self.hotplug(*instance, change)?,
             NodeCall::GuestStart { guest, .. } => {
                 self.check_files(guest)?;
                 self.guests.entry(guest.uuid).or_insert_with(|| Guest::of(guest));
@@ -150,6 +151,22 @@ impl Holdings {
             Some(index) => Err(format!("{} has no file for disk {index}", guest.name)),
             None => Ok(()),
         }
+    }
+
+    fn hotplug(&mut self, instance: Uuid, change: &HotplugChange) -> Result<(), String> {
+        let Some(guest) = self.guests.get_mut(&instance) else { return Ok(()) };
+        match change {
+            HotplugChange::PlugDisk { disk } => {
+                *guest.volumes.get_mut(&disk.volume.name).ok_or("the volume is not open")? = true;
+            }
+            HotplugChange::UnplugDisk { volume } => {
+                guest.volumes.entry(*volume).and_modify(|has_device| *has_device = false);
+            }
+            HotplugChange::GrowDisk { .. }
+            | HotplugChange::PlugNic { .. }
+            | HotplugChange::UnplugNic { .. } => {}
+        }
+        Ok(())
     }
 
     fn open(&mut self, instance: Uuid, disk: &DiskSpec) -> Result<(), String> {

@@ -79,7 +79,13 @@ const OF_INSTANCES: &[Action] = &[
         operation: |instance, form| {
             let (hv_params, be_params) =
                 (form.parameters::<HvParams>(&HYPERVISOR)?, form.parameters::<BeParams>(&BACKEND)?);
-            Ok(Operation::InstanceStart(InstanceStart { instance, force: false, hv_params, be_params }))
+            Ok(Operation::InstanceStart(InstanceStart {
+                instance,
+                force: false,
+                hv_params,
+                be_params,
+                restart_generation: None,
+            }))
         },
     },
     Action {

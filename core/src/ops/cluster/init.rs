@@ -17,6 +17,7 @@ use crate::{
         CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
         Row, Submitter, addresses, examples, hooks,
     },
+    params::ParamChange,
 };
 
 /// The operation that creates a cluster consisting of the local node.
@@ -43,6 +44,12 @@ pub struct ClusterInit {
 pub struct Checked {
     cluster: Box<Cluster>,
     node: Node,
+}
+
+/// Returns the defaults that a new cluster has and an upgraded one lacks.
+fn initial_defaults() -> DefaultsChange {
+    let be = ParamChange::parse("on_failure=restart").expect("it is a valid list");
+    DefaultsChange { be, ..DefaultsChange::default() }
 }
 
 impl Operation for ClusterInit {
@@ -85,7 +92,7 @@ impl Operation for ClusterInit {
         }
         let allow = NodeAccessChange { allow_paths: self.allow_paths.clone(), ..NodeAccessChange::default() };
         let configured = Cluster {
-            defaults: self.defaults.apply(&cluster.defaults)?,
+            defaults: self.defaults.apply(&initial_defaults().apply(&cluster.defaults)?)?,
             ganeti_compat: self.ganeti_compat,
             allowed: allow.apply(&cluster.allowed).map_err(Refusal)?,
             ..(**cluster).clone()

@@ -1,23 +1,26 @@
 //! OP_INSTANCE_GROW_DISK: grows a disk and all its replicas.
+//!
+//! QEMU cannot resize a disk that it mirrors. For a running guest the mirror is therefore ended, and the replica is
+//! committed as stale; the master then resynchronizes it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    calls::{Call, NodeCall},
+    calls::{Call, HotplugChange, NodeCall},
     devices::{Device, DeviceRef},
     edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
-    model::{Cluster, Instance},
+    model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, instance::disks, lookup, plan_parts,
+        examples, guest, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
     },
     text,
 };
 
-/// The operation that grows a disk of a stopped instance.
+/// The operation that grows a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskGrow {
     pub instance: InstanceName,
@@ -67,7 +70,6 @@ impl Operation for DiskGrow {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?;
-        plan_parts::refuse_up(before)?;
         let index = lookup::device(&self.instance, before.data_disks(), &self.disk)?;
         let (label, before_mib) = (before.disks[index].label(index), before.disks[index].size_mib);
         let after_mib = if self.absolute { self.by_mib } else { before_mib.saturating_add(self.by_mib) };
@@ -95,16 +97,40 @@ impl Operation for DiskGrow {
         Hooks::instance(given, &checked.before).with(own)
     }
 
-    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after, index, warnings } = checked;
+        let (grown, name, mut after) = (&before.disks[*index], &before.name, after.clone());
         let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
-        for (node, disk) in plan_parts::files(before, &before.disks[*index]) {
+        let replicas = mirroring::copies(before, |replica| grown.mirrors.contains(replica));
+        if let Some(release) =
+            mirroring::release(&replicas).filter(|_| mirroring::follows_now(given.cluster, before))
+        {
+            // The release comes first: from then on, the secondary does not vouch for the replica in a failover.
+            plan = plan.harmless(release).harmless(mirroring::stop(before, &replicas));
+            let mirrors = after.disks[*index].mirrors.iter_mut();
+            mirrors.filter(|it| it.state == CopyState::Consistent).for_each(|it| it.state = CopyState::Stale);
+            plan.warnings.push(format!(
+                "the replica of disk {} is stale until the master has resynchronized it; to wait for that: \
+                 gnt-instance sync-mirrors --wait {name}",
+                grown.label(*index)
+            ));
+        }
+        for (node, disk) in plan_parts::files(before, grown) {
             let resize = |to: &Instance| {
                 Call::Node(node.clone(), NodeCall::DiskResize { disk, size_mib: to.disk_size_mib(*index) })
             };
-            plan = plan.step(resize(after), resize(before));
+            plan = plan.step(resize(&after), resize(before));
         }
-        plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) })
+        if before.up {
+            // There is no undo, because the guest may use the new space at once.
+            let change =
+                HotplugChange::GrowDisk { volume: grown.volume.name, size_mib: after.disk_size_mib(*index) };
+            let advice = format!(
+                "the disk has grown, and the guest sees that after gnt-instance reboot -t full {name}"
+            );
+            plan = plan.kept(plan_parts::hotplug(before, change), advice);
+        }
+        plan.edit(Edit::InstancePut { instance: Box::new(after) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
@@ -117,10 +143,13 @@ impl Operation for DiskGrow {
         };
         let shared = DiskGrow { instance: examples::instance_name("web1"), ..grow.clone() };
         let absolute = DiskGrow { disk: DeviceRef::Last, by_mib: 100, absolute: true, ..shared.clone() };
+        let mirrored = DiskGrow { instance: examples::instance_name("mail1"), ..grow.clone() };
         vec![
             (examples::cluster(), examples::context(), grow),
-            (examples::shared(false), examples::context(), shared),
+            (examples::shared(false), examples::context(), shared.clone()),
             (examples::shared(false), examples::context(), absolute),
+            (examples::shared(true), examples::context(), shared),
+            (examples::in_sync("mail1"), examples::context(), mirrored),
         ]
     }
 }
@@ -128,6 +157,19 @@ impl Operation for DiskGrow {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_running_guest_loses_only_the_mirror_of_the_grown_disk_and_hears_of_it_last() {
+        let (cluster, context, op) = DiskGrow::examples().remove(4);
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let texts = plan.steps.iter().map(|step| step.call.text());
+        let verbs: Vec<String> =
+            texts.map(|text| text.split(' ').take(2).collect::<Vec<_>>().join(" ")).collect();
+        assert_eq!(verbs, ["stop serving", "stop mirroring", "resize disk", "resize disk", "tell the"]);
+        let [Edit::InstancePut { instance }] = &plan.edits[..] else { panic!("{:?}", plan.edits) };
+        let states: Vec<CopyState> = instance.disks.iter().map(|disk| disk.mirrors[0].state).collect();
+        assert_eq!(states, [CopyState::Stale, CopyState::Consistent]);
+    }
 
     #[test]
     fn refusals() {
@@ -142,7 +184,6 @@ mod tests {
             examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
         };
         check("web3", "sda", 1, "there is no instance web3");
-        check("web1", "sda", 1, "instance web1 is up: shut it down first");
         check("db1", "sdb", 1, "instance db1 has no disk sdb");
         check("db1", "sda", 0, "a disk must grow by at least 1 MiB");
         check("db1", "sda", u64::MAX, "the size of disk sda must be from 1M to 1024T");

@@ -1,7 +1,7 @@
 //! Adds, changes and removes the disks of an instance.
 //!
 //! A running guest has the volume of every configured disk open, so that all of them are mirrored, exported and migrated
-//! alike. It gets the device of a new disk at its next start, and only until then can that disk be removed while it runs.
+//! alike, whether or not it has a device for them: see [`super::hotplug`].
 
 use super::draft::{self, Draft};
 use crate::{

@@ -205,7 +205,8 @@ impl Operation for InstanceMigrate {
                 .optional(start, stale);
         }
         // There is no way back: a guest that does not go on is where the configuration says, and is started there.
-        plan.optional(Call::Node(target.clone(), NodeCall::GuestResume { instance, name }), Vec::new())
+        let advice = format!("{name} is on {target} now: gnt-instance start {name} resumes or starts it");
+        plan.kept(Call::Node(target.clone(), NodeCall::GuestResume { instance, name }), advice)
             .edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 

@@ -5,6 +5,7 @@ mod conversion;
 pub(super) mod disks;
 mod draft;
 pub(super) mod failover;
+pub(super) mod hotplug;
 pub(super) mod import;
 mod install;
 pub(super) mod migrate;

@@ -1,12 +1,17 @@
 //! OP_INSTANCE_MODIFY: changes an instance's parameters, disks, NICs, OS, disk template or offline state. A running guest
-//! sees most changes from its next start.
+//! gets disks and NICs at once, and most other changes at its next start.
 
 use serde::{Deserialize, Serialize};
 
-use super::{conversion, disks, draft::Draft, install, nics};
+use super::{
+    conversion, disks,
+    draft::Draft,
+    hotplug::{self, Hotplug},
+    install, nics,
+};
 use crate::{
     cloud_init::CloudInitChange,
-    devices::{DeviceChange, DiskSettings, NicSettings},
+    devices::{DeviceChange, DiskSettings, NicSettings, Slot},
     disk_template::DiskTemplate,
     edit::Edit,
     hooks::{Env, HooksVersion},
@@ -61,6 +66,8 @@ pub struct InstanceModify {
     pub no_wait_for_sync: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline: Option<bool>,
+    #[serde(default, skip_serializing_if = "Hotplug::is_default")]
+    pub hotplug: Hotplug,
     /// The networks that the instance's NICs were in at submission. Locks are taken before the instance is read, so the
     /// master fills this in for changes that give such a NIC an address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -86,6 +93,7 @@ impl InstanceModify {
             secondary: None,
             no_wait_for_sync: false,
             offline: None,
+            hotplug: Hotplug::default(),
             expected_networks: Vec::new(),
         }
     }
@@ -187,15 +195,21 @@ impl InstanceModify {
 pub struct Checked {
     before: Instance,
     after: Instance,
+    hotplug: hotplug::Changes,
     warnings: Vec<String>,
 }
 
 /// Returns the warning that names the changes which a running guest does not see yet.
-fn pending_warning(cluster: &Cluster, before: &Instance, after: &Instance) -> Option<String> {
+fn pending_warning(
+    cluster: &Cluster,
+    before: &Instance,
+    after: &Instance,
+    hotplug: &hotplug::Changes,
+) -> Option<String> {
     if !before.up {
         return None;
     }
-    let pending = GuestSpec::of(cluster, before).pending(&GuestSpec::of(cluster, after));
+    let pending = hotplug.applied_to(GuestSpec::of(cluster, before)).pending(&GuestSpec::of(cluster, after));
     let fields: Vec<String> = pending.into_iter().map(|change| change.field).collect();
     (!fields.is_empty()).then(|| {
         let (name, fields) = (&after.name, fields.join(", "));
@@ -278,8 +292,9 @@ impl Operation for InstanceModify {
         warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;
         warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
-        warnings.extend(pending_warning(cluster, before, &after));
-        Ok(Checked { before: before.clone(), after, warnings })
+        let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
+        warnings.extend(pending_warning(cluster, before, &after, &hotplug));
+        Ok(Checked { before: before.clone(), after, hotplug, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -306,16 +321,17 @@ impl Operation for InstanceModify {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, warnings } = checked;
+        let Checked { before, after, hotplug, warnings } = checked;
         let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
         if self.changes_os_params() && lookup::node_with_disks(given.cluster, &after.primary).is_ok() {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
         }
+        let plan = hotplug.plan_unplug(plan, before);
         let plan = match self.template {
             Some(_) => conversion::plan(plan, given.cluster, before, after),
             None => disks::plan_changes(plan, given.cluster, before, after),
         };
-        plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) })
+        hotplug.plan_plug(plan, after).edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
@@ -335,6 +351,12 @@ impl Operation for InstanceModify {
             (examples::networked(), nics("db1", &["0:network=lan,ip=pool"])),
             (examples::networked(), nics("web1", &["0:network=none"])),
             (examples::networked(), several),
+            (
+                examples::with_instance(examples::networked(), "web1", |web| {
+                    web.nics[0].slot = Slot::Port(0)
+                }),
+                InstanceModify { hotplug: Hotplug::Required, ..nics("web1", &["0:remove", "add"]) },
+            ),
             (examples::cluster(), InstanceModify { offline: Some(true), ..new("db1") }),
         ];
         all.into_iter()

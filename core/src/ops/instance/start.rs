@@ -14,11 +14,14 @@ use crate::{
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
-    params::{Applies, BeParams, HvParams, Overrides, ParamChange, ParamError, ParamSet, RESET, Support},
+    params::{
+        Applies, BeParams, HvParams, OnFailure, Overrides, ParamChange, ParamError, ParamSet, RESET, Support,
+    },
     spec::StartParams,
 };
 
-/// The operation that starts an instance. One that is already marked up is started if its guest is not running.
+/// The operation that starts an instance. One that is already marked up is started if its guest is down, and resumed
+/// if it is paused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceStart {
     pub instance: InstanceName,
@@ -29,6 +32,9 @@ pub struct InstanceStart {
     pub hv: ParamChange<HvParams>,
     #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
     pub be: ParamChange<BeParams>,
+    /// Makes it an automatic restart, which is refused unless the instance is still marked up, with this generation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_generation: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -43,7 +49,22 @@ pub struct Checked {
 impl InstanceStart {
     /// Returns a start without options.
     pub fn new(instance: InstanceName) -> Self {
-        InstanceStart { instance, force: false, hv: ParamChange::default(), be: ParamChange::default() }
+        let (hv, be) = Default::default();
+        InstanceStart { instance, force: false, hv, be, restart_generation: None }
+    }
+
+    /// Refuses an automatic restart that another job has overtaken.
+    fn check_restart(&self, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
+        let why = match self.restart_generation {
+            None => return Ok(()),
+            Some(_) if !instance.up => "it has been shut down",
+            Some(generation) if generation != instance.generation => "it has moved to another node",
+            Some(_) => match cluster.be_of(instance).on_failure {
+                OnFailure::None => "its on_failure is none",
+                OnFailure::Restart => return Ok(()),
+            },
+        };
+        Err(Refusal(format!("the automatic restart is no longer wanted: {why}")))
     }
 }
 
@@ -113,6 +134,7 @@ impl Operation for InstanceStart {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
+        self.check_restart(given.cluster, instance)?;
         refuse_offline(instance)?;
         let mut effective = instance.clone();
         let warnings = guest::change_params(given.cluster, &mut effective, &self.hv, &self.be)?;
@@ -171,6 +193,27 @@ mod tests {
         };
         check(&examples::cluster(), "db2", "there is no instance db2; did you mean db1?");
         check(&examples::offline("node2"), "mail1", "node node2 is marked offline");
+    }
+
+    #[test]
+    fn an_automatic_restart_yields_to_a_shutdown_a_move_and_on_failure() {
+        let mut cluster = examples::cluster();
+        cluster.defaults.be = examples::overrides("on_failure=restart");
+        let op = InstanceStart {
+            restart_generation: Some(0),
+            ..InstanceStart::new(examples::instance_name("web1"))
+        };
+        assert_eq!(
+            examples::prepared(&op, &cluster, &examples::context(), &cluster.master).plan.steps.len(),
+            1
+        );
+        let check = |change: fn(&mut Instance), text: &str| {
+            let cluster = examples::with_instance(cluster.clone(), "web1", change);
+            examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
+        };
+        check(|web| web.up = false, "it has been shut down");
+        check(|web| web.generation = 1, "it has moved to another node");
+        check(|web| web.params.be = examples::overrides("on_failure=none"), "its on_failure is none");
     }
 
     #[test]

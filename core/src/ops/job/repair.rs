@@ -4,11 +4,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, MasterCall, MigrationCall, MirrorCall, NodeCall},
+    calls::{Call, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall},
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
     ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples},
+    spec::NicSpec,
 };
 
 /// The operation that retries the undo calls of a failed job.
@@ -61,6 +62,18 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         NodeCall::DiskOpen { instance, disk, .. } => {
             let mut disks = cluster.primaries_on(node).flat_map(|instance| &instance.disks);
             runs_here(*instance) && disks.any(|of| of.volume == disk.volume)
+        }
+        NodeCall::Hotplug { instance, change, .. } => {
+            let mut own = cluster.primaries_on(node).filter(|it| it.uuid == *instance && it.up);
+            own.any(|own| match change {
+                HotplugChange::PlugDisk { disk } => own.disks.iter().any(|of| of.volume == disk.volume),
+                HotplugChange::PlugNic { nic, .. } => {
+                    own.nics.iter().any(|of| NicSpec::of(cluster, own, of).as_ref() == Some(nic))
+                }
+                HotplugChange::UnplugDisk { .. }
+                | HotplugChange::GrowDisk { .. }
+                | HotplugChange::UnplugNic { .. } => false,
+            })
         }
         NodeCall::DiskRemove { disk } | NodeCall::DiskClose { disk, .. } => {
             let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);

@@ -213,7 +213,8 @@ pub(crate) fn plan_start(
              modify -H firmware=uefi {name}"
         ));
     }
-    let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty() };
+    let lock_wait_ms = before.map_or(0, |before| plan_parts::lock_wait_ms(cluster, before));
+    let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty(), lock_wait_ms };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);
     let mut sync = Sync::Same;

@@ -114,7 +114,7 @@ impl Need {
 fn runs(guest: &v1::GuestState) -> Option<bool> {
     match guest.state() {
         v1::RunState::Running => Some(true),
-        v1::RunState::ShutDown | v1::RunState::Crashed => Some(false),
+        v1::RunState::ShutDown | v1::RunState::Crashed | v1::RunState::HostShutdown => Some(false),
         v1::RunState::Unspecified | v1::RunState::Paused | v1::RunState::Stopped => None,
     }
 }

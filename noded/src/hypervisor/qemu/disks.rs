@@ -46,7 +46,11 @@ impl Qemu {
                 guest,
                 &client,
                 "blockdev-add",
-                argv::disks::block_node(&hv, &DiskKey::of(disk.volume.name), &address),
+                argv::block::node(
+                    &hv,
+                    &DiskKey::of(disk.volume.name),
+                    &self.volume(&hv, disk, address).await,
+                ),
             )
             .await?;
         }

@@ -18,6 +18,8 @@ pub(crate) struct GuestFiles {
     pub(crate) incoming: PathBuf,
     /// There while the guest is sent to another host.
     pub(crate) sending: PathBuf,
+    /// There once the node has begun to shut the guest down for its host.
+    pub(crate) host_shutdown: PathBuf,
     pub(crate) log: PathBuf,
     /// What the guest wrote to its serial console.
     pub(crate) console_log: PathBuf,
@@ -47,6 +49,7 @@ impl GuestFiles {
             rebooting: folder.join("rebooting"),
             incoming: folder.join("incoming.json"),
             sending: folder.join("sending.json"),
+            host_shutdown: folder.join("host_shutdown"),
             log: folder.join("qemu.log"),
             console_log: folder.join("console.log"),
             control: socket("q"),

@@ -26,12 +26,14 @@ use uuid::Uuid;
 
 use super::{
     agent::AgentClient,
+    disk_io,
     files::GuestFiles,
     logs,
     mirror::{self, GuestMirrors, Records},
     reboot,
     record::{Ended, Record},
     released,
+    stats::Sample,
 };
 use crate::{
     process,
@@ -72,7 +74,10 @@ pub(crate) struct Guest {
     pub(crate) generation: u64,
     /// `ADDRESS:PORT` of its VNC port, if it has one.
     pub(crate) vnc_address: Option<String>,
+    /// The I/O mode of its disks, in words.
+    pub(crate) disk_io: Option<String>,
     pub(crate) agent: AgentClient,
+    pub(crate) sample: Sample,
     /// Never held during I/O, because reports must not wait.
     record: Mutex<Record>,
     /// Held from reading the record until its change is written.
@@ -99,6 +104,8 @@ impl Guest {
         };
         let guest = Arc::new(Guest {
             vnc_address: fs::read_to_string(&files.vnc_address).ok().map(|text| text.trim().to_owned()),
+            disk_io: disk_io::describe(&files),
+            sample: Sample::default(),
             agent: AgentClient::new(files.agent.clone()),
             files,
             instance: record.instance,

@@ -81,8 +81,12 @@ impl Qemu {
         argv::check(guest, request.boot.as_ref())
             .and_then(|()| network::check_ssh_ports(guest))
             .map_err(refused)?;
-        let disks = guest.disks.iter().map(|disk| self.give_disk(instance, disk));
-        let (disks, sizes): (Vec<_>, Vec<u64>) = disks.collect::<Result<_, _>>()?;
+        let (mut disks, mut sizes) = (Vec::new(), Vec::new());
+        for disk in &guest.disks {
+            let (address, bytes) = self.give_disk(instance, disk)?;
+            disks.push(self.volume(&guest.hv, disk, address).await);
+            sizes.push(bytes);
+        }
         for path in [&files.pid, &files.console_log] {
             self.users.make(instance, path)?;
         }

@@ -3,6 +3,7 @@
 
 mod agent;
 mod argv;
+mod disk_io;
 mod disks;
 mod files;
 mod firmware;
@@ -10,6 +11,8 @@ mod graph;
 mod guest;
 mod guest_agents;
 mod host_files;
+mod host_shutdown;
+mod hotplug;
 mod launch;
 mod live_migration;
 mod logs;
@@ -24,6 +27,7 @@ mod released;
 mod screen;
 mod shutdown;
 mod snapshot;
+mod stats;
 mod vnc;
 
 use std::{
@@ -34,7 +38,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::spec::DiskSpec;
+use muster_core::{calls::HotplugChange, spec::DiskSpec};
 use muster_host::{FileError, error_chain};
 use serde_json::Value;
 use tokio::{
@@ -180,6 +184,10 @@ impl Qemu {
         let changed = Arc::clone(&self.changed);
         let instance = record.instance;
         let guest = Guest::watch(files, record, Arc::clone(&self.records), move || changed());
+        if !guest.has_ended() {
+            tokio::spawn(hotplug::watch(Arc::clone(&guest), Arc::clone(&self.changed)));
+            tokio::spawn(stats::watch(Arc::clone(&guest)));
+        }
         self.lock().insert(instance, Arc::clone(&guest));
         guest
     }
@@ -425,6 +433,20 @@ impl Hypervisor for Qemu {
         Ok(warnings)
     }
 
+    fn stop_for_host(&self, instance: Uuid, limit: Duration) -> Result<bool, HypervisorError> {
+        let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) else { return Ok(true) };
+        self.runtime.block_on(self.shut_down_for_host(&guest, limit))
+    }
+
+    fn hotplug(
+        &self,
+        instance: Uuid,
+        change: &HotplugChange,
+        cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        self.if_up(instance, async |guest| self.change_devices(guest, change, cancel).await)
+    }
+
     fn open_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
         self.if_up(instance, async |guest| self.open_volume(guest, disk).await)
     }
@@ -444,13 +466,28 @@ impl Hypervisor for Qemu {
             let state = match guest.state() {
                 State::Unknown | State::Running => RunState::Running,
                 State::Paused => RunState::Paused,
+                State::Ended(_) if host_shutdown::was_cause(guest) => RunState::HostShutdown,
                 State::Ended(Ended::ShutDown) => RunState::ShutDown,
                 State::Ended(Ended::Crashed) => RunState::Crashed,
             };
             let (instance, generation, spec) = (guest.instance, guest.generation, guest.spec());
             let (memory_mib, vcpus) = spec.as_ref().map_or((0, 0), |it| (it.be.memory_mib(), it.be.vcpus.0));
             let vnc_address = guest.vnc_address.clone().filter(|_| !guest.has_ended());
-            GuestReport { instance, state, memory_mib, vcpus, generation, spec, vnc_address }
+            let (stats, disk_io) = (stats::report(guest), guest.disk_io.clone());
+            // PLACEHOLDER
+            let io_error = None;
+            GuestReport {
+                instance,
+                state,
+                memory_mib,
+                vcpus,
+                generation,
+                spec,
+                vnc_address,
+                io_error,
+                stats,
+                disk_io,
+            }
         };
         Ok(self.lock().values().map(report).collect())
     }

@@ -65,7 +65,7 @@ fn complete() -> GuestSpec {
 }
 
 fn start(spec: GuestSpec) -> NodeCall {
-    NodeCall::GuestStart { guest: Box::new(spec), force: false, paused: false }
+    NodeCall::GuestStart { guest: Box::new(spec), force: false, paused: false, lock_wait_ms: 0 }
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_released_guest_reaches_a_node_of_protocol_2_as_before() {
         assert_eq!(unsupported_call(&start(spec.clone())), None);
         let request =
             |call| v1::ExecuteRequest { call: Some(call), job_id: 1, ..v1::ExecuteRequest::default() };
-        let old = v1::GuestStart { guest: Some(released(nic)), force: false, paused: false };
+        let old = v1::GuestStart { guest: Some(released(nic)), force: false, paused: false, lock_wait_ms: 0 };
         let old = request(v1::NodeCall { call: Some(v1::node_call::Call::GuestStart(old)) });
         // The old node's digest is of all that it reads.
         assert_eq!(repeat_key(&request(start(spec).into())), old.encode_to_vec());

@@ -194,6 +194,7 @@ impl Message for InstanceModify {
             secondary: Field::read("secondary", wire.secondary)?,
             no_wait_for_sync: wire.no_wait_for_sync,
             offline: wire.offline,
+            hotplug: Field::read("hotplug", wire.hotplug)?,
             expected_networks: Vec::new(),
         })
     }
@@ -221,6 +222,7 @@ impl Message for InstanceModify {
             secondary: op.secondary.write(),
             no_wait_for_sync: op.no_wait_for_sync,
             offline: op.offline,
+            hotplug: op.hotplug.write(),
         }
     }
 }
@@ -228,18 +230,25 @@ impl Message for InstanceModify {
 impl Message for InstanceStart {
     type Wire = v1::InstanceStart;
     fn read(
-        v1::InstanceStart { instance, force, hv_params, be_params }: Self::Wire,
+        v1::InstanceStart { instance, force, hv_params, be_params, restart_generation }: Self::Wire,
     ) -> Result<Self, WireError> {
         Ok(InstanceStart {
             instance: Field::read("instance", instance)?,
             force,
             hv: Field::read("hv_params", hv_params)?,
             be: Field::read("be_params", be_params)?,
+            restart_generation,
         })
     }
     fn write(self) -> v1::InstanceStart {
-        let InstanceStart { instance, force, hv, be } = self;
-        v1::InstanceStart { instance: instance.write(), force, hv_params: hv.write(), be_params: be.write() }
+        let InstanceStart { instance, force, hv, be, restart_generation } = self;
+        v1::InstanceStart {
+            instance: instance.write(),
+            force,
+            hv_params: hv.write(),
+            be_params: be.write(),
+            restart_generation,
+        }
     }
 }
 

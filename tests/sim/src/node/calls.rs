@@ -289,6 +289,7 @@ impl SimNode {
             NodeCall::DiskOpen { .. } => context.mutated(Mutation::OpensNoDisk),
             NodeCall::DiskCreate { .. }
             | NodeCall::DiskClose { .. }
+            | NodeCall::Hotplug { .. }
             | NodeCall::DiskAbsent { .. }
             | NodeCall::DiskPresent { .. }
             | NodeCall::DiskResize { .. }

@@ -106,6 +106,7 @@ impl SimNode {
                 | NodeCall::DiskAbsent { .. }
                 | NodeCall::DiskPresent { .. }
                 | NodeCall::DiskOpen { .. }
+                | NodeCall::Hotplug { .. }
                 | NodeCall::DiskClose { .. }
                 | NodeCall::DiskResize { .. }
                 | NodeCall::ExportStage { .. }

@@ -76,6 +76,7 @@ impl Simulation {
                     force: random.permille(100),
                     hv: ParamChange::default(),
                     be,
+                    restart_generation: None,
                 })
             }
             48..54 => Op::InstanceShutdown(InstanceShutdown {

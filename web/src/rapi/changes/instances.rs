@@ -51,6 +51,7 @@ pub(super) fn start(name: &str, params: &mut Params) -> Result<Operation, Refusa
         force: params.is_on("force")?,
         hv_params: settings::take::<HvParams>(params, "hvparams")?,
         be_params: settings::take::<BeParams>(params, "beparams")?,
+        restart_generation: None,
     }))
 }
 

@@ -7,7 +7,7 @@ use crate::{
     edit::Edit,
     hooks::HooksVersion,
     model::CopyState,
-    ops::{DiskGrow, InstanceModify, Operation, StepKind, examples},
+    ops::{DiskGrow, Hotplug, InstanceModify, Operation, StepKind, examples},
 };
 
 fn disks(name: &str, changes: &[&str]) -> InstanceModify {
@@ -53,7 +53,8 @@ fn a_disk_that_one_job_adds_and_removes_is_never_created() {
 
 #[test]
 fn a_running_guest_opens_and_mirrors_a_new_disk_without_a_device() {
-    let (op, cluster) = (disks("mail1", &["add:size=8,name=data"]), examples::in_sync("mail1"));
+    let op = InstanceModify { hotplug: Hotplug::Never, ..disks("mail1", &["add:size=8,name=data"]) };
+    let cluster = examples::in_sync("mail1");
     let steps = [
         "node2: create disk data of mail1 (8M)",
         "node3: create disk data of mail1 (8M)",
@@ -83,12 +84,12 @@ fn the_replica_of_a_stopped_instances_new_disk_is_in_sync() {
 }
 
 #[test]
-fn a_removed_disk_is_closed_first_and_deleted_after_the_commit() {
+fn a_removed_disk_is_unplugged_and_closed_first_and_deleted_after_the_commit() {
     let (op, cluster) = (disks("mail1", &["add:size=8", "sdb:remove"]), examples::in_sync("mail1"));
     let (steps, cleanups) = calls(&op, &cluster);
-    assert_eq!(steps[0], "node2: close disk sdb of mail1");
+    assert_eq!(steps[..2], ["node2: unplug disk sdb of mail1", "node2: close disk sdb of mail1"]);
     assert_eq!(cleanups, ["node2: remove disk sdb of mail1", "node3: remove disk sdb of mail1"]);
-    assert!(matches!(plan(&op, &cluster).steps[0].undo(), Some(Call::Node(_, NodeCall::DiskOpen { .. }))));
+    assert!(matches!(plan(&op, &cluster).steps[1].undo(), Some(Call::Node(_, NodeCall::DiskOpen { .. }))));
 }
 
 #[test]

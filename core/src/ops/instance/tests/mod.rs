@@ -3,6 +3,7 @@
 mod add;
 mod disks;
 mod firmware;
+mod hotplug;
 mod import;
 mod install;
 mod nics;

@@ -1,4 +1,4 @@
-//! The block nodes and devices of a guest's disks.
+//! The devices of a guest's disks.
 
 use muster_core::{
     devices::Slot,
@@ -7,17 +7,19 @@ use muster_core::{
 };
 use serde_json::{Value, json};
 
-use super::{super::graph::DiskKey, Line, boot, pci};
-use crate::{qmp::objects, storage::DiskAddress};
+use super::{
+    super::{disk_io::Volume, graph::DiskKey},
+    Line, block, boot, pci,
+};
 
-pub(super) fn add(line: &mut Line, guest: &GuestSpec, addresses: &[DiskAddress]) {
+pub(super) fn add(line: &mut Line, guest: &GuestSpec, volumes: &[Volume]) {
     if guest.hv.disk_type == DiskType::ScsiHd {
         line.json("-device", &scsi_controller(guest.hv.scsi_controller_type));
     }
-    for (disk, address) in guest.disks.iter().zip(addresses) {
+    for (disk, volume) in guest.disks.iter().zip(volumes) {
         let is_flash = disk.is_firmware_store() && guest.hv.firmware == Firmware::Uefi;
         let key = if is_flash { DiskKey::flash() } else { DiskKey::of(disk.volume.name) };
-        line.json("-blockdev", &block_node(&guest.hv, &key, address));
+        line.json("-blockdev", &block::node(&guest.hv, &key, volume));
     }
     for (position, (disk, slot)) in attached(guest).enumerate() {
         line.json("-device", &device(guest, disk, slot, position));
@@ -27,20 +29,6 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, addresses: &[DiskAddress])
 /// Iterates over the disks that have a disk device.
 pub(super) fn attached(guest: &GuestSpec) -> impl Iterator<Item = (&DiskSpec, Slot)> {
     guest.data_disks().filter_map(|disk| Some((disk, disk.slot?)))
-}
-
-/// Describes a disk's block node, with the node of its file inside, so that one command adds or deletes both.
-pub(in super::super) fn block_node(hv: &HvParams, key: &DiskKey, address: &DiskAddress) -> Value {
-    let mut file = objects::disk(&key.file_node(), address);
-    file["aio"] = json!(hv.disk_aio.as_str());
-    file["discard"] = json!(hv.disk_discard.as_str());
-    let mut node = json!({ "driver": "raw", "node-name": key.node(), "file": file, "discard": hv.disk_discard.as_str() });
-    match hv.disk_cache {
-        // The file node inherits it.
-        DiskCache::None => node["cache"] = json!({ "direct": true }),
-        DiskCache::Writeback | DiskCache::Writethrough => {}
-    }
-    node
 }
 
 fn scsi_controller(model: ScsiController) -> Value {
@@ -73,12 +61,15 @@ fn device(guest: &GuestSpec, disk: &DiskSpec, slot: Slot, position: usize) -> Va
     device["id"] = json!(key.device());
     device["drive"] = json!(key.node());
     device["bootindex"] = json!(boot::disk_index(guest, position));
+    // A guest that sees an I/O error remounts its file system read-only, whereas a paused one can retry the request.
+    device["werror"] = json!("stop");
+    device["rerror"] = json!("stop");
     if !disk.serial.is_empty() {
         device["serial"] = json!(disk.serial);
     }
     match hv.disk_cache {
         DiskCache::Writethrough => device["write-cache"] = json!("off"),
-        DiskCache::Writeback | DiskCache::None => {}
+        DiskCache::Auto | DiskCache::Writeback | DiskCache::None => {}
     }
     device
 }

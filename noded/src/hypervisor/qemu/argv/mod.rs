@@ -6,6 +6,7 @@
 //! A migration needs the same devices at the same addresses on both nodes, which may run different releases. The
 //! devices that a given specification yields must therefore never change.
 
+pub(super) mod block;
 pub(super) mod boot;
 pub(super) mod disks;
 pub(super) mod firmware;
@@ -26,8 +27,7 @@ use muster_core::spec::{GuestSpec, Machine};
 use serde_json::{Value, json};
 
 use self::{nics::TapFds, screen::VncPort};
-use super::{super::Boot, files::GuestFiles};
-use crate::storage::DiskAddress;
+use super::{super::Boot, disk_io::Volume, files::GuestFiles};
 
 /// The files and descriptors that the node provides to a guest.
 #[derive(Debug, Clone)]
@@ -35,7 +35,7 @@ pub(super) struct Resources<'a> {
     pub(super) files: &'a GuestFiles,
     pub(super) sockets: Sockets,
     /// One for each disk, in the order of the specification.
-    pub(super) disks: Vec<DiskAddress>,
+    pub(super) disks: Vec<Volume>,
     /// One for each NIC, in the order of the specification; `None` for user-mode networking.
     pub(super) taps: Vec<Option<TapFds>>,
     /// The result of [`boot::kernel`], with the paths under which QEMU can open the files.

@@ -24,7 +24,7 @@ pub(in super::super) struct TapFds {
 /// Returns the number of queues of each tap device, and whether it uses vhost-net.
 pub(in super::super) fn tap_options(hv: &HvParams) -> (u32, bool) {
     match hv.nic_type {
-        NicType::Paravirtual => (hv.virtio_net_queues.0, hv.vhost_net),
+        NicType::Paravirtual => (hv.virtio_net_queues.0, hv.vhost_net == Some(true)),
         NicType::E1000 | NicType::Rtl8139 => (1, false),
     }
 }

@@ -53,7 +53,7 @@ fn lines(guest: &GuestSpec, mode: StartMode) -> String {
             agent: guest.hv.use_guest_agent.then_some(40),
         },
         disks: ["/srv/a,b.raw", "/srv/c.raw", "/srv/vars.raw"]
-            .map(|path| DiskAddress::File(path.into()))
+            .map(|path| Volume::buffered(crate::storage::DiskAddress::File(path.into())))
             .into(),
         taps: guest.nics.iter().map(|nic| nic.params.mode.has_tap().then(tap)).collect(),
         kernel: boot::kernel(&guest.hv, Some(&of_os)),

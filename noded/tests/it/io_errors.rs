@@ -1,0 +1,1 @@
+//! Guests whose disks fail.

@@ -1,0 +1,1 @@
+//! The shutdown of a host with guests.

@@ -1,0 +1,1 @@
+//! Changes of the devices of running guests.

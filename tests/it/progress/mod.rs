@@ -1,0 +1,1 @@
+//! The progress and the limits of long copies.

@@ -1,0 +1,1 @@
+//! Sparse disks and their I/O modes.
