@@ -22,7 +22,7 @@ use super::{
     disk::Applied,
     event::{Delivery, Request},
     process::node_id,
-    tracks::{Track, is_committed, outcome},
+    tracks::{Track, is_committed, is_partly_done, outcome},
     witness::Said,
     world::Simulation,
 };
@@ -200,7 +200,7 @@ impl Simulation {
             self.context.violate(Checker::ResultSurvives, what);
         }
         let is_without_success = matches!(ended, Some(Outcome::Error(_) | Outcome::Canceled));
-        if is_without_success && (was_committed || job.committed) && !job.killed {
+        if is_without_success && (was_committed || job.committed) && !job.killed && !is_partly_done(job) {
             let what = format!("job {id} was committed and ended as {text:?}");
             self.context.violate(Checker::FailureChangesNothing, what);
         }

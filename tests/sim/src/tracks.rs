@@ -105,9 +105,14 @@ pub(crate) fn is_committed(job: &Job) -> bool {
     match job.phase.outcome() {
         Some(Outcome::Canceled) => job.killed && job.committed,
         Some(Outcome::Success) => !job.submission.dry_run,
-        Some(Outcome::Error(_)) => false,
+        Some(Outcome::Error(_)) => is_partly_done(job),
         None => matches!(job.stage(), Some(Stage::Cleanup { .. } | Stage::PostHooks)),
     }
+}
+
+/// Whether a job has committed although a step that it could go on without has failed, which its error then names.
+pub(crate) fn is_partly_done(job: &Job) -> bool {
+    job.committed && !job.left_out.is_empty()
 }
 
 pub(crate) fn outcome(job: &Job) -> Option<&Outcome> {
