@@ -1,6 +1,7 @@
 //! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
 mod agents;
+mod reports;
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
@@ -20,6 +21,7 @@ use muster_proto::{
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
+pub(super) use self::reports::bounded_restart;
 use super::{console, explain, groups, oses, verify, watch};
 use crate::{
     candidate::CopyState,
@@ -58,6 +60,7 @@ impl QueryService for Queries {
         info.ca_days = keys.days_left(wall_clock_ms()).unwrap_or(0);
         info.master_key = keys.trust().map(|trust| trust.master_key).unwrap_or_default();
         info.ca_pem = keys.certificate_pem().unwrap_or_default();
+        info.watcher_paused_ms = self.term.watcher.paused_for().map(millis);
         info.data_dir = self.master.config.state_dir.join("data").display().to_string();
         Ok(Response::new(info))
     }
@@ -108,12 +111,21 @@ impl QueryService for Queries {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();
             fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
-            info.running = running.spec(instance).map(|spec| v1::RunningGuest {
+            fill_sync_bytes(&mut info, running.state(instance));
+            let age = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
+            let guest = running.state(instance).zip(running.spec(instance));
+            info.running = guest.map(|(guest, spec)| v1::RunningGuest {
+                io_error: reports::io_error(guest),
+                stats: reports::stats(guest, age.unwrap_or_default()),
+                disk_io: reports::disk_io(guest),
                 vnc_address: running.vnc_address(instance).map(|it| it.to_string()).unwrap_or_default(),
                 agent: agents.get(&instance.uuid).cloned(),
                 ..convert::running_guest(&cluster, instance, spec)
             });
-            info.state_age_ms = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| millis(age));
+            info.guest_state = running.run_state(instance).into();
+            let restart = self.term.watcher.restart_info(&self.term.handle, &cluster, instance);
+            info.restart = restart.map(bounded_restart);
+            info.state_age_ms = age.map(millis);
             info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
             info
         });
@@ -249,8 +261,8 @@ impl Queries {
             let mut state = Arc::unwrap_or_clone(state);
             // Told beside it, from the record.
             state.host = None;
-            // ListInstances has them, decoded.
-            state.guests.iter_mut().for_each(|guest| guest.spec = Vec::new());
+            // ListInstances has them.
+            state.guests.iter_mut().for_each(|guest| (guest.spec, guest.stats) = (Vec::new(), None));
             info.state = Some(state);
             info.state_age_ms = Some(millis(age));
         }
@@ -278,6 +290,18 @@ fn fill_mirrors(
         let Some(mirror) = mirror_of(cluster, instance, mirrors, copy) else { continue };
         info.mirror = v1::MirrorStatus::from(mirror.status).into();
         info.percent = mirror.percent;
+    }
+}
+
+/// Adds the progress in bytes to the replicas that are syncing.
+fn fill_sync_bytes(info: &mut v1::InstanceInfo, guest: Option<&v1::GuestState>) {
+    let Some(guest) = guest else { return };
+    let replicas = info.disks.iter_mut().chain(&mut info.firmware_store).flat_map(|disk| &mut disk.mirrors);
+    for replica in replicas.filter(|replica| replica.mirror() == v1::MirrorStatus::Syncing) {
+        if let Some(mirror) = guest.mirrors.iter().find(|mirror| mirror.copy_uuid == replica.uuid) {
+            replica.done_bytes = mirror.done_bytes.min(mirror.total_bytes);
+            replica.total_bytes = mirror.total_bytes;
+        }
     }
 }
 
@@ -368,6 +392,18 @@ impl RunningGuests {
     /// Returns that guest as its node reported it.
     fn state(&self, instance: &Instance) -> Option<&v1::GuestState> {
         self.known.get(&instance.primary)?.guests.get(self.on_primary(instance)?.index)
+    }
+
+    /// Returns the state of the guest on its primary, up or not; unspecified if that node is not reached or has none.
+    pub(super) fn run_state(&self, instance: &Instance) -> v1::RunState {
+        let said = self.said(instance).iter().find(|said| said.node == instance.primary);
+        let guest = said.and_then(|said| self.known.get(&said.node)?.guests.get(said.index));
+        guest.map_or(v1::RunState::Unspecified, v1::GuestState::state)
+    }
+
+    /// Returns the I/O error for which the guest is paused.
+    pub(super) fn io_error(&self, instance: &Instance) -> Option<v1::GuestIoError> {
+        reports::io_error(self.state(instance)?)
     }
 
     /// Decodes the specification of that guest.
@@ -497,6 +533,9 @@ mod tests {
             guests.add(&mail.primary, state.into(), reached);
             let mut info = convert::instance_info(&cluster, mail);
             fill_mirrors(&mut info, &cluster, mail, guests.mirrors(mail));
+            fill_sync_bytes(&mut info, guests.state(mail));
+            let second = &info.disks[1].mirrors[0];
+            assert_eq!((second.done_bytes, second.total_bytes), second.percent.map_or((0, 0), |_| (30, 120)));
             let mirrors = info.disks.iter().flat_map(|disk| &disk.mirrors);
             (info.degraded, mirrors.map(|mirror| (mirror.mirror(), mirror.percent)).collect::<Vec<_>>())
         };

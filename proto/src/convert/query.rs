@@ -107,6 +107,8 @@ fn disk_info(cluster: &Cluster, index: usize, disk: &Disk) -> v1::DiskInfo {
         state: mirror.state.as_str().to_owned(),
         mirror: v1::MirrorStatus::Unspecified.into(),
         percent: None,
+        done_bytes: 0,
+        total_bytes: 0,
     };
     v1::DiskInfo {
         name: disk.label(index),
@@ -188,6 +190,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         degraded: false,
         running: None,
         restart: None,
+        guest_state: v1::RunState::Unspecified.into(),
     }
 }
 

@@ -3,10 +3,11 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use futures::future::join_all;
-use muster_core::{model::Instance, names::NodeName, text::is_layout_control};
+use muster_core::{model::Instance, names::NodeName};
 use muster_proto::v1::{AgentReport, GuestInterface};
 use uuid::Uuid;
 
+use super::reports::printable;
 use crate::nodes::NodeRegistry;
 
 /// The limits that node.proto states.
@@ -58,10 +59,6 @@ fn bounded(report: AgentReport) -> AgentReport {
         interfaces: report.interfaces.into_iter().take(INTERFACES_MAX).map(interface).collect(),
         problem: report.problem.map(|problem| printable(&problem, PROBLEM_CHARS_MAX)),
     }
-}
-
-fn printable(text: &str, chars_max: usize) -> String {
-    text.chars().filter(|c| !c.is_control() && !is_layout_control(*c)).take(chars_max).collect()
 }
 
 /// Returns the canonical form of a valid `ADDRESS/PREFIX`.

@@ -2,18 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::model::Cluster;
+use muster_core::model::{Cluster, Instance};
 use muster_proto::v1;
 
 use super::{
     busy::Busy,
     findings::{Findings, listed},
     mirrors::{copy_findings, place_findings},
+    recovery::{io_error_text, restart_loop_findings, restart_text},
 };
-use crate::{leader::cluster_handle::ClusterHandle, services::query::RunningGuests};
+use crate::{
+    leader::state::LeaderState,
+    services::query::{RunningGuests, bounded_restart},
+};
 
 pub(super) fn instance_findings(
-    handle: &ClusterHandle,
+    term: &LeaderState,
     cluster: &Cluster,
     running: &RunningGuests,
     busy: &Busy,
@@ -24,30 +28,27 @@ pub(super) fn instance_findings(
         if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
             findings.warning("instance", &instance.name, "EINSTANCEPOLICY", text);
         }
+        // These two hold while a job works on the instance, which a restart or a resume often does.
+        let io_error = running.io_error(instance);
+        if let Some(error) = &io_error {
+            findings.error("instance", &instance.name, "EINSTANCESTATE", io_error_text(instance, error));
+        }
+        let restart = term.watcher.restart_info(&term.handle, cluster, instance).map(bounded_restart);
+        if let Some(restart) = &restart {
+            restart_loop_findings(instance, restart, findings);
+        }
         if busy.has_instance(instance) {
             continue;
         }
-        let status = running.status(cluster, instance);
-        match status {
-            "running" | "ADMIN_down" | "ADMIN_offline" => {}
-            "ERROR_nodeoffline" if !instance.up => {}
-            // Somebody in the guest did that on purpose, or it goes on by itself.
-            "USER_down" | "paused" => {
-                let text = format!("status {status} on {}, but should be up", instance.primary);
-                findings.warning("instance", &instance.name, "EINSTANCESTATE", text);
-            }
-            _ => {
-                let wanted = if instance.up { "up" } else { "down" };
-                let text = format!("status {status} on {}, but should be {wanted}", instance.primary);
-                findings.error("instance", &instance.name, "EINSTANCESTATE", text);
-            }
+        if io_error.is_none() || running.status(cluster, instance) != "paused" {
+            status_findings(cluster, instance, running, restart.as_ref(), findings);
         }
         place_findings(instance, running, findings);
     }
     let known: BTreeSet<String> =
         cluster.instances.values().map(|instance| instance.uuid.to_string()).collect();
     for node in cluster.nodes.keys() {
-        let Some((state, _)) = handle.nodes.state(node) else { continue };
+        let Some((state, _)) = term.handle.nodes.state(node) else { continue };
         let unknown = |guest: &&v1::GuestState| {
             !known.contains(&guest.instance_uuid) && !busy.has_file(&guest.instance_uuid)
         };
@@ -55,5 +56,30 @@ pub(super) fn instance_findings(
         if let Some(text) = listed("guests that belong to no instance", orphans) {
             findings.error("node", node, "ENODEORPHAN", text);
         }
+    }
+}
+
+fn status_findings(
+    cluster: &Cluster,
+    instance: &Instance,
+    running: &RunningGuests,
+    restart: Option<&v1::RestartInfo>,
+    findings: &mut Findings,
+) {
+    let (status, name) = (running.status(cluster, instance), &instance.name);
+    let wanted = if instance.up { "up" } else { "down" };
+    let text = || format!("status {status} on {}, but should be {wanted}", instance.primary);
+    match status {
+        "running" | "ADMIN_down" | "ADMIN_offline" => {}
+        "ERROR_nodeoffline" if !instance.up => {}
+        // Somebody in the guest did that on purpose, or it goes on by itself.
+        "USER_down" | "paused" => findings.warning("instance", name, "EINSTANCESTATE", text()),
+        "ERROR_down" | "ERROR_crashed" => {
+            let with_host = running.run_state(instance) == v1::RunState::HostShutdown;
+            let cause = if with_host { "; it was shut down with its host" } else { "" };
+            let outlook = restart_text(cluster.be_of(instance).on_failure, restart);
+            findings.error("instance", name, "EINSTANCESTATE", format!("{}{cause}; {outlook}", text()));
+        }
+        _ => findings.error("instance", name, "EINSTANCESTATE", text()),
     }
 }

@@ -9,6 +9,7 @@
 //! | `nodes`, `files`, `memory` | each node's reachability, clock and hypervisor; its files; its memory |
 //! | `hooks`, `hook_sets` | hook directories, and the distribution of the hook set |
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
+//! | `recovery` | guests that are paused by I/O errors, automatic restarts, the watcher |
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod busy;
@@ -23,6 +24,7 @@ mod instances;
 mod memory;
 mod mirrors;
 mod nodes;
+mod recovery;
 mod run;
 mod versions;
 

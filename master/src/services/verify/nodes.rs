@@ -54,6 +54,11 @@ pub(super) fn node_findings(
         let text = format!("has seen epoch {}, but this master has epoch {}", state.epoch_seen, term.epoch());
         findings.error("node", name, "ENODEEPOCH", text);
     }
+    if state.stopping {
+        let text = "is shutting down and starts no guests; if its host is to stay up, run \
+                    `systemctl start muster-guests` there";
+        findings.warning("node", name, "ENODESTOPPING", text.to_owned());
+    }
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, findings);

@@ -15,6 +15,7 @@ use super::{
     instances::instance_findings,
     memory::{memory_findings, memory_of_nodes},
     nodes::node_findings,
+    recovery::{restart_advice, watcher_findings},
 };
 use crate::{
     leader::{hookset, state::LeaderState},
@@ -50,6 +51,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let busy = busy.end(&term.handle.view, finished, &before, &cluster);
     let mut findings = Findings::default();
     cluster_findings(term, &cluster, &mut findings);
+    watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
     hook_set_findings(&cluster, &sets, &mut findings);
     for node in cluster.nodes.values().filter(|node| node.offline) {
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
@@ -64,12 +66,13 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
         hooks_findings(hooks, &mut findings);
     }
     let running = RunningGuests::new(&term.handle, &cluster);
-    instance_findings(&term.handle, &cluster, &running, &busy, &mut findings);
+    instance_findings(term, &cluster, &running, &busy, &mut findings);
     findings.0.extend(images);
     findings.0.sort_by_key(|finding| !finding.error);
+    let of_cluster = advice(term, &cluster).into_iter().chain(restart_advice(&cluster));
     Ok(v1::VerifyResponse {
         findings: findings.0,
-        advice: advice(term, &cluster).into_iter().chain(guest_advice(&cluster, &running)).collect(),
+        advice: of_cluster.chain(guest_advice(&cluster, &running)).collect(),
         nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
         instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
     })
