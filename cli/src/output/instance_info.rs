@@ -9,7 +9,7 @@ use muster_proto::v1::{
 };
 
 use super::{
-    instances::{InstanceRow, mirror_word},
+    instances::{InstanceRow, health, mirror_word},
     params, text,
     yaml::Yaml,
 };
@@ -60,9 +60,11 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     entries.extend(instance.blocked_by.map(|job| ("Blocked by job", Yaml::number(job))));
     if scope == Scope::Everything {
         entries.push(("Status", Yaml::text(&instance.status)));
+        entries.extend(health::status_details(instance));
         let age = instance.state_age_ms.map(|ms| format!("{} ago", text::duration(ms)));
         entries.push(("Last report", Yaml::text_or_none(age.as_deref())));
         entries.extend(instance.running.iter().flat_map(running));
+        entries.extend(health::resource_use(instance));
         // A fake guest has no accelerator, network or agent.
         if let Some(guest) = instance.running.as_ref().filter(|_| instance.hypervisor == "qemu") {
             entries.push(("Guest addresses", guest_addresses(guest)));
@@ -260,6 +262,7 @@ fn running(guest: &RunningGuest) -> Entries {
             ("CPU model", Yaml::text(&machine.cpu)),
         ]);
     }
+    entries.extend((!guest.disk_io.is_empty()).then(|| ("disk I/O", Yaml::text(&guest.disk_io))));
     for (key, values) in [
         ("hypervisor parameters of this start", &guest.hv_params),
         ("back-end parameters of this start", &guest.be_params),

@@ -1,5 +1,7 @@
 //! Output for instances: listings and JSON. The fields are those of the client library.
 
+pub(super) mod health;
+
 use std::{net::IpAddr, sync::LazyLock, time::Duration};
 
 use muster_client::fields::{self as shared, Kind};
@@ -29,7 +31,8 @@ const MAIN: &str = "name uuid pnode snodes os status admin_state admin_up oper_s
 const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.size/1 disk.uuids nic.ip/0 nic.network.name/0 nic.mac/0";
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "memory network age blocked pending disk.ids oper_ips";
+pub(crate) const OWN: &str = "memory network age blocked pending disk.ids oper_ips uptime cpu_time resident_memory \
+    disk_read disk_written net_received net_sent pause_cause restart_attempts";
 
 /// The field for which the guests' agents must be asked.
 pub(crate) const AGENT_FIELD: &str = "oper_ips";
@@ -105,6 +108,7 @@ pub(crate) fn instance_json(instance: &InstanceRow) -> Json {
     object.insert("private_osparams".to_owned(), json!(instance.os_params_private));
     object.insert("cloud_init".to_owned(), json!(instance.cloud_init.as_ref().map(cloud_init_json)));
     object.insert("firmware_store".to_owned(), json!(instance.firmware_store.as_ref().map(disk_json)));
+    object.extend(health::members(instance));
     Json::Object(object)
 }
 
@@ -134,6 +138,7 @@ fn running_json(guest: &RunningGuest) -> Json {
         "overrides": { "hv": guest.hv_params, "be": guest.be_params },
         "pending": pending.collect::<Vec<_>>(),
         "vnc_address": Some(&guest.vnc_address).filter(|address| !address.is_empty()),
+        "disk_io": Some(&guest.disk_io).filter(|mode| !mode.is_empty()),
         "reaches_node": guest.reaches_node,
         "agent": guest.agent.as_ref().map(agent_json),
     })
@@ -206,6 +211,7 @@ mod tests {
             state: "consistent".to_owned(),
             mirror: [MirrorStatus::Unspecified, MirrorStatus::Syncing][usize::from(node == "node2")].into(),
             percent: (node == "node2").then_some(34),
+            ..MirrorInfo::default()
         };
         let instance = |name: &str, status: &str| InstanceInfo {
             name: name.to_owned(),

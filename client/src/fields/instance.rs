@@ -126,7 +126,7 @@ fn nodes() -> Vec<Field> {
     ]
 }
 
-fn is_unreported(instance: &InstanceInfo) -> bool {
+pub(super) fn is_unreported(instance: &InstanceInfo) -> bool {
     is_running(instance).is_none()
 }
 

@@ -12,11 +12,18 @@ mod devices;
 mod field;
 mod instance;
 mod params;
+mod recovery;
 mod table;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use field::{Context, Field, Kind};
 pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
 pub use params::{all_settings, param_json};
+pub use recovery::{
+    PAUSE_CAUSES, failed_disk, io_error, is_down_with_host, next_attempt, pause_cause, pause_text,
+    restart_attempts,
+};
 pub use table::{instance_field, instance_fields};
+pub use usage::{byte_count, disk_stats, nic_stats, stats};

@@ -2,13 +2,13 @@
 
 use std::{collections::HashSet, sync::LazyLock};
 
-use super::{Field, devices, instance, params};
+use super::{Field, devices, instance, params, recovery, usage};
 
 static FIELDS: LazyLock<Vec<Field>> = LazyLock::new(|| {
     let mut names = HashSet::new();
-    let all = [instance::fields(), devices::fields(), params::fields()].into_iter().flatten();
+    let all = [instance::fields(), usage::fields(), recovery::fields(), devices::fields(), params::fields()];
     // The first row of a name wins, so that a written row can replace a generated one.
-    all.filter(|field| names.insert(field.name.clone())).collect()
+    all.into_iter().flatten().filter(|field| names.insert(field.name.clone())).collect()
 });
 
 /// Returns all fields of instances.
