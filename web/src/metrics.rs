@@ -1,11 +1,13 @@
 //! `/metrics` in the Prometheus text format: the master's histograms, and gauges of the current state.
 
+mod guests;
+
 use std::{collections::BTreeMap, fmt::Write};
 
 use muster_client::{Master, ask as ask_master};
 use muster_proto::v1::{
     ClusterInfo, GetClusterRequest, GetMetricsRequest, GetMetricsResponse, GetQueueRequest, InstanceInfo,
-    ListInstancesRequest, ListNodesRequest, NodeInfo, QueueInfo,
+    ListInstancesRequest, ListNodesRequest, NodeInfo, NodeState, QueueInfo,
 };
 
 use crate::answer::Refusal;
@@ -88,6 +90,7 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     page.counts("instances", "status", "Number of instances, by status.", states);
     let degraded = instances.iter().filter(|instance| instance.degraded).count();
     page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
+    guests::add(&mut page, &instances);
     histograms(&mut page, &ask_master(master, counted).await?);
     Ok(page.0)
 }
@@ -105,6 +108,8 @@ fn of_cluster(page: &mut Page, cluster: &ClusterInfo, queue: &QueueInfo) {
         "Time until the cluster's certificate authority expires.",
         cluster.ca_days * DAY_S,
     );
+    let is_paused = u8::from(cluster.watcher_paused_ms.is_some());
+    page.gauge("watcher_paused", "Whether automatic restarts are paused.", is_paused);
     page.head("jobs", "gauge", "Number of active jobs, by state.");
     for (state, count) in [("waiting", queue.waiting), ("running", queue.running), ("blocked", queue.blocked)]
     {
@@ -112,18 +117,21 @@ fn of_cluster(page: &mut Page, cluster: &ClusterInfo, queue: &QueueInfo) {
     }
 }
 
+/// Returns the state of a node that the master reaches.
+fn state(node: &NodeInfo) -> Option<&NodeState> {
+    node.state.as_ref().filter(|_| node.not_reached.is_none())
+}
+
 fn of_nodes(page: &mut Page, nodes: &[NodeInfo]) {
-    let is_up = |node: &NodeInfo| u8::from(node.not_reached.is_none() && node.state.is_some());
-    let present = |node: &NodeInfo| (!node.offline).then(|| is_up(node));
+    let present = |node: &NodeInfo| (!node.offline).then(|| u8::from(state(node).is_some()));
     page.of_nodes(
         "node_up",
         "Whether the master can reach the node; absent for nodes marked offline.",
         nodes,
         present,
     );
-    let state = |node: &NodeInfo| node.state.clone().filter(|_| is_up(node) == 1);
-    let bytes = |read: fn(&muster_proto::v1::NodeState) -> u64| {
-        move |node: &NodeInfo| state(node).map(|state| read(&state).saturating_mul(MIB))
+    let bytes = |read: fn(&NodeState) -> u64| {
+        move |node: &NodeInfo| state(node).map(|state| read(state).saturating_mul(MIB))
     };
     page.of_nodes(
         "node_memory_bytes",
@@ -137,6 +145,8 @@ fn of_nodes(page: &mut Page, nodes: &[NodeInfo]) {
         nodes,
         bytes(|state| state.memory_free_mib),
     );
+    let storage = bytes(|state| state.disk_total_mib);
+    page.of_nodes("node_disk_bytes", "Size of the file system that holds the node's disks.", nodes, storage);
     page.of_nodes(
         "node_disk_free_bytes",
         "Disk space available for new instances.",

@@ -1,11 +1,14 @@
 //! The instance list and the page of a single instance.
 
 use maud::{Markup, html};
-use muster_client::words::text::{size, visible_line};
+use muster_client::{
+    fields::{self, byte_count},
+    words::text::{counted, duration, size, visible_line},
+};
 use muster_core::params::{NicParams, Params};
 use muster_proto::{
     convert::params::resolved,
-    v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo},
+    v1::{DiskInfo, InstanceInfo, MirrorInfo, MirrorStatus, NicInfo, RestartInfo},
 };
 
 use super::{
@@ -81,8 +84,13 @@ pub(crate) fn words(instance: &InstanceInfo) -> (Severity, &'static str) {
         "ADMIN_down" => (Severity::Off, "shut down"),
         "ADMIN_offline" => (Severity::Off, "marked offline"),
         "USER_down" => (Severity::Warning, "shut down by the guest"),
-        "paused" => (Severity::Warning, "paused"),
+        "paused" => match fields::io_error(instance) {
+            Some(error) if error.no_space => (Severity::Bad, "paused, storage full"),
+            Some(_) => (Severity::Bad, "paused, I/O error"),
+            None => (Severity::Warning, "paused"),
+        },
         "ERROR_crashed" => (Severity::Bad, "crashed"),
+        "ERROR_down" if fields::is_down_with_host(instance) => (Severity::Bad, "shut down with its host"),
         "ERROR_down" => (Severity::Bad, "down, should be running"),
         "ERROR_up" => (Severity::Bad, "running, should be down"),
         "ERROR_wrongnode" => (Severity::Bad, "running on the wrong node"),
@@ -120,6 +128,7 @@ pub(crate) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
     let parts = vec![
         ("state", head(visit, &instance, has_terminal)),
         ("facts", about(&instance)),
+        ("usage", resource_use(&instance)),
         ("pending", pending(&instance)),
         ("disks", disks(&instance)),
         ("nics", nics(&instance)),
@@ -166,6 +175,8 @@ fn head(visit: &PageRequest, instance: &InstanceInfo, has_terminal: bool) -> Mar
 
 fn about(instance: &InstanceInfo) -> Markup {
     facts(vec![
+        ("Paused", fields::pause_text(instance).and_then(text)),
+        ("Automatic restarts", instance.restart.as_ref().map(restarts)),
         ("Node", Some(link("nodes", &instance.primary))),
         ("Secondary node", links("nodes", &instance.secondaries)),
         ("Memory", text(size(instance.memory_mib))),
@@ -176,6 +187,39 @@ fn about(instance: &InstanceInfo) -> Markup {
         ("Tags", text(instance.tags.join(", "))),
         ("Created (UTC)", Some(moment(instance.created_ms))),
     ])
+}
+
+fn restarts(restart: &RestartInfo) -> Markup {
+    html! {
+        (counted(restart.attempts, "attempt"))
+        @if let Some(when) = fields::next_attempt(restart) { ", the next " (when) }
+        @if let Some(what) = &restart.waiting_for { div { "Held: " (visible_line(what)) } }
+        @if let Some(failure) = &restart.last_failure { div { "Last failure: " (visible_line(failure)) } }
+        @if let Some(job) = restart.last_job { div { "Last job: " (link("jobs", &job.to_string())) } }
+    }
+}
+
+fn resource_use(instance: &InstanceInfo) -> Markup {
+    let Some(stats) = fields::stats(instance) else { return html! {} };
+    let disks = fields::disk_stats(instance).map(|(_, disk)| (disk.read_bytes, disk.written_bytes));
+    let nics = fields::nic_stats(instance).map(|(_, nic)| (nic.received_bytes, nic.sent_bytes));
+    html! {
+        h2 { "Resource use" }
+        (facts(vec![
+            ("Uptime", text(duration(stats.uptime_ms))),
+            ("CPU time", text(duration(stats.cpu_ms))),
+            ("Resident memory", text(byte_count(stats.resident_bytes))),
+            ("Disks", traffic(disks, ["read", "written"])),
+            ("Network", traffic(nics, ["received", "sent"])),
+        ]))
+    }
+}
+
+/// Adds up the bytes of devices in both directions; `None` if there are no devices.
+fn traffic(devices: impl Iterator<Item = (u64, u64)>, [inward, outward]: [&str; 2]) -> Option<Markup> {
+    let (input, output) =
+        devices.reduce(|sum, it| (sum.0.saturating_add(it.0), sum.1.saturating_add(it.1)))?;
+    text(format!("{} {inward}, {} {outward}", byte_count(input), byte_count(output)))
 }
 
 /// Renders a titled table, unless it has no rows.

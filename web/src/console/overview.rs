@@ -7,7 +7,7 @@ use std::{
 
 use maud::{Markup, html};
 use muster_client::{
-    Master, ask,
+    Master, ask, fields,
     words::text::{counted, visible},
 };
 use muster_host::wall_clock_ms;
@@ -136,6 +136,8 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
     let up = all_nodes.iter().filter(|node| matches!(nodes::words(node).0, Severity::Good)).count();
     let running = all_instances.iter().filter(|instance| instance.status == "running").count();
     let wrong = all_instances.iter().filter(|instance| instances::words(instance).0 == Severity::Bad).count();
+    let paused = all_instances.iter().filter(|instance| fields::io_error(instance).is_some()).count();
+    let restarting = all_instances.iter().filter(|instance| fields::restart_attempts(instance) > 0).count();
     let sum = |of: fn(&muster_proto::v1::NodeState) -> u64| -> u64 {
         all_nodes.iter().filter_map(|node| node.state.as_ref()).map(of).sum()
     };
@@ -146,6 +148,8 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
             a href="/console/instances" {
                 b { (running) } " of " (counted(all_instances.len(), "instance")) " running"
                 @if wrong > 0 { ", " (wrong) " in error" }
+                @if paused > 0 { ", " (paused) " paused by a disk problem" }
+                @if restarting > 0 { ", " (restarting) " with recent restart attempts" }
             }
             a href="/console/jobs" { b { (jobs) } @if jobs == 1 { " job" } @else { " jobs" } " running or waiting" }
             div { "Memory" (usage(memory.saturating_sub(sum(|state| state.memory_free_mib)), memory)) }
