@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use muster_proto::v1;
 use uuid::Uuid;
 
 /// The counters of a guest since its process started on this node.
@@ -34,9 +35,31 @@ pub struct NicStats {
     pub sent_packets: u64,
 }
 
-impl From<GuestStats> for muster_proto::v1::GuestStats {
-    fn from(_stats: GuestStats) -> Self {
-        // PLACEHOLDER
-        Self::default()
+impl From<GuestStats> for v1::GuestStats {
+    fn from(stats: GuestStats) -> Self {
+        let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let disk = |DiskStats { volume, read_bytes, written_bytes, reads, writes }| v1::GuestDiskStats {
+            volume_uuid: volume.to_string(),
+            read_bytes,
+            written_bytes,
+            reads,
+            writes,
+        };
+        let nic = |NicStats { nic, received_bytes, sent_bytes, received_packets, sent_packets }| {
+            v1::GuestNicStats {
+                nic_uuid: nic.to_string(),
+                received_bytes,
+                sent_bytes,
+                received_packets,
+                sent_packets,
+            }
+        };
+        v1::GuestStats {
+            uptime_ms: millis(stats.uptime),
+            cpu_ms: millis(stats.cpu),
+            resident_bytes: stats.resident_bytes,
+            disks: stats.disks.into_iter().map(disk).collect(),
+            nics: stats.nics.into_iter().map(nic).collect(),
+        }
     }
 }

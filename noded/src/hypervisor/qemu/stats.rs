@@ -1,21 +1,99 @@
-//! Samples the resource use of a guest.
+//! Samples the resource use of a guest in the background. The state report copies the last sample and never waits, and a
+//! new sample is no reason for a report: the master gets it with the next one.
+//!
+//! - [`procfs`]: the counters of QEMU's process and of the tap devices.
+//! - [`block`]: the counters of the disks, from QEMU. A QEMU that hangs keeps its last ones.
 
-use std::sync::Arc;
+mod block;
+mod procfs;
 
-use super::{super::GuestStats, guest::Guest};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use muster_host::{ProcessId, lock};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+use uuid::Uuid;
+
+use self::procfs::ProcessUsage;
+use super::{
+    super::{DiskStats, GuestStats, NicStats},
+    guest::Guest,
+};
+use crate::{network::tap_name, process};
+
+/// Half of the longest time between two state reports, so that each has new counters.
+const PERIOD: Duration = Duration::from_secs(5);
+
+/// A search reads all of `/proc`, and a restarted daemon needs one for each guest, so they take turns.
+static SEARCH: Semaphore = Semaphore::const_new(1);
 
 /// The last sample of a guest.
 #[derive(Default)]
-pub(crate) struct Sample {}
+pub(crate) struct Sample {
+    process: Mutex<Option<ProcessUsage>>,
+    disks: Mutex<Vec<DiskStats>>,
+    nics: Mutex<Vec<NicStats>>,
+}
 
 /// Returns the counters of a guest that is up, without waiting for it.
 pub(super) fn report(guest: &Guest) -> Option<GuestStats> {
-    // PLACEHOLDER
-    let Sample {} = &guest.sample;
-    None
+    let Sample { process, disks, nics } = &guest.sample;
+    let process = lock(process).filter(|_| !guest.has_ended())?;
+    let (disks, nics) = (lock(disks).clone(), lock(nics).clone());
+    Some(GuestStats {
+        uptime: process.uptime(),
+        cpu: process.cpu,
+        resident_bytes: process.resident_bytes,
+        disks,
+        nics,
+    })
 }
 
 /// Samples until the guest has ended.
-pub(super) async fn watch(_guest: Arc<Guest>) {
-    // PLACEHOLDER
+pub(super) async fn watch(guest: Arc<Guest>) {
+    tokio::select! {
+        () = guest.ended() => {}
+        () = watch_host(&guest) => {}
+        () = block::watch(&guest, PERIOD, |disks| *lock(&guest.sample.disks) = disks) => {}
+    }
+}
+
+/// Samples the counters that the kernel keeps, which need no answer from QEMU.
+async fn watch_host(guest: &Guest) {
+    // Until QEMU answers, its launcher may be found in its place. One that hangs is sampled all the same.
+    let _hangs = timeout(PERIOD, guest.known()).await;
+    let (mut qemu, mut known_taps) = (None, Vec::new());
+    loop {
+        let mut usage = qemu.as_ref().and_then(procfs::process_usage);
+        if usage.is_none() {
+            qemu = find(guest).await;
+            usage = qemu.as_ref().and_then(procfs::process_usage);
+        }
+        let taps = taps(guest);
+        // The kernel reuses names, so a shared reading from before a tap was known may describe another device.
+        let age_max = if taps == known_taps { PERIOD / 5 } else { Duration::ZERO };
+        *lock(&guest.sample.nics) = procfs::nic_stats(&taps, age_max);
+        known_taps = taps;
+        if usage.is_some() {
+            *lock(&guest.sample.process) = usage;
+        }
+        sleep(PERIOD).await;
+    }
+}
+
+async fn find(guest: &Guest) -> Option<ProcessId> {
+    let _turn = SEARCH.acquire().await.ok()?;
+    let pid_file = guest.files.pid.clone();
+    tokio::task::spawn_blocking(move || process::find(&pid_file)).await.ok()?
+}
+
+/// Lists the NICs that have a tap device, with its name.
+fn taps(guest: &Guest) -> Vec<(Uuid, String)> {
+    let Some(spec) = guest.spec() else { return Vec::new() };
+    spec.nics.iter().filter_map(|nic| Some((nic.id, tap_name(&spec, nic)?))).collect()
 }
