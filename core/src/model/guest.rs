@@ -107,6 +107,7 @@ impl GuestSpec {
             tags: instance.tags.clone(),
             path_roots: Vec::new(),
             machine: None,
+            layout: None,
         };
         if !cluster.allowed.directories.is_empty() && !spec.paths().is_empty() {
             spec.path_roots = cluster.allowed.directories.iter().cloned().collect();

@@ -5,6 +5,7 @@
 //! configuration says by then. Its differences from the configuration are the pending changes.
 
 mod check;
+mod layout;
 mod pending;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use layout::{Layout, Placement};
 pub use pending::PendingChange;
 
 use crate::{
@@ -72,6 +74,9 @@ pub struct GuestSpec {
     /// Set by the node that first starts the guest, and kept through migrations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<Machine>,
+    /// Set like `machine`, and changed by hotplug.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout: Option<Box<Layout>>,
 }
 
 /// Parameters that apply to one start (`gnt-instance start -H`, `-B`).

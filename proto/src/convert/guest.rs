@@ -1,5 +1,6 @@
 //! Converts the specification of a guest between protobuf and core types.
 
+mod layout;
 pub(super) mod protocol2;
 #[cfg(test)]
 mod tests;
@@ -65,6 +66,7 @@ fn write(spec: GuestSpec) -> v1::Guest {
         tags,
         path_roots,
         machine,
+        layout,
     } = spec;
     v1::Guest {
         instance_uuid: uuid.to_string(),
@@ -85,6 +87,7 @@ fn write(spec: GuestSpec) -> v1::Guest {
         tags: tags.write(),
         path_roots: fields::all_texts(path_roots),
         machine: machine.map(Into::into),
+        layout: layout.map(|it| layout::write(*it)),
         ..v1::Guest::default()
     }
 }
@@ -123,6 +126,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             tags,
             path_roots,
             machine,
+            layout,
             memory_mib: _,
             vcpus: _,
             ip: _,
@@ -159,6 +163,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             tags: Field::read("guest.tags", tags)?,
             path_roots: fields::all_parsed("guest.path_roots", &path_roots)?,
             machine: machine.map(TryInto::try_into).transpose()?,
+            layout: layout.map(layout::read).transpose()?.map(Box::new),
         })
     }
 }
