@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, RwLock, RwLockReadGuard},
+    time::{Duration, Instant},
 };
 
 use muster_core::{
@@ -14,6 +15,7 @@ use muster_core::{
     names::NodeName,
 };
 use muster_host::{lock_read, lock_write};
+use muster_proto::v1;
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
 
@@ -21,6 +23,8 @@ use super::hook_progress::{HookProgress, HookUpdate};
 
 /// Changes that a slow watcher may lag behind; then it is told that all may have changed.
 const CHANGES_MAX: usize = 1024;
+/// The rate and the time left of a copy that has not reported for so long are no longer shown.
+const ESTIMATE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The progress of a job's current step; not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +34,20 @@ pub struct Progress {
     pub node: Option<NodeName>,
     /// 0 to 100.
     pub percent: Option<u32>,
+    /// With the estimates.
+    pub copy: Option<v1::CopyProgress>,
+    pub reported: Instant,
+}
+
+impl From<&Progress> for v1::StepProgress {
+    fn from(progress: &Progress) -> Self {
+        let node = progress.node.as_ref().map(ToString::to_string).unwrap_or_default();
+        let mut copy = progress.copy;
+        if let Some(copy) = copy.as_mut().filter(|_| progress.reported.elapsed() > ESTIMATE_AGE_MAX) {
+            (copy.bytes_per_second, copy.seconds_left) = (None, None);
+        }
+        v1::StepProgress { step: progress.step.clone(), node, percent: progress.percent, copy }
+    }
 }
 
 /// A job as it is on disk, with the progress of its current step.

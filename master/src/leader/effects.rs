@@ -14,6 +14,7 @@ use muster_core::{
     uuids::with_names,
 };
 use muster_host::lock;
+use muster_proto::progress::Estimator;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -186,9 +187,14 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
     };
     let progress: OnProgress = {
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
+        let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
         Arc::new(move |progress| {
             let percent = progress.percent;
-            view.progress(job, Progress { step: text.clone(), node: node.clone(), percent });
+            let copy = progress.copy.map(|copy| lock(&estimator).estimate(started.elapsed(), copy));
+            view.progress(
+                job,
+                Progress { step: text.clone(), node: node.clone(), percent, copy, reported: Instant::now() },
+            );
         })
     };
     let answer: CallAnswer = match call {

@@ -1,7 +1,10 @@
 //! Copies an image from one node to another through this master, in chunks with a bounded buffer.
 
 use muster_core::calls::{CallAnswer, Image, Output};
-use muster_proto::v1::{self, write_image_request::Part};
+use muster_proto::{
+    progress::{DATA_BYTES_HEADER, percent},
+    v1::{self, CopyKind, write_image_request::Part},
+};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
@@ -9,7 +12,7 @@ use tonic::{Code, Streaming};
 use super::{
     client::{Attempts, NodeClient},
     error::CallError,
-    execute::{OnProgress, Progress},
+    execute::{OnProgress, Progress, ReportPace},
 };
 
 /// Pieces, of at most 1 MiB each, that wait for the writing node.
@@ -45,6 +48,8 @@ struct Read {
     length_max: Option<u64>,
     /// The whole image, holes included.
     length: u64,
+    /// The data without the holes, if the node has counted it. Used only for progress.
+    data_bytes: Option<u64>,
     /// The end of the last piece.
     position: u64,
     /// Data sent.
@@ -99,7 +104,9 @@ async fn copy(
         job_id: job,
     };
     let chunks = from_link.node().read_image(request).await;
-    let chunks = chunks.map_err(|status| of_from(from.inner.shared.error(&status)))?.into_inner();
+    let chunks = chunks.map_err(|status| of_from(from.inner.shared.error(&status)))?;
+    let data_bytes = chunks.metadata().get(DATA_BYTES_HEADER).and_then(|it| it.to_str().ok()?.parse().ok());
+    let chunks = chunks.into_inner();
 
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING_MAX);
     let start = v1::WriteImageStart {
@@ -112,7 +119,7 @@ async fn copy(
     let writing = node.write_image(ReceiverStream::new(waiting));
     tokio::pin!(writing);
     let length_max = size_mib.map(|size_mib| size_mib.saturating_mul(MIB));
-    let mut read = Read { length_max, ..Read::default() };
+    let mut read = Read { length_max, data_bytes, ..Read::default() };
     let pumped = tokio::select! {
         // Before all was sent, an answer is an error.
         early = &mut writing => {
@@ -150,6 +157,7 @@ async fn pump(
     on_progress: Option<&OnProgress>,
 ) -> Result<(), CallError> {
     let mut first = true;
+    let mut pace = ReportPace::default();
     let mut percent_told = None;
     while let Some(chunk) = chunks.message().await.map_err(|status| from.inner.shared.error(&status))? {
         if std::mem::take(&mut first) {
@@ -169,12 +177,14 @@ async fn pump(
         if pieces.send(part(Part::Chunk(chunk))).await.is_err() {
             std::future::pending::<()>().await;
         }
-        let percent = percent(read.position, read.length);
-        if percent_told.replace(percent) != Some(percent)
-            && let Some(on_progress) = on_progress
+        let copy = read.progress();
+        let percent = percent(copy.done_bytes, copy.total_bytes);
+        if let Some(on_progress) = on_progress
+            && pace.is_due(percent)
         {
+            percent_told = Some(percent);
             let text = format!("{} of {} MiB copied", read.position / MIB, read.length / MIB);
-            on_progress(Progress { text, percent: Some(percent) });
+            on_progress(Progress { text, percent: Some(percent), copy: Some(copy) });
         }
     }
     if first {
@@ -185,12 +195,21 @@ async fn pump(
     {
         // A hole at the end has no piece of its own.
         let text = format!("{0} of {0} MiB copied", read.length / MIB);
-        on_progress(Progress { text, percent: Some(100) });
+        on_progress(Progress { text, percent: Some(100), copy: None });
     }
     Ok(())
 }
 
 impl Read {
+    fn progress(&self) -> v1::CopyProgress {
+        let (kind, done_bytes, total_bytes) = match self.data_bytes {
+            Some(data_bytes) => (CopyKind::Data, self.sent, data_bytes.max(self.sent)),
+            None => (CopyKind::Sparse, self.position, self.length),
+        };
+        let sent_bytes = Some(self.sent);
+        v1::CopyProgress { kind: kind.into(), done_bytes, total_bytes, sent_bytes, ..Default::default() }
+    }
+
     fn take(&mut self, chunk: &v1::ImageChunk) -> Result<(), CallError> {
         if chunk.data.is_empty() {
             return Ok(());
@@ -214,11 +233,6 @@ impl Read {
 
 fn part(part: Part) -> v1::WriteImageRequest {
     v1::WriteImageRequest { part: Some(part) }
-}
-
-fn percent(position: u64, length: u64) -> u32 {
-    let part = u128::from(position) * 100 / u128::from(length.max(1));
-    u32::try_from(part).unwrap_or(100).min(100)
 }
 
 fn broken(text: &str) -> CallError {

@@ -1,6 +1,9 @@
 //! Executes one call of an operation on a node, which may take hours.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use muster_core::calls::{CallAnswer, NodeCall};
 use muster_proto::{
@@ -22,10 +25,31 @@ pub struct Progress {
     pub text: String,
     /// 0 to 100, where it can be told.
     pub percent: Option<u32>,
+    pub copy: Option<v1::CopyProgress>,
 }
 
 /// A callback for a call's progress.
 pub type OnProgress = Arc<dyn Fn(Progress) + Send + Sync>;
+
+/// Between two reports of a copy whose percentage is unchanged.
+const REPORT_PERIOD: Duration = Duration::from_millis(500);
+
+/// A limit on the reports of a copy that goes through this master.
+#[derive(Debug, Default)]
+pub(super) struct ReportPace {
+    last: Option<(u32, Instant)>,
+}
+
+impl ReportPace {
+    /// Returns whether to report now, and assumes that the caller does.
+    pub(super) fn is_due(&mut self, percent: u32) -> bool {
+        let is_due = self.last.is_none_or(|(last, at)| last != percent || at.elapsed() >= REPORT_PERIOD);
+        if is_due {
+            self.last = Some((percent, Instant::now()));
+        }
+        is_due
+    }
+}
 
 impl NodeClient {
     /// Carries out one call. A repeat with the same id joins the running call or gets the first answer.
@@ -84,9 +108,13 @@ impl NodeClient {
             };
             link.answered();
             match event.event {
-                Some(Event::Progress(v1::Progress { text, percent })) => {
+                Some(Event::Progress(v1::Progress { text, percent, copy })) => {
                     if let Some(on_progress) = on_progress {
-                        on_progress(Progress { text, percent: percent.map(|percent| percent.min(100)) });
+                        on_progress(Progress {
+                            text,
+                            percent: percent.map(|percent| percent.min(100)),
+                            copy,
+                        });
                     }
                 }
                 Some(Event::Answer(answer)) => {

@@ -38,6 +38,7 @@ impl JobService for Jobs {
         let cluster = self.0.view.cluster();
         Ok(Response::new(v1::Job {
             hooks: view.hooks.as_deref().map(Into::into),
+            progress: view.progress.as_ref().map(Into::into),
             ..convert::job_whole(&view.job, reason(&view.job, &waiting), cluster.as_deref())
         }))
     }
@@ -53,8 +54,10 @@ impl JobService for Jobs {
         let finished = if active { Vec::new() } else { self.0.view.finished_jobs() };
         let present = present.into_iter().filter(|view| !active || !view.job.over());
         let cluster = self.0.view.cluster();
-        let present = present
-            .map(|view| convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref()));
+        let present = present.map(|view| v1::Job {
+            progress: view.progress.as_ref().map(Into::into),
+            ..convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref())
+        });
         let mut jobs: Vec<v1::Job> =
             finished.iter().map(|job| convert::job_finished(job)).chain(present).collect();
         jobs.sort_by_key(|job| job.id);
@@ -196,13 +199,7 @@ async fn follow(
         lines = job.log.len();
         if view.progress != progress {
             progress = view.progress;
-            news.extend(progress.as_ref().map(|p| {
-                event(Event::Progress(v1::StepProgress {
-                    step: p.step.clone(),
-                    node: p.node.as_ref().map(ToString::to_string).unwrap_or_default(),
-                    percent: p.percent,
-                }))
-            }));
+            news.extend(progress.as_ref().map(|progress| event(Event::Progress(progress.into()))));
         }
         let waiting = match waiting_now(&handle, job).await {
             Some(waiting) => waiting,

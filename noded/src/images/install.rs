@@ -69,7 +69,7 @@ fn copy(
     tell: ProgressFn<'_>,
     cancel: &Cancel,
 ) -> Result<(), ImageFileError> {
-    let mut progress = CopyProgress::begin(tell, length);
+    let mut progress = CopyProgress::begin(tell, raw, length);
     let mut write = |offset, data: &[u8]| {
         if cancel.is_cancelled() {
             return Err(ImageFileError::Cancelled);

@@ -190,7 +190,7 @@ impl<'a> QemuImg<'a> {
             }
             // The copy to the disk is the other half.
             let percent = last_percent(&output(log)).map(|percent| percent / 2);
-            tell(Progress { text: "converting the image".to_owned(), percent });
+            tell(Progress { text: "converting the image".to_owned(), percent, copy: None });
         }
     }
 }

@@ -137,6 +137,7 @@ pub fn log_event(line: &LogLine) -> v1::JobEvent {
             step: text.clone(),
             node: node.as_ref().map(ToString::to_string).unwrap_or_default(),
             percent: None,
+            copy: None,
         }),
     };
     v1::JobEvent { event: Some(event) }

@@ -12,7 +12,7 @@ use muster_client::{
     },
 };
 use muster_proto::v1::{
-    ErrorKind, GetJobRequest, HookPhase, Job, JobError, JobStatus, LogLevel, LogLine, Objection,
+    ErrorKind, GetJobRequest, HookPhase, Job, JobError, JobStatus, LogLevel, LogLine, Objection, StepProgress,
 };
 
 use super::{
@@ -84,6 +84,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
             (sentence(job))
             @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }
         }
+        @if let Some(step) = &job.progress { (progress(step)) }
         @if visit.may_change() && is_going(job) {
             p .actions { a .button .danger href={ "/console/jobs/" (id) "/cancel" } { "Cancel job" } }
         }
@@ -91,6 +92,18 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
             p .error {
                 "Could not undo: " (visible_line(&place_text(&undo.step, &undo.node))) ": " (visible_line(&undo.error))
                 ". To retry, run " code { "gnt-job repair " (id) }
+            }
+        }
+    }
+}
+
+/// Renders the bar of a long step, with the amount, the rate and the time left of a copy.
+fn progress(step: &StepProgress) -> Markup {
+    html! {
+        @if let Some(percent) = step.percent {
+            p {
+                progress max="100" value=(percent) aria-label="Progress of the current step" {} " " (percent) "%"
+                @if let Some(copy) = &step.copy { ", " (muster_proto::progress::summary(copy)) }
             }
         }
     }
@@ -213,4 +226,30 @@ fn about(job: &Job) -> Markup {
         ("Parent job", jobs(&parent)),
         ("Child jobs", jobs(&job.child_jobs)),
     ])
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_proto::v1::{CopyKind, CopyProgress};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_shows_its_rate_and_time_left() {
+        let copy = CopyProgress {
+            kind: CopyKind::Data.into(),
+            done_bytes: 25 << 20,
+            total_bytes: 100 << 20,
+            bytes_per_second: Some(15 << 20),
+            seconds_left: Some(5),
+            ..CopyProgress::default()
+        };
+        let step = StepProgress { percent: Some(25), copy: Some(copy), ..StepProgress::default() };
+        let html = progress(&step).into_string();
+        assert!(
+            html.contains(r#"value="25""#) && html.contains("25%, 25/100 MiB, 15 MiB/s, 5 s left"),
+            "{html}"
+        );
+        assert_eq!(progress(&StepProgress::default()).into_string(), "");
+    }
 }

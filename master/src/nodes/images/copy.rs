@@ -1,7 +1,10 @@
 //! Copies an uploaded image from one node to another through this master. The receiver verifies the digest.
 
 use muster_core::os_image::OsImage;
-use muster_proto::v1::{self, store_image_start::Target};
+use muster_proto::{
+    progress::percent,
+    v1::{self, store_image_start::Target},
+};
 use tokio::time::timeout;
 use tonic::{Code, Streaming};
 
@@ -9,7 +12,7 @@ use super::{STEP_LIMIT, timed_out, upload::ImageSink};
 use crate::nodes::{
     client::NodeClient,
     error::CallError,
-    execute::{OnProgress, Progress},
+    execute::{OnProgress, Progress, ReportPace},
 };
 
 /// The side on which a copy failed.
@@ -51,7 +54,7 @@ pub(crate) async fn copy_image_file(
     let mut chunks = sending.await.map_err(CopyFailure::Source)?;
     let sink = ImageSink::open(to, job, Target::Image(image.clone().into()), String::new());
     let mut sink = sink.await.map_err(CopyFailure::Target)?;
-    let (total, mut done, mut reported) = (image.content.file_bytes, 0_u64, None);
+    let (total, mut done, mut pace) = (image.content.file_bytes, 0_u64, ReportPace::default());
     loop {
         let chunk = match next_chunk(from, &mut chunks).await {
             Ok(Some(chunk)) => chunk,
@@ -64,10 +67,12 @@ pub(crate) async fn copy_image_file(
         // The receiver refuses empty chunks and excess data, which bounds this loop.
         done = done.saturating_add(chunk.file_bytes());
         sink.write(chunk).await.map_err(CopyFailure::of_target)?;
-        let percent = u32::try_from(done.min(total).saturating_mul(100) / total.max(1)).ok();
-        if reported.replace(percent) != Some(percent) {
+        let percent = percent(done, total);
+        if pace.is_due(percent) {
             let text = format!("{} of {} MiB copied from {}", done >> 20, total >> 20, from.name());
-            on_progress(Progress { text, percent });
+            let kind = v1::CopyKind::Data.into();
+            let copy = v1::CopyProgress { kind, done_bytes: done, total_bytes: total, ..Default::default() };
+            on_progress(Progress { text, percent: Some(percent), copy: Some(copy) });
         }
     }
 }

@@ -33,7 +33,8 @@ async fn what_a_node_says_beyond_a_bound_is_read_slowly() {
 
     let done = v1::answer::Answer::Done(v1::Output::default());
     let answer = execute_event::Event::Answer(v1::Answer { answer: Some(done) });
-    let progress = execute_event::Event::Progress(v1::Progress { text: long.clone(), percent: None });
+    let progress =
+        execute_event::Event::Progress(v1::Progress { text: long.clone(), percent: None, copy: None });
     for event in [progress, answer] {
         node.execution.send_modify(|events| events.push(v1::ExecuteEvent { event: Some(event) }));
     }

@@ -54,6 +54,26 @@ fn chunk(offset: u64, data: &[u8]) -> Result<v1::ImageChunk, Status> {
 }
 
 #[tokio::test]
+async fn progress_counts_only_data_if_the_node_announces_its_amount() {
+    for (data_bytes, expected) in
+        [(Some(8), (v1::CopyKind::Data, 4, 8)), (None, (v1::CopyKind::Sparse, 904, 1000))]
+    {
+        let pair = pair();
+        *pair.from.image.lock().unwrap() = vec![head(1000), chunk(900, b"data"), chunk(996, b"more")];
+        *pair.from.data_bytes.lock().unwrap() = data_bytes;
+        let reports = Arc::new(Mutex::new(Vec::new()));
+        let on_progress: OnProgress = {
+            let reports = reports.clone();
+            Arc::new(move |progress| reports.lock().unwrap().extend(progress.copy))
+        };
+        pair.copy(Some(&on_progress)).await;
+        let copy: v1::CopyProgress = reports.lock().unwrap()[1];
+        assert_eq!((copy.kind(), copy.done_bytes, copy.total_bytes), expected);
+        assert_eq!(copy.sent_bytes, Some(4));
+    }
+}
+
+#[tokio::test]
 async fn all_pieces_arrive_in_order_and_progress_is_told() {
     let pair = pair();
     let megabyte = vec![1; 1024 * 1024];

@@ -375,7 +375,7 @@ async fn calls_report_progress_and_are_joined_after_a_loss() {
         })
     };
     let event = |event| v1::ExecuteEvent { event: Some(event) };
-    let half = v1::Progress { text: "half".to_owned(), percent: Some(50) };
+    let half = v1::Progress { text: "half".to_owned(), percent: Some(50), copy: None };
     node.execution.send_modify(|events| events.push(event(execute_event::Event::Progress(half))));
     let call = NodeCall::ExportPublish { export: Uuid::nil(), manifest: "{}".to_owned() };
     let run = tokio::spawn(async move {
@@ -397,7 +397,7 @@ async fn calls_report_progress_and_are_joined_after_a_loss() {
     assert_eq!(output.path.as_deref(), Some("/srv/x"));
     assert_eq!(output.ports, [(copy, 40_000)].into());
     assert_eq!(output.mirrors, [(copy, MirrorStatus::Ready)].into());
-    let half = Progress { text: "half".to_owned(), percent: Some(50) };
+    let half = Progress { text: "half".to_owned(), percent: Some(50), copy: None };
     assert_eq!(*told.lock().unwrap(), [half.clone(), half]);
 }
 

@@ -57,6 +57,8 @@ pub(super) struct State {
     given_up: watch::Sender<Vec<&'static str>>,
     pub(super) pushed: watch::Sender<v1::NodeState>,
     pub(super) image: Mutex<Vec<Result<v1::ImageChunk, Status>>>,
+    /// The amount of data that it announces for the image.
+    pub(super) data_bytes: Mutex<Option<u64>>,
     pub(super) written: Mutex<Vec<Result<Vec<v1::ImageChunk>, &'static str>>>,
     pub(super) contexts: Mutex<Vec<v1::CallContext>>,
     pub(super) protocols: Mutex<Option<v1::ProtocolRange>>,
@@ -110,6 +112,7 @@ impl TestNode {
             pushed: watch::Sender::new(v1::NodeState::default()),
             protocols: Mutex::default(),
             image: Mutex::default(),
+            data_bytes: Mutex::default(),
             written: Mutex::default(),
             contexts: Mutex::default(),
             facts_serial: AtomicU64::new(5),
@@ -468,7 +471,11 @@ impl NodeService for TestNode {
     ) -> Result<Response<Self::ReadImageStream>, Status> {
         self.note("read_image", "read_image".to_owned(), request.into_inner().context).await?;
         let chunks = self.image.lock().unwrap().clone();
-        Ok(Response::new(futures::stream::iter(chunks).boxed()))
+        let mut response = Response::new(futures::stream::iter(chunks).boxed());
+        if let Some(bytes) = *self.data_bytes.lock().unwrap() {
+            response.metadata_mut().insert(muster_proto::progress::DATA_BYTES_HEADER, bytes.into());
+        }
+        Ok(response)
     }
 
     async fn write_image(
