@@ -2,7 +2,9 @@
 
 use std::{fs, time::Instant};
 
-use muster_proto::v1::{CallContext, Guest, InstanceGeneration, MirrorStatus, MirrorSync, RunState};
+use muster_proto::v1::{
+    CallContext, Guest, InstanceGeneration, MigrateSend, MirrorStatus, MirrorSync, RunState,
+};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -243,4 +245,23 @@ async fn a_guest_that_a_dead_daemon_had_stopped_goes_on_where_it_can_not_be_sent
     let refused = one.send(&two, port).await.unwrap_err();
     assert!(refused.contains("the migration failed"), "{refused}");
     one.bench.is(RunState::Running).await;
+}
+
+#[tokio::test]
+async fn each_migration_sets_its_own_limits_in_qemu() {
+    let ca = new_ca();
+    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+    one.bench.call(start(moving(0))).await.unwrap();
+    // Without limits, neither those of the canceled attempt nor QEMU's 128 MiB/s remain.
+    for (bandwidth_mib_s, downtime_ms, expected) in
+        [(500, 1234, (500 << 20, 1234)), (0, 0, (1_u64 << 40, 300))]
+    {
+        let port = two.receive(moving(1), "node1").await.unwrap();
+        let send = MigrateSend { port, bandwidth_mib_s, downtime_ms, ..MigrateSend::default() };
+        one.send_with(&two, send).await.unwrap();
+        let set = one.bench.qmp("query-migrate-parameters", &json!({}));
+        assert_eq!((&set["max-bandwidth"], &set["downtime-limit"]), (&json!(expected.0), &json!(expected.1)));
+        one.cancel().await.unwrap();
+        two.bench.call(stop(0)).await.unwrap();
+    }
 }

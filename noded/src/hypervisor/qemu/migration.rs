@@ -6,17 +6,21 @@ use serde_json::{Value, json};
 use super::{super::HypervisorError, ask, guest::Guest, status};
 use crate::qmp::Qmp;
 
-/// QEMU's own limits.
-const DEFAULT_LIMITS: MigrationLimits = MigrationLimits { bandwidth_mib_s: 128, downtime_ms: 300 };
+/// QEMU's default for the longest pause.
+const DOWNTIME_DEFAULT_MS: u32 = 300;
+/// A bandwidth that no network reaches. QEMU's default is 128 MiB/s.
+const UNLIMITED_MIB_S: u32 = 1 << 20;
 
-/// Returns the arguments of `migrate-set-parameters`. They include the defaults, because QEMU keeps the limits of a
-/// failed attempt.
+/// Returns the longest pause that QEMU may plan.
+pub(super) fn downtime_ms(limits: MigrationLimits) -> u32 {
+    if limits.downtime_ms == 0 { DOWNTIME_DEFAULT_MS } else { limits.downtime_ms }
+}
+
+/// Returns the arguments of `migrate-set-parameters`. Both are always set, because QEMU keeps the limits of a failed
+/// attempt.
 pub(super) fn parameters(limits: MigrationLimits) -> Value {
-    let or = |limit: u32, default: u32| u64::from(if limit == 0 { default } else { limit });
-    json!({
-        "max-bandwidth": or(limits.bandwidth_mib_s, DEFAULT_LIMITS.bandwidth_mib_s) * 1024 * 1024,
-        "downtime-limit": or(limits.downtime_ms, DEFAULT_LIMITS.downtime_ms),
-    })
+    let mib_s = if limits.bandwidth_mib_s == 0 { UNLIMITED_MIB_S } else { limits.bandwidth_mib_s };
+    json!({ "max-bandwidth": u64::from(mib_s) << 20, "downtime-limit": downtime_ms(limits) })
 }
 
 /// The stage of a migration, derived from QEMU's status.
@@ -43,7 +47,11 @@ pub(super) struct Migration {
     pub(super) sent: u64,
     pub(super) remaining: u64,
     pub(super) total: u64,
-    pub(super) rounds: u64,
+    /// How often QEMU has collected the changed pages.
+    pub(super) syncs: u64,
+    /// The share of time in which auto-converge keeps the guest's CPUs from running.
+    pub(super) throttle_percent: u64,
+    pub(super) dirty_bytes_per_second: u64,
     pub(super) words: String,
 }
 
@@ -61,7 +69,16 @@ impl Migration {
         let ram = |name: &str| value["ram"][name].as_u64().unwrap_or_default();
         let words = value.get("error-desc").and_then(Value::as_str).unwrap_or("QEMU reported no reason");
         let (sent, remaining, total) = (ram("transferred"), ram("remaining"), ram("total"));
-        Migration { stage, sent, remaining, total, rounds: ram("dirty-sync-count"), words: words.to_owned() }
+        Migration {
+            stage,
+            sent,
+            remaining,
+            total,
+            syncs: ram("dirty-sync-count"),
+            throttle_percent: value["cpu-throttle-percentage"].as_u64().unwrap_or_default(),
+            dirty_bytes_per_second: ram("dirty-pages-rate").saturating_mul(ram("page-size")),
+            words: words.to_owned(),
+        }
     }
 
     pub(super) async fn look(guest: &Guest, client: &Qmp) -> Result<Self, HypervisorError> {
@@ -97,15 +114,17 @@ mod tests {
             assert_eq!(Migration::parse(&told).stage, expected, "{told}");
         }
         let told = json!({
-            "status": "active", "error-desc": "no route",
-            "ram": { "transferred": 7, "remaining": 3, "total": 9, "dirty-sync-count": 2 },
+            "status": "active", "error-desc": "no route", "cpu-throttle-percentage": 20,
+            "ram": { "transferred": 7, "remaining": 3, "total": 9, "dirty-sync-count": 2, "dirty-pages-rate": 2, "page-size": 4096 },
         });
         let expected = Migration {
             stage: Stage::Going,
             sent: 7,
             remaining: 3,
             total: 9,
-            rounds: 2,
+            syncs: 2,
+            throttle_percent: 20,
+            dirty_bytes_per_second: 8192,
             words: "no route".to_owned(),
         };
         assert_eq!(Migration::parse(&told), expected);

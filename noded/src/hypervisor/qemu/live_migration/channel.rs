@@ -1,0 +1,64 @@
+//! The connection of a migration: its address, its TLS credentials and the capabilities of both ends.
+
+use std::net::IpAddr;
+
+use serde_json::{Value, json};
+
+use super::super::{HypervisorError, Qemu, ask, guest::Guest};
+use crate::qmp::{
+    Qmp,
+    objects::{self, End},
+};
+
+impl Qemu {
+    /// Makes credentials out of the node's certificate as it is now.
+    pub(super) async fn make_credentials(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        id: &str,
+        end: End,
+    ) -> Result<(), HypervisorError> {
+        let dir = self.users.certificates(guest.instance, &self.certificates, &guest.files.folder)?;
+        renew_object(guest, client, objects::credentials(id, &dir, end)).await
+    }
+}
+
+/// Puts an object in the place of one that an earlier try has made.
+pub(super) async fn renew_object(guest: &Guest, client: &Qmp, object: Value) -> Result<(), HypervisorError> {
+    let _none_is_fine = client.execute("object-del", json!({ "id": object["id"] })).await;
+    ask(guest, client, "object-add", object).await.map(drop)
+}
+
+/// What both sides must agree on: a stop before the last part, and the receiver's word at the end.
+pub(super) async fn set_capabilities(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    let on = |name: &str| json!({ "capability": name, "state": true });
+    let capabilities = [on("events"), on("pause-before-switchover"), on("return-path")];
+    ask(guest, client, "migrate-set-capabilities", json!({ "capabilities": capabilities })).await.map(drop)
+}
+
+pub(super) fn uri(address: IpAddr, port: u16) -> String {
+    format!("tcp:{}", std::net::SocketAddr::new(address, port))
+}
+
+/// Where an incoming migration listens.
+pub(super) fn port(migration: &Value) -> Option<u16> {
+    let port = &migration["socket-address"][0]["port"];
+    port.as_str()?.parse().ok().filter(|port| *port != 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_it_listens() {
+        let at =
+            |port: &str| json!({ "socket-address": [{ "port": port, "host": "127.0.0.1", "type": "inet" }] });
+        assert_eq!(port(&at("35557")), Some(35557));
+        assert_eq!(port(&at("0")), None);
+        assert_eq!(port(&json!({})), None);
+        assert_eq!(uri("127.0.0.1".parse().unwrap(), 9), "tcp:127.0.0.1:9");
+        assert_eq!(uri("fd00::1".parse().unwrap(), 9), "tcp:[fd00::1]:9");
+    }
+}

@@ -1,0 +1,164 @@
+//! The source's side of a migration, up to the moment when the guest is paused and all but the last of it is sent.
+
+use std::time::Duration;
+
+use muster_core::{calls::MigrationLimits, params::Accel};
+use muster_proto::v1::{CopyKind, CopyProgress};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    super::{
+        super::{Destination, HypervisorError},
+        Qemu, ask, graph,
+        guest::Guest,
+        migration::{self, Migration, Stage},
+        status,
+    },
+    LOOK_PERIOD,
+    channel::{set_capabilities, uri},
+    convergence::{Convergence, diverges},
+    refused,
+    sending::Sending,
+    switchover::give_up,
+};
+use crate::{
+    progress::{Progress, ProgressFn},
+    qmp::{Qmp, objects::End},
+};
+
+/// Between two reports of progress.
+const REPORT_PERIOD: Duration = Duration::from_millis(500);
+/// A sender of which no byte gets through for so long fails: the network is gone, or the receiver hangs.
+const SILENCE_LIMIT: Duration = Duration::from_secs(30);
+
+/// The object's name within QEMU.
+const CREDENTIALS_OUT: &str = "move-out";
+
+impl Qemu {
+    /// Begins to send a guest.
+    async fn begin(&self, guest: &Guest, client: &Qmp, to: &Destination) -> Result<(), HypervisorError> {
+        let disks = mirrored(guest, client, to).await?;
+        let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
+        let is_ready = |job: &&Value| job["type"] == "mirror" && job["ready"] == true;
+        let ready = jobs.as_array().into_iter().flatten().filter(is_ready).count();
+        if ready < disks {
+            let why = format!("only {ready} of its {disks} disks have a mirror in sync");
+            return Err(refused(guest, why));
+        }
+        // One that an earlier daemon stopped, and did not come to send, ran.
+        let known = Sending::read(&guest.files)?;
+        let ran = status(guest, client).await? == "running" || known.is_some_and(|known| known.ran);
+        let Destination { peer, address, port, .. } = to.clone();
+        Sending { peer, address, port, ran, ended: None, gone: false }.write(&guest.files)?;
+        if guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm) {
+            // It would arrive with old pages.
+            ask(guest, client, "stop", Value::Null).await?;
+        }
+        self.make_credentials(guest, client, CREDENTIALS_OUT, End::Client).await?;
+        set_capabilities(guest, client).await?;
+        // It converges, at the price of a slow guest.
+        let converge = json!({ "capabilities": [{ "capability": "auto-converge", "state": true }] });
+        ask(guest, client, "migrate-set-capabilities", converge).await?;
+        let parameters = json!({ "tls-creds": CREDENTIALS_OUT, "tls-hostname": to.peer });
+        ask(guest, client, "migrate-set-parameters", parameters).await?;
+        ask(guest, client, "migrate", json!({ "uri": uri(to.address, to.port) })).await.map(drop)
+    }
+
+    pub(super) async fn send_away(
+        &self,
+        guest: &Guest,
+        to: &Destination,
+        limits: MigrationLimits,
+        tell: ProgressFn<'_>,
+    ) -> Result<(), HypervisorError> {
+        let client = Self::control(guest).await?;
+        ask(guest, &client, "migrate-set-parameters", migration::parameters(limits)).await?;
+        let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
+        match Migration::look(guest, &client).await?.stage {
+            Stage::Going | Stage::Ready if known.is_some() => {}
+            Stage::Leaving | Stage::Completed => return Err(refused(guest, "it has already been migrated")),
+            Stage::Going | Stage::Ready => {
+                give_up(guest, &client).await?;
+                self.begin(guest, &client, to).await?;
+            }
+            Stage::None | Stage::Over => self.begin(guest, &client, to).await?,
+        }
+        follow(guest, &client, limits, tell).await?;
+        let Some(sending) = Sending::read(&guest.files)? else {
+            return Err(refused(guest, "the record of its migration is missing"));
+        };
+        if sending.ended.is_some() {
+            return Ok(());
+        }
+        tell(Progress {
+            text: "the guest is paused, stopping its mirrors".to_owned(),
+            percent: Some(100),
+            copy: None,
+        });
+        let disks = mirrored(guest, &client, to).await?;
+        let ended = if disks == 0 { Vec::new() } else { self.end_mirrors_of(guest).await? };
+        if ended.len() < disks {
+            return Err(refused(
+                guest,
+                format!("only {} of its {disks} disks had a mirror in sync", ended.len()),
+            ));
+        }
+        Sending { ended: Some(ended), ..sending }.write(&guest.files)
+    }
+}
+
+/// How many disks must have a mirror where a guest goes.
+async fn mirrored(guest: &Guest, client: &Qmp, to: &Destination) -> Result<usize, HypervisorError> {
+    match to.sees_disks {
+        true => Ok(0),
+        false => graph::disks(guest, client).await.map(|disks| disks.len()),
+    }
+}
+
+/// Waits until all but the last of a guest was sent.
+async fn follow(
+    guest: &Guest,
+    client: &Qmp,
+    limits: MigrationLimits,
+    tell: ProgressFn<'_>,
+) -> Result<(), HypervisorError> {
+    let started = Instant::now();
+    let mut convergence = Convergence::default();
+    let (mut sent_before, mut advanced, mut reported) = (0, started, None::<Instant>);
+    loop {
+        let now = Migration::look(guest, client).await?;
+        match now.stage {
+            Stage::Ready => return Ok(()),
+            Stage::Going => {}
+            Stage::Over => return Err(refused(guest, format!("the migration failed: {}", now.words))),
+            Stage::None | Stage::Leaving | Stage::Completed => {
+                return Err(refused(guest, "its migration was canceled or completed by another caller"));
+            }
+        }
+        if now.sent != sent_before {
+            (sent_before, advanced) = (now.sent, Instant::now());
+        }
+        if advanced.elapsed() > SILENCE_LIMIT {
+            let seconds = SILENCE_LIMIT.as_secs();
+            return Err(refused(guest, format!("the migration made no progress for {seconds} s")));
+        }
+        if convergence.observe(started.elapsed(), &now).is_break() {
+            return Err(refused(guest, diverges(&now, limits)));
+        }
+        if reported.is_none_or(|reported| reported.elapsed() > REPORT_PERIOD) {
+            reported = Some(Instant::now());
+            let copy = CopyProgress {
+                kind: CopyKind::Memory.into(),
+                done_bytes: now.total.saturating_sub(now.remaining),
+                total_bytes: now.total,
+                sent_bytes: Some(now.sent),
+                pass: convergence.pass(),
+                dirty_bytes_per_second: now.dirty_bytes_per_second,
+                ..CopyProgress::default()
+            };
+            tell(Progress::of_copy(copy, now.sent / started.elapsed().as_secs().max(1)));
+        }
+        sleep(LOOK_PERIOD).await;
+    }
+}

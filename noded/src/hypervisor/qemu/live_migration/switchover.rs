@@ -1,0 +1,150 @@
+//! The end of a migration on its source: the guest is handed over, or the migration is canceled and it continues here.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
+
+use super::{
+    super::{
+        HypervisorError, Qemu, ask,
+        guest::Guest,
+        migration::{Migration, Stage},
+        status,
+    },
+    LOOK_PERIOD, refused,
+    sending::Sending,
+};
+use crate::qmp::Qmp;
+
+/// How long the last of the state may take, beyond the pause that `migration_downtime` allows.
+const FINISH_LIMIT: Duration = Duration::from_secs(60);
+/// How long QEMU may take to give up sending; half of it is for doing so by itself.
+const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+
+impl Qemu {
+    pub(super) async fn finish_here(&self, guest: &Arc<Guest>) -> Result<(), HypervisorError> {
+        let known = Sending::read(&guest.files)?;
+        let is_gone = known.as_ref().is_some_and(|known| known.gone);
+        let Some(sending) = known.filter(|known| known.ended.is_some() && (known.gone || !guest.has_ended()))
+        else {
+            return Err(refused(
+                guest,
+                "its state was not sent, or its QEMU exited before the transfer was complete",
+            ));
+        };
+        if !is_gone {
+            let client = Self::control(guest).await?;
+            complete(guest, &client, sending.ran).await?;
+            Sending { gone: true, ..sending.clone() }.write(&guest.files)?;
+        }
+        // Unlisted first, because the exit of a listed guest's QEMU is reported as a crash.
+        self.lock().remove(&guest.instance);
+        let removed = self.remove_source(guest, &sending.ended.unwrap_or_default()).await;
+        if removed.is_err() {
+            // A repeated call must find it.
+            self.lock().entry(guest.instance).or_insert_with(|| Arc::clone(guest));
+            (self.changed)();
+        }
+        removed
+    }
+
+    /// Ends the QEMU of a guest that has left, and records the replicas that are identical to its disks.
+    async fn remove_source(&self, guest: &Guest, replicas: &[Uuid]) -> Result<(), HypervisorError> {
+        Self::force(guest).await?;
+        self.trust_copies(guest.instance, replicas, &[])?;
+        self.forget(guest.instance)
+    }
+}
+
+/// Has the last of a guest sent, and waits until the receiver has it; where it never does, the guest goes on here if it ran.
+async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
+    let parameters = ask(guest, client, "query-migrate-parameters", Value::Null).await?;
+    let limit =
+        FINISH_LIMIT + Duration::from_millis(parameters["downtime-limit"].as_u64().unwrap_or_default());
+    let mut deadline = Instant::now() + limit;
+    let (mut is_told, mut is_cut) = (false, false);
+    loop {
+        let now = Migration::look(guest, client).await?;
+        match now.stage {
+            Stage::Completed => return Ok(()),
+            Stage::Ready if !is_told => {
+                is_told = true;
+                let state = json!({ "state": "pre-switchover" });
+                ask(guest, client, "migrate-continue", state).await?;
+            }
+            Stage::Ready | Stage::Leaving if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
+            Stage::Ready | Stage::Leaving if !is_cut => {
+                // Cut off it fails, unless the receiver has said that it has everything.
+                cut(client).await;
+                is_cut = true;
+                deadline = Instant::now() + CANCEL_LIMIT;
+            }
+            Stage::Ready | Stage::Leaving => {
+                let seconds = (limit + CANCEL_LIMIT).as_secs();
+                let why = format!("the migration has not completed after {seconds} s and cannot be canceled");
+                return Err(refused(guest, why));
+            }
+            Stage::Over => {
+                go_on(guest, client, ran).await?;
+                return Err(refused(
+                    guest,
+                    format!("it continues to run on this node because the migration failed: {}", now.words),
+                ));
+            }
+            Stage::None | Stage::Going => return Err(refused(guest, "its state was not sent")),
+        }
+    }
+}
+
+/// A guest that was not sent in the end goes on here: mostly by itself, but not one that was stopped before.
+async fn go_on(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
+    if ran && status(guest, client).await? != "running" {
+        ask(guest, client, "cont", Value::Null).await?;
+    }
+    Ok(())
+}
+
+/// Cuts a migration's connection, also one that hangs.
+async fn cut(client: &Qmp) {
+    let instances = json!({ "instances": [{ "type": "migration" }] });
+    if let Err(error) = client.execute_out_of_band("yank", instances).await {
+        tracing::debug!(%error, "a migration has no connection to close");
+    }
+}
+
+/// Gives up sending; the guest goes on here.
+pub(super) async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    let instance = guest.instance;
+    let known = Sending::read(&guest.files)?;
+    let over = async {
+        loop {
+            match Migration::look(guest, client).await?.stage {
+                Stage::None | Stage::Over => return Ok(()),
+                Stage::Completed => {
+                    return Err(refused(guest, "it has already been migrated to the other node"));
+                }
+                Stage::Going | Stage::Ready | Stage::Leaving => sleep(LOOK_PERIOD).await,
+            }
+        }
+    };
+    tokio::pin!(over);
+    if Migration::look(guest, client).await?.stage != Stage::None {
+        ask(guest, client, "migrate_cancel", Value::Null).await?;
+    }
+    let given_up = match timeout(CANCEL_LIMIT / 2, &mut over).await {
+        Ok(given_up) => given_up,
+        Err(_) => {
+            cut(client).await;
+            let silent = |_| HypervisorError::Control {
+                instance,
+                words: "its migration cannot be canceled".to_owned(),
+            };
+            timeout(CANCEL_LIMIT / 2, over).await.map_err(silent)?
+        }
+    };
+    given_up?;
+    go_on(guest, client, known.is_some_and(|known| known.ran)).await?;
+    Sending::forget(&guest.files)
+}
