@@ -350,6 +350,9 @@ pub(crate) enum DiskVerb {
         /// The instance; it must be running
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
+        /// Show the progress until all replicas are in sync; a running resync is not restarted
+        #[arg(long, conflicts_with_all = ["submit", "dry_run", "depend"])]
+        wait: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

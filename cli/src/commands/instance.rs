@@ -1,5 +1,7 @@
 //! Implementation of `gnt-instance`.
 
+mod resync;
+
 use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
@@ -44,6 +46,9 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
         }
         InstanceVerb::Power(verb) => operation::carry_out(connection, power(verb)?).await,
         InstanceVerb::Relocate(verb) => operation::carry_out(connection, relocate(verb)).await,
+        InstanceVerb::OnDisk(DiskVerb::SyncMirrors { name, wait: true, operation }) => {
+            resync::run(connection, name, &operation).await
+        }
         InstanceVerb::OnDisk(verb) => operation::carry_out(connection, on_disk(verb)).await,
     }
 }
@@ -203,7 +208,7 @@ fn on_disk(verb: DiskVerb) -> OperationBatch {
             let remove = MirrorRemove { instance: name, disk, disk_id };
             OperationBatch::one(remove, operation)
         }
-        DiskVerb::SyncMirrors { name, operation } => {
+        DiskVerb::SyncMirrors { name, wait: _, operation } => {
             OperationBatch::one(MirrorsSync { instance: name }, operation)
         }
         DiskVerb::RecreateDisks { name, disks, node, operation } => {

@@ -1,5 +1,7 @@
 //! Implementation of `gnt-job`.
 
+use std::io::{self, IsTerminal};
+
 use muster_client::{Master, answer};
 use muster_core::ops::JobRepair;
 use muster_proto::v1::{ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job};
@@ -16,7 +18,7 @@ use crate::{
         grouping::{by_cause, by_key, masked},
         jobs::job_json,
         note, one_or_array, print, print_json,
-        progress::Detail,
+        progress::{Detail, bars::Bars},
         text::{counted, visible_line},
     },
 };
@@ -129,7 +131,7 @@ fn archive_summary(ids: &[u64]) -> String {
 
 async fn wait(master: &Master, id: u64, as_json: bool) -> Result<(), Failure> {
     // Without a word: not even about a master that is away for a moment.
-    let job = follow(master, id, Detail::Brief, |_| Ok(())).await?;
+    let job = follow(master, id, Detail::Brief, None, |_| Ok(())).await?;
     // But its status alone would not tell what a kill left.
     if job.killed {
         note_end(&job);
@@ -147,7 +149,9 @@ async fn watch(connection: &ConnectionFlags, id: u64, as_json: bool) -> Result<(
         return if succeeded(&job) { printed } else { Err(Failure::Told) };
     }
     // The log is this command's result, so it goes to stdout.
-    let job = follow(&master, id, Detail::Everything, print).await?;
+    // A pipe's reader, such as `tee`, would write into the bar.
+    let bars = Bars::on_terminal().filter(|_| io::stdout().is_terminal());
+    let job = follow(&master, id, Detail::Everything, bars.as_ref(), print).await?;
     note_end(&job);
     if !succeeded(&job) {
         return Err(Failure::Told);

@@ -18,8 +18,13 @@ use super::{
 use crate::{
     args::{ConnectionFlags, OperationFlags},
     exit::Failure,
-    follow::{away, follow},
-    output::{denial, grouping::by_key, jobs, note, one_or_array, print, print_json, progress::Detail},
+    follow::{away, follow, poll_progress},
+    output::{
+        denial,
+        grouping::by_key,
+        jobs, note, one_or_array, print, print_json,
+        progress::{Detail, bars::Bars},
+    },
 };
 
 /// The operations that one command submits together.
@@ -176,7 +181,13 @@ async fn run_all(master: &Master, operations: Vec<Operation>, flags: &OperationF
     let mut ended = Vec::new();
     let (mut several, mut ids) = (several, VecDeque::from(ids));
     while let Some(id) = ids.pop_front() {
-        match follow_labeled(several, master, id, detail).await {
+        let bars = Bars::on_terminal().filter(|_| !flags.json);
+        let followed = tokio::select! {
+            followed = follow_labeled(several, master, id, detail, bars.as_ref()) => followed,
+            never = poll_progress(master, bars.as_ref().filter(|_| several), id, &ids) => match never {},
+        };
+        drop(bars);
+        match followed {
             Ok(job) => {
                 // What a job asks for is a part of what was asked for.
                 several |= !job.child_jobs.is_empty();
@@ -239,7 +250,7 @@ pub(super) async fn submit(
 
 /// Follows a job, its progress on stderr; at Ctrl-C the command ends and the job goes on.
 pub(super) async fn follow_or_leave(master: &Master, id: u64, detail: Detail) -> Result<Job, Failure> {
-    follow_labeled(false, master, id, detail).await
+    follow_labeled(false, master, id, detail, None).await
 }
 
 /// Adds the job ID to a progress line, after its severity, unless the line already starts with the ID.
@@ -252,9 +263,15 @@ fn labeled(id: u64, line: &str) -> String {
 }
 
 /// Follows a job like [`follow_or_leave`]. If it is one of several, each progress line names it.
-async fn follow_labeled(several: bool, master: &Master, id: u64, detail: Detail) -> Result<Job, Failure> {
+async fn follow_labeled(
+    several: bool,
+    master: &Master,
+    id: u64,
+    detail: Detail,
+    bars: Option<&Bars>,
+) -> Result<Job, Failure> {
     tokio::select! {
-        job = follow(master, id, detail, |line| {
+        job = follow(master, id, detail, bars, |line| {
             note(&if several { labeled(id, line) } else { line.to_owned() });
             Ok(())
         }) => job,

@@ -1,9 +1,13 @@
 //! Progress lines for a job's events. Each line is printed once, even if the master replays the events. Routine events are
 //! shown only in verbose mode.
 
+pub(crate) mod bar;
+pub(crate) mod bars;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::text::hooks_line;
+use muster_proto::progress::summary;
 use muster_proto::v1::{
     HookPhase, HooksSummary, Job, JobEvent, JobStatus, LogLevel, LogLine, StepProgress, job_event::Event,
 };
@@ -29,6 +33,8 @@ pub(crate) enum Detail {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     detail: Detail,
+    /// A bar shows the percentages, so a long step has only one line.
+    has_bar: bool,
     told: BTreeMap<(i32, String), u32>,
     in_this_stream: BTreeMap<(i32, String), u32>,
     phases: BTreeSet<i32>,
@@ -44,6 +50,11 @@ impl Progress {
     /// Nothing was told yet.
     pub(crate) fn new(detail: Detail) -> Self {
         Progress { detail, ..Progress::default() }
+    }
+
+    /// Creates the record of a job whose long steps are shown by a bar.
+    pub(crate) fn beside_bar(detail: Detail) -> Self {
+        Progress { has_bar: true, ..Progress::new(detail) }
     }
 
     /// What keeps a job that has been quiet for a while, where that was not told yet.
@@ -134,15 +145,18 @@ impl Progress {
         if step.percent.is_none() && self.detail == Detail::Brief {
             return None;
         }
-        let part = step.percent.map_or(0, |percent| percent.min(100) / PERCENT_STEP);
+        let percent = step.percent.filter(|_| !self.has_bar);
+        let part = percent.map_or(0, |percent| percent.min(100) / PERCENT_STEP);
         let key = (step.node.clone(), step.step.clone());
         match self.steps.get(&key) {
             Some(told) if *told >= part => return None,
             Some(_) | None => self.steps.insert(key, part),
         };
         let node = if step.node.is_empty() { String::new() } else { format!("{}: ", step.node) };
-        let percent = step.percent.map(|percent| format!(" {percent} %")).unwrap_or_default();
-        Some(format!("{node}{}{percent}", visible(&step.step)))
+        let estimated = step.copy.filter(|copy| percent.is_some() && copy.bytes_per_second.is_some());
+        let copy = estimated.map(|copy| format!(" ({})", summary(&copy))).unwrap_or_default();
+        let percent = percent.map(|percent| format!(" {percent} %")).unwrap_or_default();
+        Some(format!("{node}{}{percent}{copy}", visible(&step.step)))
     }
 
     /// What an ended job's record has and the streams did not tell, for example after a restart of the master.
@@ -229,16 +243,19 @@ mod tests {
                     step: "copy sda".into(),
                     node: "node2".into(),
                     percent: None,
+                    copy: None,
                 }),
                 Event::Progress(StepProgress {
                     step: "copy sda".into(),
                     node: "node2".into(),
                     percent: Some(3),
+                    copy: None,
                 }),
                 Event::Progress(StepProgress {
                     step: "copy sda".into(),
                     node: "node2".into(),
                     percent: Some(30),
+                    copy: None,
                 }),
                 Event::Hooks(HooksSummary {
                     phase: HookPhase::Post.into(),
@@ -299,7 +316,12 @@ mod tests {
             Event::Hooks(HooksSummary { phase: phase.into(), nodes: 2, scripts, duration_ms: 9 })
         };
         let step = |percent| {
-            Event::Progress(StepProgress { step: "copy sda".into(), node: "node2".into(), percent })
+            Event::Progress(StepProgress {
+                step: "copy sda".into(),
+                node: "node2".into(),
+                percent,
+                copy: None,
+            })
         };
         let story = [
             Event::Status(JobStatus::Waiting.into()),
@@ -312,6 +334,25 @@ mod tests {
         let brief = all(&mut Progress::default(), &story);
         assert_eq!(brief, ["node2: copy sda 50 %", "post hooks: 3 scripts on 2 nodes, 9 ms"]);
         assert_eq!(all(&mut Progress::new(Detail::Everything), &story).len(), 5);
+    }
+
+    #[test]
+    fn a_copy_has_estimates_in_a_log_and_one_line_beside_a_bar() {
+        let story =
+            [(0, None), (10, Some(5 << 20)), (50, Some(5 << 20))].map(|(percent, bytes_per_second)| {
+                let copy = muster_proto::v1::CopyProgress {
+                    done_bytes: u64::from(percent) << 20,
+                    total_bytes: 100 << 20,
+                    bytes_per_second,
+                    seconds_left: Some(10),
+                    ..Default::default()
+                };
+                let (step, node) = ("copy sda".into(), String::new());
+                Event::Progress(StepProgress { step, node, percent: Some(percent), copy: Some(copy) })
+            });
+        let log = ["copy sda 0 %", "copy sda 50 % (50/100 MiB, 5.0 MiB/s, up to 10 s left)"];
+        assert_eq!(all(&mut Progress::default(), &story), log);
+        assert_eq!(all(&mut Progress::beside_bar(Detail::Brief), &story), ["copy sda"]);
     }
 
     #[test]

@@ -1,11 +1,17 @@
-//! Shows the progress of an upload on stderr: one line that is redrawn on a terminal, and occasional lines elsewhere.
+//! Shows the progress of an upload on stderr: a bar on a terminal, and occasional lines elsewhere.
 
-use std::{
-    io::{self, IsTerminal, Write},
-    time::{Duration, Instant},
+use std::time::{Duration, Instant};
+
+use muster_proto::{
+    progress::{Estimator, percent},
+    v1::{CopyKind, CopyProgress},
 };
 
-use crate::output::note;
+pub(super) use crate::output::progress::bar::erase;
+use crate::output::{
+    note,
+    progress::bar::{self, Bar},
+};
 
 const REDRAW_PERIOD: Duration = Duration::from_millis(200);
 const LINE_PERIOD: Duration = Duration::from_secs(5);
@@ -16,40 +22,38 @@ pub(super) struct Meter {
     total: Option<u64>,
     started: Instant,
     shown: Instant,
-    is_terminal: bool,
+    /// Absent where no bar can be drawn.
+    estimator: Option<Estimator>,
 }
 
 impl Meter {
     pub(super) fn start(total: Option<u64>) -> Self {
         let now = Instant::now();
-        Meter { total, started: now, shown: now, is_terminal: io::stderr().is_terminal() }
+        Meter { total, started: now, shown: now, estimator: bar::is_supported().then(Estimator::default) }
     }
 
     pub(super) fn advance(&mut self, done: u64) {
-        if self.shown.elapsed() < if self.is_terminal { REDRAW_PERIOD } else { LINE_PERIOD } {
+        if self.shown.elapsed() < if self.estimator.is_some() { REDRAW_PERIOD } else { LINE_PERIOD } {
             return;
         }
         self.shown = Instant::now();
-        let line = line(done, self.total, self.started.elapsed());
-        if self.is_terminal { redraw(&line) } else { note(&line) }
+        let Some(estimator) = &mut self.estimator else {
+            return note(&line(done, self.total, self.started.elapsed()));
+        };
+        let (kind, total_bytes) = (CopyKind::Data.into(), self.total.unwrap_or(0));
+        let copy = CopyProgress { kind, done_bytes: done, total_bytes, ..CopyProgress::default() };
+        let copy = Some(estimator.estimate(self.started.elapsed(), copy));
+        bar::draw(&[Bar {
+            label: String::new(),
+            percent: self.total.map(|total| percent(done, total)),
+            copy,
+        }]);
     }
 
     pub(super) fn finish(self, done: u64) {
         erase();
         note(&format!("{}; checking the image", line(done, self.total, self.started.elapsed())));
     }
-}
-
-/// Erases the progress line on a terminal, so that a message can follow.
-pub(super) fn erase() {
-    if io::stderr().is_terminal() {
-        redraw("");
-    }
-}
-
-fn redraw(line: &str) {
-    // A terminal that has gone is no reason to stop the upload.
-    io::stderr().write_all(format!("\r{line}\x1b[K").as_bytes()).unwrap_or(());
 }
 
 fn line(done: u64, total: Option<u64>, elapsed: Duration) -> String {
