@@ -2,7 +2,8 @@
 
 use std::{net::IpAddr, os::fd::RawFd, path::Path};
 
-use serde_json::json;
+use muster_core::params::DiskAio;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::{
@@ -24,6 +25,8 @@ pub(super) struct Export<'a> {
     pub(super) disk: &'a DiskAddress,
     /// Whether a write completes before it is on stable storage.
     pub(super) write_back: bool,
+    /// The interface for direct I/O; `None` uses the page cache.
+    pub(super) direct: Option<DiskAio>,
     pub(super) peer: &'a str,
     pub(super) listen: IpAddr,
     pub(super) port: u16,
@@ -33,10 +36,18 @@ pub(super) struct Export<'a> {
     pub(super) pid: &'a Path,
 }
 
+/// Describes the exported node. Without `discard`, QEMU 10 allocates the holes that a mirror sends.
+pub(super) fn raw_node() -> Value {
+    json!({ "driver": "raw", "node-name": "disk", "file": "file", "discard": "unmap" })
+}
+
 /// The arguments, without the program.
 pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
-    let file = objects::disk("file", export.disk);
-    let disk = json!({ "driver": "raw", "node-name": "disk", "file": "file" });
+    let mut file = objects::disk("file", export.disk);
+    if let Some(aio) = export.direct {
+        file["cache"] = json!({ "direct": true });
+        file["aio"] = json!(aio.as_str());
+    }
     let tls = objects::credentials("tls", export.certificates, End::Server);
     let peers = objects::only_peer("peers", export.peer);
     let server = json!({
@@ -54,7 +65,7 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     // The export first, the control socket last: who reaches that one finds the copy served.
     let options = [
         ("--blockdev", file.to_string()),
-        ("--blockdev", disk.to_string()),
+        ("--blockdev", raw_node().to_string()),
         ("--object", tls.to_string()),
         ("--object", peers.to_string()),
         ("--nbd-server", server.to_string()),

@@ -3,6 +3,7 @@
 
 mod argv;
 mod disks;
+pub(crate) mod io_probe;
 mod saturation;
 
 use std::{
@@ -14,22 +15,22 @@ use std::{
     time::Duration,
 };
 
-use muster_core::calls::MirrorStatus;
+use muster_core::{calls::MirrorStatus, params::DiskAio};
 use muster_host::{
-    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
-    remove_file,
+    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, find_program, lock, read_text,
+    remove_dir, remove_file,
 };
 use muster_proto::transport::Fingerprint;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::{
     runtime::Handle,
     time::{sleep, timeout},
 };
 use uuid::Uuid;
 
-use self::argv::Export;
 pub(crate) use self::disks::UnservedDisks;
+use self::{argv::Export, io_probe::QemuProgram};
 use crate::{
     guest_users::{GuestProgram, GuestUserError, GuestUsers, listen},
     process,
@@ -40,6 +41,10 @@ use crate::{
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
 const PROGRAM: &str = "qemu-storage-daemon";
+/// The daemon allocates a buffer for each request. By default glibc maps and unmaps each large one, and the page faults
+/// take a third of the daemon's CPU time. With this it keeps up to 32 MiB of them, twice what a sync has in flight.
+const MALLOC_SETTINGS: &str =
+    "GLIBC_TUNABLES=glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=33554432";
 /// How long it may take to serve its control socket: it has opened the file and listens by then. A connection that it does not
 /// greet is given up after 5 s, and there must be time for some more.
 const SERVE_LIMIT: Duration = Duration::from_secs(30);
@@ -195,6 +200,7 @@ impl Serving {
             && self.lives(&files)
             && self.runtime.block_on(saturation::is_usable(&files.control, (listen, known.port).into()))
         {
+            self.runtime.block_on(enable_discard(copy, &files));
             return Ok(known.port);
         }
         self.end(copy, &files)?;
@@ -229,6 +235,14 @@ impl Serving {
         Ok(Fingerprint::of(text.as_bytes()).to_string())
     }
 
+    /// Returns the interface for direct I/O to a replica, if its file system allows that.
+    async fn direct_aio(&self, copy: Uuid, disk: &DiskAddress) -> Option<DiskAio> {
+        if !io_probe::allows_direct(disk).await {
+            return None;
+        }
+        Some(io_probe::direct_aio(&self.users, copy, QemuProgram { name: PROGRAM, arguments: &[] }).await)
+    }
+
     /// Starts a storage daemon and waits until it serves; gives its words where it does not.
     fn launch(
         &self,
@@ -242,13 +256,19 @@ impl Serving {
         let certificates = self.users.certificates(copy, &self.certificates, &files.folder)?;
         self.users.give(copy, disk.path())?;
         self.users.make(copy, &files.pid)?;
+        // A replica that is written back is that of a UEFI variable store, which relies on the page cache.
+        let direct = if write_back { None } else { self.runtime.block_on(self.direct_aio(copy, disk)) };
         let mut open = OpenFiles::default();
         // Before the process: whatever dies in between, it is found.
         write(&files.record, record)?;
         let log = program_log::create(&files.log).map_err(failed("write", &files.log))?;
-        let arguments = argv::arguments(&Export {
+        let failed_start = |source| ServingError::Start { copy, words: format!("{PROGRAM}: {source}") };
+        let file = find_program(Path::new(PROGRAM)).map_err(failed_start)?;
+        let mut arguments = vec![MALLOC_SETTINGS.to_owned(), file.display().to_string()];
+        arguments.extend(argv::arguments(&Export {
             copy,
             write_back,
+            direct,
             disk,
             peer: &record.peer,
             listen: record.listen,
@@ -256,18 +276,16 @@ impl Serving {
             certificates: &certificates,
             control: listen(&files.control, &mut open)?,
             pid: &files.pid,
-        });
+        }));
         let program = GuestProgram {
-            name: PROGRAM,
+            name: "env",
             arguments: &arguments,
             groups: &[],
             disk_bytes_max: bytes,
             files: open,
             log: &log,
         };
-        let started = self.users.spawn(copy, program);
-        let mut process =
-            started.map_err(|source| ServingError::Start { copy, words: format!("{PROGRAM}: {source}") })?;
+        let mut process = self.users.spawn(copy, program).map_err(failed_start)?;
         self.runtime.block_on(async {
             let serves = async {
                 while Qmp::connect(&files.control).await.is_err() {
@@ -387,6 +405,21 @@ impl Serving {
     fn copies(&self) -> Result<Vec<Uuid>, ServingError> {
         let names = names(&self.state).map_err(failed("list", &self.state))?;
         Ok(names.iter().filter_map(|name| file_uuid(name)).collect())
+    }
+}
+
+/// Lets a storage daemon that a release before 0.2.0 started punch holes. It may have a mirror, so it is not replaced.
+async fn enable_discard(copy: Uuid, files: &Files) {
+    let node = argv::raw_node();
+    if process::arguments(&files.pid).is_none_or(|arguments| arguments.contains(&node.to_string())) {
+        return;
+    }
+    let reopened = async {
+        let client = Qmp::connect(&files.control).await?;
+        client.execute("blockdev-reopen", json!({ "options": [node] })).await
+    };
+    if let Err(error) = reopened.await {
+        tracing::warn!(%copy, %error, "cannot enable discard on a replica; a resync may allocate all of it");
     }
 }
 

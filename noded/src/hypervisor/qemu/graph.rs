@@ -84,6 +84,16 @@ pub(super) async fn nodes(guest: &Guest, client: &Qmp) -> Result<Value, Hypervis
     ask(guest, client, "query-named-block-nodes", json!({ "flat": true })).await
 }
 
+/// Returns the size of a block node, in bytes. It is that of the last resize, even if the file has grown since.
+pub(super) async fn size(guest: &Guest, client: &Qmp, name: &str) -> Result<u64, HypervisorError> {
+    let nodes = nodes(guest, client).await?;
+    let node = items(&nodes).find(|node| node["node-name"] == name);
+    node.and_then(|node| node["image"]["virtual-size"].as_u64()).ok_or_else(|| HypervisorError::Control {
+        instance: guest.instance,
+        words: format!("QEMU does not report the size of block node {name}"),
+    })
+}
+
 /// Lists the disks that QEMU has open.
 pub(super) async fn disks(guest: &Guest, client: &Qmp) -> Result<Vec<DiskNode>, HypervisorError> {
     let devices = ask(guest, client, "qom-list", json!({ "path": DEVICES })).await?;
@@ -141,7 +151,9 @@ pub(super) async fn raise(
 ) -> Result<(), HypervisorError> {
     let below = top(guest, client, disk).await?;
     ask(guest, client, "object-add", json!({ "qom-type": "throttle-group", "id": group })).await?;
-    let node = json!({ "driver": "throttle", "node-name": root, "throttle-group": group, "file": below });
+    let node = json!({
+        "driver": "throttle", "node-name": root, "throttle-group": group, "file": below, "discard": "unmap",
+    });
     ask(guest, client, "blockdev-add", node).await?;
     set_top(guest, client, disk, root).await
 }

@@ -1,6 +1,6 @@
 //! The block nodes of a guest's disks.
 
-use muster_core::params::{DiskAio, DiskCache, HvParams};
+use muster_core::params::{DiskDiscard, HvParams};
 use serde_json::{Value, json};
 
 use super::super::{disk_io::Volume, graph::DiskKey};
@@ -8,16 +8,19 @@ use crate::qmp::objects;
 
 /// Describes a disk's block node, with the node of its file inside, so that one command adds or deletes both.
 pub(in super::super) fn node(hv: &HvParams, key: &DiskKey, volume: &Volume) -> Value {
-    // PLACEHOLDER
-    let aio = if hv.disk_aio == DiskAio::Auto { DiskAio::Threads } else { hv.disk_aio };
+    let discard = hv.disk_discard.as_str();
     let mut file = objects::disk(&key.file_node(), &volume.address);
-    file["aio"] = json!(aio.as_str());
-    file["discard"] = json!(hv.disk_discard.as_str());
-    let mut node = json!({ "driver": "raw", "node-name": key.node(), "file": file, "discard": hv.disk_discard.as_str() });
-    match hv.disk_cache {
+    file["aio"] = json!(volume.aio(hv).as_str());
+    file["discard"] = json!(discard);
+    let mut node = json!({ "driver": "raw", "node-name": key.node(), "file": file, "discard": discard });
+    if volume.is_direct(hv) {
         // The file node inherits it.
-        DiskCache::None => node["cache"] = json!({ "direct": true }),
-        DiskCache::Auto | DiskCache::Writeback | DiskCache::Writethrough => {}
+        node["cache"] = json!({ "direct": true });
+    }
+    match hv.disk_discard {
+        // A mirror's filter drops TRIM requests, so writing zeros is the only way to free space below one.
+        DiskDiscard::Unmap => node["detect-zeroes"] = json!("unmap"),
+        DiskDiscard::Ignore => {}
     }
     node
 }

@@ -30,6 +30,12 @@ const END_LIMIT: Duration = Duration::from_secs(4);
 const CUT_LIMIT: Duration = Duration::from_secs(4);
 /// A node's name has at most 31 characters; so many of a uuid, the last ones, tell copies apart.
 const NAME_DIGITS: usize = 24;
+/// Writes within one chunk of a mirror wait for each other, so a chunk is as small as a guest's blocks.
+const GRANULARITY_MIN: u64 = 4096;
+/// QEMU's limit.
+const GRANULARITY_MAX: u64 = 64 * 1024 * 1024;
+/// QEMU keeps two bits for each chunk. This limits them to 128 MiB, which a disk of 2 TiB reaches.
+const CHUNKS_MAX: u64 = 1 << 29;
 
 /// The names of a mirror's parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,15 +107,13 @@ fn parse(jobs: &Value, id: &str) -> Job {
     }
 }
 
-/// Begins to mirror a disk; nothing of the kind is there.
-pub(super) async fn begin(
+/// Connects to a replica that has no connection yet, and returns its size in bytes.
+pub(super) async fn connect(
     guest: &Guest,
     client: &Qmp,
-    disk: &DiskNode,
     copy: Uuid,
     peer: &Peer<'_>,
-    full: bool,
-) -> Result<(), HypervisorError> {
+) -> Result<u64, HypervisorError> {
     let names = Names::of(copy);
     let credentials = objects::credentials(&names.credentials, peer.certificates, End::Client);
     ask(guest, client, "object-add", credentials).await?;
@@ -117,8 +121,29 @@ pub(super) async fn begin(
         "driver": "nbd", "node-name": names.node, "export": copy.to_string(),
         "server": { "type": "inet", "host": peer.address.to_string(), "port": peer.port.to_string() },
         "tls-creds": names.credentials, "tls-hostname": peer.name,
+        // Holes and zeros become holes of the replica. That holds for `disk_discard=ignore` too: a guest's TRIM requests
+        // never get here, because QEMU's mirror filter drops them.
+        "discard": "unmap", "detect-zeroes": "unmap",
     });
     ask(guest, client, "blockdev-add", node).await?;
+    graph::size(guest, client, &names.node).await
+}
+
+/// Returns the size of a mirror's chunks for a disk of so many bytes.
+fn granularity(bytes: u64) -> u64 {
+    bytes.div_ceil(CHUNKS_MAX).next_power_of_two().clamp(GRANULARITY_MIN, GRANULARITY_MAX)
+}
+
+/// Starts to mirror a disk of so many bytes to a replica that is connected.
+pub(super) async fn begin(
+    guest: &Guest,
+    client: &Qmp,
+    disk: &DiskNode,
+    copy: Uuid,
+    bytes: u64,
+    full: bool,
+) -> Result<(), HypervisorError> {
+    let names = Names::of(copy);
     let top = graph::top(guest, client, disk).await?;
     let device = if top == disk.key.node() {
         top
@@ -126,9 +151,12 @@ pub(super) async fn begin(
         graph::raise(guest, client, disk, &names.root, &names.group).await?;
         names.root.clone()
     };
+    // `top` copies all of a raw disk, including its holes. `full` would first zero the whole replica. That pass is
+    // redundant and reports no progress, so a large replica would seem to hang.
+    let sync = if full { "top" } else { "none" };
     let mirror = json!({
         "job-id": names.job, "device": device, "target": names.node, "filter-node-name": names.filter,
-        "sync": if full { "full" } else { "none" }, "copy-mode": "write-blocking",
+        "sync": sync, "granularity": granularity(bytes), "copy-mode": "write-blocking",
         "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false,
     });
     ask(guest, client, "blockdev-mirror", mirror).await.map(drop)
@@ -264,6 +292,13 @@ mod tests {
         let names = Names::of(Uuid::from_u128(u128::MAX));
         assert!([&names.job, &names.node, &names.filter, &names.root].iter().all(|name| name.len() <= 31));
         assert_ne!(Names::of(Uuid::from_u128(1)), Names::of(Uuid::nil()));
+    }
+
+    #[test]
+    fn chunks_grow_only_for_huge_disks() {
+        const TIB: u64 = 1 << 40;
+        let sizes = [1 << 20, 2 * TIB, 2 * TIB + 1, 32 * TIB, 1024 * TIB, u64::MAX];
+        assert_eq!(sizes.map(granularity), [4096, 4096, 8192, 65_536, 2 << 20, GRANULARITY_MAX]);
     }
 
     #[test]

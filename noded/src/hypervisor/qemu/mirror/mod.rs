@@ -7,6 +7,7 @@
 mod job;
 mod liveness;
 mod records;
+mod sizes;
 mod watch;
 
 use std::{
@@ -355,7 +356,9 @@ impl Qemu {
             let peer =
                 Peer { name: &target.peer, address: target.address, port, certificates: &certificates };
             let is_full = target.sync == Sync::Full || is_firmware_store(guest, &node);
-            job::begin(guest, client, &node, *copy, &peer, is_full).await?;
+            let bytes = job::connect(guest, client, *copy, &peer).await?;
+            self.match_replica_size(guest, client, &node, *disk, bytes).await?;
+            job::begin(guest, client, &node, *copy, bytes, is_full).await?;
         }
         Ok(())
     }
