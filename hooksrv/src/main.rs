@@ -4,6 +4,7 @@ use std::{env::args_os, process::ExitCode};
 
 use muster_hooksrv::{HOOKS, rehearsal_main, supervisor_main};
 use muster_host::prepare_process;
+use muster_node::NoSubcommands;
 
 fn main() -> ExitCode {
     let process = prepare_process();
@@ -12,5 +13,6 @@ fn main() -> ExitCode {
         return ended;
     }
     let about = "Runs a cluster's hook scripts on a host without instances";
-    muster_node::main(process, "muster-hooksrv", env!("MUSTER_LONG_VERSION"), about, &[HOOKS])
+    let version = env!("MUSTER_LONG_VERSION");
+    muster_node::main::<NoSubcommands>(process, "muster-hooksrv", version, about, &[HOOKS])
 }

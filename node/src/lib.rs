@@ -71,7 +71,7 @@ pub use membership::{
     Access, AdmitError, MasterContext, Membership, MembershipError, Memberships, Refusal, check,
 };
 pub use part::{NodePart, OpeningPart, PartError, PartOpener};
-pub use program::main;
-pub use serve::{ServeError, serve};
+pub use program::{NoSubcommands, Subcommands, main};
+pub use serve::{RUN_DIR_MODE, ServeError, serve};
 pub use token::{Token, TokenError};
 pub use trust::{Trust, parse_key};

@@ -20,7 +20,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{Agent, AgentError, JoinError, NodeLock, PartOpener, Token, join, leave, serve, trust_master};
+use crate::{
+    Agent, AgentError, JoinError, NodeLock, PartError, PartOpener, Token, join, leave, serve, trust_master,
+};
 
 /// The operation failed or was refused.
 const EXIT_FAILED: u8 = 1;
@@ -31,7 +33,7 @@ const EXIT_UNREACHED: u8 = 3;
 
 #[derive(Parser)]
 #[command(disable_help_subcommand = true)]
-struct Arguments {
+struct Arguments<C: Subcommand> {
     /// The configuration file [default: /etc/muster/noded.toml]
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -39,11 +41,11 @@ struct Arguments {
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
     #[command(subcommand)]
-    form: Option<Form>,
+    form: Option<Form<C>>,
 }
 
 #[derive(Subcommand)]
-enum Form {
+enum Form<C: Subcommand> {
     /// Request to join a cluster as a node.
     Join {
         /// The file with the token that `gnt-node token create` printed; `-` reads standard input.
@@ -58,20 +60,42 @@ enum Form {
         #[arg(value_name = "KEY")]
         key: Fingerprint,
     },
+    #[command(flatten)]
+    Extra(C),
+}
+
+/// The subcommands that one program adds to those of every node daemon.
+pub trait Subcommands: Subcommand {
+    /// Runs the subcommand. Logging goes to standard error.
+    ///
+    /// # Errors
+    /// When it fails; the program prints the error and exits with 1.
+    fn run(self, config: &Config) -> Result<(), PartError>;
+}
+
+/// The subcommands of a program that adds none.
+#[derive(Debug, Subcommand)]
+pub enum NoSubcommands {}
+
+impl Subcommands for NoSubcommands {
+    fn run(self, _config: &Config) -> Result<(), PartError> {
+        match self {}
+    }
 }
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// Runs the program of a node daemon that has these parts.
-pub fn main(
+/// Runs the program of a node daemon that has these parts, and the additional subcommands `C`.
+pub fn main<C: Subcommands>(
     process: PreparedProcess,
     name: &'static str,
     version: &'static str,
     about: &'static str,
     parts: &[PartOpener],
 ) -> ExitCode {
-    let command = Arguments::command().name(name).version(version).about(about);
-    let arguments = match command.try_get_matches().and_then(|found| Arguments::from_arg_matches(&found)) {
+    let command = Arguments::<C>::command().name(name).version(version).about(about);
+    let parsed = command.try_get_matches().and_then(|found| Arguments::<C>::from_arg_matches(&found));
+    let arguments = match parsed {
         Ok(arguments) => arguments,
         Err(error) => {
             // To standard output where help or version was asked for.
@@ -80,13 +104,14 @@ pub fn main(
         }
     };
     let ended = match arguments.form {
-        None => daemon(process, &arguments, parts),
+        None => daemon(process, arguments.config.as_deref(), arguments.log_format, parts),
         Some(Form::Join { token_file }) => {
             let runs_guests = parts.iter().any(|part| part.runs_guests);
             join_form(arguments.config.as_deref(), &token_file, runs_guests)
         }
         Some(Form::Leave) => leave_form(arguments.config.as_deref()),
         Some(Form::TrustMaster { key }) => trust_form(arguments.config.as_deref(), key),
+        Some(Form::Extra(command)) => extra_form(arguments.config.as_deref(), arguments.log_format, command),
     };
     match ended {
         Ok(()) => ExitCode::SUCCESS,
@@ -98,9 +123,14 @@ pub fn main(
     }
 }
 
-fn daemon(process: PreparedProcess, arguments: &Arguments, parts: &[PartOpener]) -> Result<(), Failure> {
-    let config = Config::load(Daemon::Node, arguments.config.as_deref())?;
-    init_logging(arguments.log_format, config.log.as_deref())?;
+fn daemon(
+    process: PreparedProcess,
+    config: Option<&Path>,
+    log_format: LogFormat,
+    parts: &[PartOpener],
+) -> Result<(), Failure> {
+    let config = Config::load(Daemon::Node, config)?;
+    init_logging(log_format, config.log.as_deref())?;
     let runtime = Runtime::new()?;
     let ended = runtime.block_on(run(process, config, parts));
     // Scripts go on under their supervisors, which the next daemon finds.
@@ -166,6 +196,16 @@ fn trust_form(config: Option<&Path>, key: Fingerprint) -> Result<(), Failure> {
     let name = Runtime::new()?.block_on(trust_master(&config, key))?;
     writeln!(io::stdout(), "{name} now trusts the master with the key {key}")?;
     Ok(())
+}
+
+fn extra_form(
+    config: Option<&Path>,
+    log_format: LogFormat,
+    command: impl Subcommands,
+) -> Result<(), Failure> {
+    let config = Config::load(Daemon::Node, config)?;
+    init_logging(log_format, None)?;
+    command.run(&config)
 }
 
 fn read_token(path: &Path) -> Result<Token, Failure> {

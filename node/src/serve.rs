@@ -22,7 +22,7 @@ use crate::{
 /// Root and the daemon's user only.
 const SOCKET_MODE: u32 = 0o600;
 /// The directory of sockets, which it may share with the master's socket, that others may open.
-const RUN_DIR_MODE: u32 = 0o755;
+pub const RUN_DIR_MODE: u32 = 0o755;
 /// Pause before the port is tried again that was not free.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
 

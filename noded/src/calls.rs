@@ -3,11 +3,12 @@
 //! Every call may arrive twice and is executed again after a crash in the middle of it, so each must reach the same
 //! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, sync::Arc, time::Duration};
 
 use muster_core::{
     calls::{MigrationCall, MirrorCall, NodeCall, Output},
-    spec::GuestSpec,
+    devices::PoolName,
+    spec::{DiskSpec, GuestSpec},
 };
 use muster_host::error_chain;
 use muster_node::CallRegistry;
@@ -28,6 +29,7 @@ use crate::{
     os_sources::OsSources,
     progress::ProgressFn,
     serving::Serving,
+    share::{ShareProbe, wait_for_locks},
     storage::{DiskStores, ExportStore},
 };
 
@@ -57,6 +59,7 @@ pub(crate) struct Targets<'a> {
     pub(crate) hypervisors: &'a Hypervisors,
     pub(crate) oses: &'a OsSources,
     pub(crate) disks: &'a DiskStores,
+    pub(crate) share: Option<&'a Arc<ShareProbe>>,
     pub(crate) exports: &'a dyn ExportStore,
     pub(crate) serving: &'a Serving,
 }
@@ -90,7 +93,7 @@ pub(crate) fn perform(
     match call {
         NodeCall::DiskCreate { disk, size_mib, pool } => {
             let store = on.disks.of_pool(pool).map_err(|error| error_chain(&error))?;
-            done(store.create(*disk, *size_mib))
+            done(store.create(*disk, *size_mib)).map_err(|error| explain_share(on, [pool], error))
         }
         NodeCall::DiskRemove { disk } => {
             mirroring(on)?.forget_copies_of(&[*disk]).map_err(|error| error_chain(&error))?;
@@ -98,6 +101,7 @@ pub(crate) fn perform(
         }
         NodeCall::DiskOpen { instance, disk, .. } => {
             done(on.hypervisors.of_guest(*instance).open_disk(*instance, disk))
+                .map_err(|error| explain_share(on, [&disk.volume.pool], error))
         }
         NodeCall::DiskClose { instance, disk, .. } => {
             done(on.hypervisors.of_guest(*instance).close_disk(*instance, *disk))
@@ -105,8 +109,13 @@ pub(crate) fn perform(
         NodeCall::Hotplug { instance, change, .. } => {
             done(on.hypervisors.of_guest(*instance).hotplug(*instance, change, cancel))
         }
-        // PLACEHOLDER: lock_wait_ms
-        NodeCall::GuestStart { guest, force, paused, .. } => start(on, guest, *force, *paused, cancel),
+        NodeCall::GuestStart { guest, force, paused, lock_wait_ms } => {
+            // A guest that is up here holds the locks itself.
+            if !on.hypervisors.is_up(guest.uuid) {
+                wait_for_locks(on.disks, guest, Duration::from_millis(*lock_wait_ms), tell, cancel)?;
+            }
+            start(on, guest, *force, *paused, cancel)
+        }
         NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
         NodeCall::GuestStop { instance, timeout_ms, .. } => {
             let limit = Duration::from_millis(*timeout_ms);
@@ -225,7 +234,8 @@ fn migrate(
             let moves =
                 on.hypervisors.of_kind(guest.hypervisor).moves().map_err(|error| error_chain(&error))?;
             let port = moves.receive(&request, peer.as_str(), *listen, *ignore_cpu_mismatch, cancel);
-            let ports = [(guest.uuid, port.map_err(|error| error_chain(&error))?)].into();
+            let port = port.map_err(|error| explain_share(on, pools(&guest.disks), error_chain(&error)))?;
+            let ports = [(guest.uuid, port)].into();
             Ok(Output { ports, ..Output::default() })
         }
         MigrationCall::Send { instance, peer, address, port, sees_disks, limits, .. } => {
@@ -274,6 +284,24 @@ fn start(
     }
     let request = StartRequest { guest: guest.clone(), boot, paused };
     done(on.hypervisors.of_kind(guest.hypervisor).start(&request, cancel))
+        .map_err(|error| explain_share(on, pools(&guest.disks), error))
+}
+
+fn pools(disks: &[DiskSpec]) -> impl Iterator<Item = &PoolName> {
+    disks.iter().map(|disk| &disk.volume.pool)
+}
+
+/// Extends the error of a call that used these pools, if one is the shared directory and guests cannot use that.
+fn explain_share<'a>(
+    on: &Targets<'_>,
+    pools: impl IntoIterator<Item = &'a PoolName>,
+    error: String,
+) -> String {
+    let is_shared = pools.into_iter().any(|pool| *pool == PoolName::SHARED_FILE);
+    match on.share.filter(|_| is_shared).and_then(ShareProbe::access_problem) {
+        Some(problem) => format!("{error}; {problem}"),
+        None => error,
+    }
 }
 
 /// Resumes a guest, and routes its addresses to it if it has arrived by migration.

@@ -4,7 +4,7 @@ use std::{env::args_os, process::ExitCode};
 
 use muster_hooksrv::{HOOKS, rehearsal_main, supervisor_main};
 use muster_host::prepare_process;
-use muster_noded::GUESTS;
+use muster_noded::{GUESTS, GuestCommand};
 
 fn main() -> ExitCode {
     let process = prepare_process();
@@ -13,5 +13,6 @@ fn main() -> ExitCode {
         return ended;
     }
     let about = "Runs a cluster's instances and hook scripts on this host";
-    muster_node::main(process, "muster-noded", env!("MUSTER_LONG_VERSION"), about, &[HOOKS, GUESTS])
+    let version = env!("MUSTER_LONG_VERSION");
+    muster_node::main::<GuestCommand>(process, "muster-noded", version, about, &[HOOKS, GUESTS])
 }

@@ -11,6 +11,7 @@ use crate::{
     console_sessions::ConsoleSessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
+    host_shutdown::{GuestCalls, StoppingMarker},
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
     images::{ImageStore, Sandbox},
     job_locks::JobLocks,
@@ -18,6 +19,7 @@ use crate::{
     os::{OsError, Oses},
     os_sources::OsSources,
     serving::{Serving, ServingError, UnservedDisks},
+    share::ShareProbe,
     storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
     transfers::Transfers,
 };
@@ -51,6 +53,8 @@ pub(crate) struct Node {
     pub(crate) hypervisors: Hypervisors,
     pub(crate) oses: OsSources,
     pub(crate) disks: DiskStores,
+    /// `None` without a `shared_storage_dir`.
+    pub(crate) share: Option<Arc<ShareProbe>>,
     pub(crate) exports: Arc<dyn ExportStore>,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
@@ -58,6 +62,7 @@ pub(crate) struct Node {
     pub(crate) calls: NodeCalls,
     /// One call of a job at a time.
     pub(crate) turns: JobLocks,
+    pub(crate) guest_calls: GuestCalls,
     /// Images that are read or written.
     pub(crate) transfers: Arc<Transfers>,
     /// Who sits at guests' consoles.
@@ -75,14 +80,14 @@ impl Node {
         let users = GuestUsers::open(config)?;
         let own_disks = file_disks(&config.storage_dir)?;
         // Guests change by themselves.
-        let changed = move || {
+        let changed = Arc::new(move || {
             changes.send_replace(());
-        };
-        let certificates = config.data_certificates_link();
+        });
+        let share = ShareProbe::start(config, &users, changed.clone());
         let serving = Serving::open(
             folder.join("serving"),
             config.run_dir.clone(),
-            certificates.clone(),
+            config.data_certificates_link(),
             Arc::clone(&own_disks),
             users.clone(),
         )?;
@@ -90,18 +95,18 @@ impl Node {
         let disks = DiskStores::new(Arc::new(UnservedDisks::new(own_disks, Arc::clone(&serving))))
             .with_shared(config.shared_storage_dir.as_deref().map(shared_file_disks));
         let images = ImageStore::open(&config.storage_dir, &users);
-        let places =
-            HypervisorPaths { state: folder.clone(), run: config.run_dir.clone(), certificates, users };
         let definitions = open_oses(config.clone(), folder.join("os"), images.sandbox.clone()).await?;
         let oses = OsSources { definitions, images };
         Ok(Node {
-            hypervisors: Hypervisors::open(&places, &disks, Arc::new(changed)).await?,
+            hypervisors: Hypervisors::open(&hypervisor_paths(config, users), &disks, changed).await?,
             oses,
             disks,
+            share,
             serving,
             exports: file_exports(&config.export_dir)?,
             faults: Faults::new(folder.join("faults.toml")),
             turns: JobLocks::default(),
+            guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),
             transfers: Arc::default(),
             consoles: Arc::default(),
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,
@@ -112,6 +117,18 @@ impl Node {
     pub(crate) fn image_uuids(&self) -> Vec<String> {
         self.oses.images.list().unwrap_or_default().iter().map(ToString::to_string).collect()
     }
+}
+
+fn hypervisor_paths(config: &Config, users: GuestUsers) -> HypervisorPaths {
+    let certificates = config.data_certificates_link();
+    HypervisorPaths { state: config.node_dir(), run: config.run_dir.clone(), certificates, users }
+}
+
+/// Opens only the hypervisors, to stop guests while no daemon runs. The caller holds the node lock.
+pub(crate) async fn open_hypervisors(config: &Config) -> Result<Hypervisors, NodeError> {
+    let paths = hypervisor_paths(config, GuestUsers::open(config)?);
+    let disks = DiskStores::new(file_disks(&config.storage_dir)?);
+    Ok(Hypervisors::open(&paths, &disks, Arc::new(|| ())).await?)
 }
 
 /// Ends what an earlier daemon left, which may take some seconds.

@@ -8,7 +8,10 @@ use muster_host::error_chain;
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
 use muster_proto::{
     convert::encode_spec,
-    v1::{self, node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer},
+    v1::{
+        self, host_shutdown_service_server::HostShutdownServiceServer,
+        node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer,
+    },
 };
 use tonic::service::Routes;
 use uuid::Uuid;
@@ -17,7 +20,8 @@ use crate::{
     hypervisor::{HypervisorError, IoError, MirrorReport, RunState},
     images::{self, ImageGrpc},
     node::Node,
-    service::NodeGrpc,
+    service::{HostShutdownGrpc, NodeGrpc},
+    share::ShareProbe,
     storage::StorageError,
 };
 
@@ -125,6 +129,9 @@ impl NodePart for Node {
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
+        // After the guests: a report that shows one as shut down for its host must not invite its restart.
+        state.stopping = self.guest_calls.marker.is_set();
+        problems.extend(self.share.iter().flat_map(ShareProbe::problems));
         problems.extend(self.report_disks(state).err().map(|error| error_chain(&error)));
         problems.extend(self.report_exports(state).err().map(|error| error_chain(&error)));
         problems.extend(self.oses.images.list().err().map(|error| error_chain(&error)));
@@ -160,7 +167,9 @@ impl NodePart for Node {
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes {
         let (store, transfers) = (self.oses.images.clone(), self.transfers.clone());
         let images = ImageGrpc { agent: Arc::clone(agent), store, transfers };
+        let shutdown = HostShutdownGrpc { agent: Arc::clone(agent), node: Arc::clone(&self) };
         routes
+            .add_service(HostShutdownServiceServer::new(shutdown))
             .add_service(NodeImageServiceServer::new(images))
             .add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))
     }

@@ -1,6 +1,7 @@
 //! The gRPC service of the backends: journaled calls, and images as streams.
 
 mod guest_queries;
+mod host_shutdown;
 
 use std::{fs::File, ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -24,6 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
+pub(crate) use self::host_shutdown::HostShutdownGrpc;
 use crate::{
     calls::{self, NodeAnswer, NodeProgress, Targets, uuid},
     cancel::{Cancel, ENDED},
@@ -196,12 +198,13 @@ async fn carry_out(
         let (node, cancel, context) = (Arc::clone(node), cancel.clone(), Arc::clone(context));
         move || {
             let (disks, exports, serving) = (&node.disks, &*node.exports, &*node.serving);
-            let on = Targets { hypervisors: &node.hypervisors, oses: &node.oses, disks, exports, serving };
+            let (hypervisors, oses, share) = (&node.hypervisors, &node.oses, node.share.as_ref());
+            let on = Targets { hypervisors, oses, disks, share, exports, serving };
             let tell = |progress: Progress| {
-                let Progress { text, percent } = progress;
-                context.progress(NodeProgress(v1::Progress { text, percent }));
+                let Progress { text, percent, copy } = progress;
+                context.progress(NodeProgress(v1::Progress { text, percent, copy }));
             };
-            calls::perform(&call, &on, &tell, &cancel)
+            node.guest_calls.run(&call, &cancel, || calls::perform(&call, &on, &tell, &cancel))
         }
     });
     let performed = tokio::select! {

@@ -84,6 +84,20 @@ impl Hypervisors {
         killed
     }
 
+    /// Makes a guest that is up count as shut down for its host, however it ends from now on. A fake guest needs no notice,
+    /// because it never ends by itself.
+    pub fn begin_host_shutdown(&self, instance: Uuid) {
+        self.qemu.begin_host_shutdown(instance);
+    }
+
+    /// Reverts [`Hypervisors::begin_host_shutdown`] for a guest that is still up.
+    ///
+    /// # Errors
+    /// When its marker cannot be removed.
+    pub fn abandon_host_shutdown(&self, instance: Uuid) -> Result<(), FileError> {
+        self.qemu.abandon_host_shutdown(instance)
+    }
+
     /// The guests of all hypervisors, by uuid; those of one that can't tell are left out, and why is told beside.
     pub fn states(&self) -> (Vec<GuestReport>, Vec<HypervisorError>) {
         let (mut guests, mut problems) = (Vec::new(), Vec::new());

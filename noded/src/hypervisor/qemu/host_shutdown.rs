@@ -1,22 +1,82 @@
 //! Shuts a guest down because its host is going down.
+//!
+//! The guest's `host_shutdown` file is made durable before the guest is asked. However the guest then ends, and whichever
+//! daemon finds it, it is not taken for one that its user has shut down. The next start removes the file.
 
 use std::time::Duration;
 
-use super::{super::HypervisorError, Qemu, guest::Guest};
+use muster_host::{FileError, MODE_PRIVATE, error_chain, remove_file_durably, write_atomic};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use uuid::Uuid;
+
+use super::{
+    super::HypervisorError,
+    MIRRORS_LIMIT, Qemu,
+    guest::{Guest, State},
+    record::Ended,
+    shutdown,
+};
+
+/// A guest that is paused for this long is forced off. One whose migration was just canceled resumes sooner.
+const PAUSE_LIMIT: Duration = Duration::from_secs(2);
+const PAUSE_POLL: Duration = Duration::from_millis(100);
 
 impl Qemu {
+    /// Records that a guest that is up is being shut down for its host.
+    pub(in crate::hypervisor) fn begin_host_shutdown(&self, instance: Uuid) {
+        if let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) {
+            mark(&guest);
+        }
+    }
+
+    /// Removes that record of a guest that is still up.
+    pub(in crate::hypervisor) fn abandon_host_shutdown(&self, instance: Uuid) -> Result<(), FileError> {
+        let guest = self.guest(instance).filter(|guest| !guest.has_ended() && was_cause(guest));
+        guest.map_or(Ok(()), |guest| remove_file_durably(&guest.files.host_shutdown))
+    }
+
+    /// Returns whether the guest has shut down, rather than being forced off.
     pub(super) async fn shut_down_for_host(
         &self,
-        _guest: &Guest,
-        _limit: Duration,
+        guest: &Guest,
+        limit: Duration,
     ) -> Result<bool, HypervisorError> {
-        // PLACEHOLDER
-        Ok(false)
+        let deadline = Instant::now() + limit;
+        mark(guest);
+        guest.end_reboot();
+        tokio::select! {
+            _timed_out = timeout_at(deadline, shutdown::shut_down(guest, limit)) => {}
+            () = stays_paused(guest) => {}
+        }
+        if !guest.has_ended() {
+            let _stale_if_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(guest)).await;
+        }
+        Self::force(guest).await?;
+        Ok(guest.state() == State::Ended(Ended::ShutDown))
+    }
+}
+
+/// A full disk must not keep a guest from being shut down.
+fn mark(guest: &Guest) {
+    if !was_cause(guest)
+        && let Err(error) = write_atomic(&guest.files.host_shutdown, b"", MODE_PRIVATE)
+    {
+        let error = error_chain(&error);
+        tracing::warn!(guest = %guest.instance, error, "the guest may have to be started by hand after the boot");
+    }
+}
+
+async fn stays_paused(guest: &Guest) {
+    let mut ran = Instant::now();
+    while ran.elapsed() < PAUSE_LIMIT {
+        sleep(PAUSE_POLL).await;
+        if guest.state() != State::Paused {
+            ran = Instant::now();
+        }
     }
 }
 
 /// Whether a guest that has ended was shut down for its host.
-pub(super) fn was_cause(_guest: &Guest) -> bool {
-    // PLACEHOLDER
-    false
+pub(super) fn was_cause(guest: &Guest) -> bool {
+    guest.files.host_shutdown.exists()
 }

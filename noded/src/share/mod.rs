@@ -1,0 +1,9 @@
+//! Checks of `shared_storage_dir`, which is usually on NFS: whether this node can use it, and whether another host still
+//! locks a disk there.
+
+mod locks;
+mod mount;
+mod probe;
+
+pub use self::mount::{NfsMount, parse_nfs_mount};
+pub(crate) use self::{locks::wait_for_locks, probe::ShareProbe};
