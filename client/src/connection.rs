@@ -22,7 +22,7 @@ use muster_proto::{
         hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
         job_service_client::JobServiceClient, master_service_client::MasterServiceClient,
         operation_service_client::OperationServiceClient, query_service_client::QueryServiceClient,
-        token_service_client::TokenServiceClient,
+        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -317,6 +317,11 @@ impl Master {
 
     pub fn backups(&self) -> BackupServiceClient<Line> {
         BackupServiceClient::new(self.line())
+    }
+
+    /// Returns the client that shows and pauses automatic restarts.
+    pub fn watcher(&self) -> WatcherServiceClient<Line> {
+        WatcherServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Asks the daemon on this host as a master candidate, whether it is the master or not.

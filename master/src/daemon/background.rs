@@ -1,4 +1,5 @@
-//! The master's periodic tasks: retrying pending cleanups, renewing certificates that are due, and repairing mirrors.
+//! The master's periodic tasks: retrying pending cleanups, renewing certificates that are due, repairing mirrors and
+//! restarting guests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
         cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors,
-        state::LeaderState,
+        state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -39,7 +40,9 @@ pub(crate) fn start(master: &Master) {
     let (term, events) = (&master.term, &master.events);
     let LeaderState { handle, hook_sets, host_facts, .. } = &**term;
     until_stopped(handle, clean_up(term.clone()));
-    until_stopped(handle, mirrors::keep(handle.clone()));
+    until_stopped(handle, watcher::keep(term.watcher.clone(), handle.clone()));
+    let restarts = term.watcher.clone();
+    until_stopped(handle, mirrors::keep(handle.clone(), Box::new(move |name| restarts.holds_resync(name))));
     until_stopped(handle, hookset::keep(hook_sets.clone()));
     if master.config.hooks_on_change {
         until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));

@@ -31,6 +31,7 @@ use crate::{
         master::Master,
         master_address::AddressManager,
         state::LeaderState,
+        watcher::Watcher,
     },
     nodes::{
         Limits, NodeRegistry, Settings,
@@ -159,6 +160,7 @@ impl Promotion<'_> {
             enrolment,
             hook_sets,
             host_facts,
+            watcher: Arc::new(Watcher::load(records)?),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),
             address,

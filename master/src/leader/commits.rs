@@ -68,6 +68,7 @@ pub(crate) async fn follow(master: &Master, touched: &BTreeSet<ConfigPart>, is_n
     term.accepted.apply(&cluster, touched);
     settled.extend(term.enrolment.follow(&cluster, touched));
     settled.extend(term.host_facts.follow(&cluster, touched));
+    term.watcher.follow(&cluster, touched);
     term.handle.nodes.follow(&cluster, touched);
     accept_renewals(term, touched.iter().filter_map(ConfigPart::node));
     if touched.iter().any(|part| matches!(part, ConfigPart::All | ConfigPart::Node(_))) {
@@ -99,6 +100,7 @@ fn leave(master: &Master) {
     term.enrolment.clear();
     term.hook_sets.clear();
     term.host_facts.clear();
+    term.watcher.clear();
     term.handle.nodes.end_members();
     *lock(&master.farewell) = Some(tokio::spawn(farewell(term.clone())));
 }

@@ -4,7 +4,9 @@
 //! |---|---|
 //! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
+//! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
+//! | `watcher` | automatic restarts of guests |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
@@ -25,4 +27,6 @@ pub mod master;
 pub(crate) mod master_address;
 pub(crate) mod master_calls;
 pub(crate) mod mirrors;
+pub(crate) mod reconcile;
 pub(crate) mod state;
+pub(crate) mod watcher;

@@ -19,7 +19,7 @@ use muster_proto::transport::Identity;
 
 use super::{
     cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore,
-    images::Fetches, master_address::AddressManager,
+    images::Fetches, master_address::AddressManager, watcher::Watcher,
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
@@ -37,6 +37,7 @@ pub(crate) struct LeaderState {
     pub(crate) enrolment: Arc<Enrolment>,
     pub(crate) hook_sets: Arc<HookSets>,
     pub(crate) host_facts: Arc<HostFactsStore>,
+    pub(crate) watcher: Arc<Watcher>,
     pub(crate) image_fetches: Fetches,
     pub(crate) port: Arc<TcpPort>,
     /// The address that the master has beside its host's own.

@@ -300,6 +300,11 @@ impl NodeRegistry {
         self.inner.shared.mirrors_changed.notified().await;
     }
 
+    /// Returns a counter that grows whenever a node reports a change of its guests, their mirrors or `stopping`.
+    pub fn guest_changes(&self) -> tokio::sync::watch::Receiver<u64> {
+        self.inner.shared.guest_changes.subscribe()
+    }
+
     /// Why a node can't be reached, as of the last attempt.
     pub fn not_reached(&self, node: &NodeName) -> Option<String> {
         match self.node(node) {

@@ -61,6 +61,8 @@ pub(super) struct Shared {
     facts: Mutex<Option<Arc<v1::Facts>>>,
     /// Told when a node says something new of mirrors.
     pub(super) mirrors_changed: Notify,
+    /// Counts the reports in which a guest, or a node's readiness to start one, had changed.
+    pub(super) guest_changes: watch::Sender<u64>,
     /// Told when a node was connected to.
     pub(super) connected: Notify,
     /// Called before hooks run on a node; none in a registry that has no sets to bring.
@@ -78,6 +80,7 @@ impl Shared {
             facts_serial: watch::Sender::new(0),
             facts: Mutex::default(),
             mirrors_changed: Notify::new(),
+            guest_changes: watch::Sender::new(0),
             connected: Notify::new(),
             before_hooks: OnceLock::new(),
         })

@@ -164,8 +164,12 @@ impl NodeClient {
             seen.state.replace((state.clone(), Instant::now()))
         };
         (self.inner.shared.settings.host_told)(self.name(), &state);
-        if old.is_none_or(|(old, _)| mirrors_differ(&old, &state)) {
+        let have_mirrors_changed = old.as_ref().is_none_or(|(old, _)| mirrors_differ(old, &state));
+        if have_mirrors_changed {
             self.inner.shared.mirrors_changed.notify_one();
+        }
+        if have_mirrors_changed || old.is_some_and(|(old, _)| guests_differ(&old, &state)) {
+            self.inner.shared.guest_changes.send_modify(|count| *count += 1);
         }
         Ok(state)
     }
@@ -188,6 +192,14 @@ fn mirrors_differ(old: &v1::NodeState, new: &v1::NodeState) -> bool {
         })
     }
     !said(old).eq(said(new))
+}
+
+/// Whether a guest has appeared, disappeared or changed its state, or the node has begun or ended a host shutdown.
+fn guests_differ(old: &v1::NodeState, new: &v1::NodeState) -> bool {
+    fn states(state: &v1::NodeState) -> impl Iterator<Item = (&str, i32)> {
+        state.guests.iter().map(|guest| (&*guest.instance_uuid, guest.state))
+    }
+    old.stopping != new.stopping || !states(old).eq(states(new))
 }
 
 /// The pause before the next attempt: doubled with each failure, and a quarter more or less by the node's name, so

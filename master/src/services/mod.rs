@@ -6,6 +6,7 @@
 //! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
 //! | `job` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `groups`, `oses`, `watch` | lists, details and change notifications |
+//! | `watcher` | the state and the pause of automatic restarts |
 //! | `images` | uploads of images, and their verification |
 //! | `verify` | `gnt-cluster verify` |
 //! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
@@ -33,6 +34,7 @@ mod query;
 mod rehearse;
 mod verify;
 mod watch;
+mod watcher;
 
 use std::sync::Arc;
 
@@ -41,6 +43,7 @@ use muster_proto::v1::{
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
     image_service_server::ImageServiceServer, job_service_server::JobServiceServer,
     operation_service_server::OperationServiceServer, query_service_server::QueryServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -55,9 +58,11 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
     let queries = query::Queries { term: term.clone(), master: master.clone() };
     let data_dir = master.config.data_dir();
     let hook_runs = hook_runs::HookRuns { handle: handle.clone(), store, data_dir };
+    let watcher = watcher::WatcherGrpc { handle: handle.clone(), watcher: term.watcher.clone() };
     Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
+        .add_service(WatcherServiceServer::new(watcher))
         .add_service(QueryServiceServer::new(queries))
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
         .add_service(HookRunsServiceServer::new(hook_runs))

@@ -13,6 +13,8 @@ pub const CLUSTER: &str = "cluster";
 pub const GENERATION: &str = "generation";
 /// What an operator said of the queue: drained, paused.
 pub const QUEUE: &str = "queue";
+/// The pause of automatic restarts, while there is one.
+pub const WATCHER_PAUSE: &str = "watcher_pause";
 /// The number that the next job gets, at the least. Written with every commit that archives jobs, since numbers are
 /// otherwise drawn above the highest live job's, and the archive may hold a higher one. Kept when the cluster ends.
 pub const NEXT_JOB: &str = "next_job";
@@ -69,6 +71,13 @@ pub const HOST_FACTS: &str = "host_facts/";
 /// The record of a node's facts.
 pub fn host_facts(name: &NodeName) -> String {
     format!("{HOST_FACTS}{name}")
+}
+
+/// The prefix of the keys of the histories of automatic restarts.
+pub const RESTART: &str = "restart/";
+
+pub fn restart(name: &InstanceName) -> String {
+    format!("{RESTART}{name}")
 }
 
 pub fn node(name: &NodeName) -> String {

@@ -399,6 +399,7 @@ fn purpose(path: &str) -> Option<&'static str> {
         "JobService/CancelJob" => "canceling a job",
         "JobService/ArchiveJobs" => "archiving jobs",
         "JobService/SetQueue" => "changing the job queue",
+        "WatcherService/SetWatcher" => "pausing or continuing the watcher",
         "QueryService/InstanceConsole" => "opening an instance's console",
         "QueryService/InstanceScreen" => "opening an instance's screen",
         "QueryService/GetInstanceLog" => "reading an instance's console log",

@@ -179,6 +179,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.JobService/ArchiveJobs", Roles::OPERATOR),
     ("/muster.v1.JobService/GetQueue", Roles::READER),
     ("/muster.v1.JobService/SetQueue", Roles::ADMIN),
+    ("/muster.v1.WatcherService/GetWatcher", Roles::READER),
+    ("/muster.v1.WatcherService/SetWatcher", Roles::ADMIN),
     ("/muster.v1.QueryService/GetCluster", Roles::READER),
     ("/muster.v1.QueryService/ListNodes", Roles::READER),
     ("/muster.v1.QueryService/ListInstances", Roles::READER),

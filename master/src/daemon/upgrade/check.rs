@@ -8,6 +8,8 @@ use crate::{
         enrol::{PendingHost, Token},
         hookset::HookSetRecord,
         host_facts::StoredFacts,
+        reconcile::Timer,
+        watcher::Attempts,
     },
     pki::{ca::Issued, cluster_keys::ClusterKeys},
     store::{ClusterRecordError, Records, ValueError, cluster_from, decode, jobs_from, keys, with_prefix},
@@ -24,6 +26,8 @@ pub(crate) fn check_records(records: &Records) -> Result<(), ClusterRecordError>
     check::<HookSetRecord>(records, keys::HOOK_SET)?;
     check::<ClusterKeys>(records, keys::CLUSTER_KEYS)?;
     check::<StoredFacts>(records, keys::HOST_FACTS)?;
+    check::<Timer>(records, keys::WATCHER_PAUSE)?;
+    check::<Attempts>(records, keys::RESTART)?;
     check::<Token>(records, keys::TOKEN)?;
     check::<PendingHost>(records, keys::PENDING)?;
     Ok(check::<Issued>(records, keys::ISSUED)?)

@@ -9,48 +9,32 @@ use muster_core::model::Cluster;
 use uuid::Uuid;
 
 use super::decide::{Finding, Verdict};
+use crate::leader::reconcile::{Backoff, Schedule};
 
-/// What did not help is not tried again before this.
-const PAUSE_FIRST: Duration = Duration::from_secs(10);
-/// Pauses double up to this: a node that comes back is not waited for much longer, and the list of jobs stays short.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pauses before a job that did not help is repeated. Their bound keeps the wait for a node that is back short.
+const SCHEDULE: Schedule = Schedule { first: Duration::from_secs(10), max: Duration::from_secs(300) };
 
 /// The reconciler's past actions, by instance UUID.
 #[derive(Debug, Default)]
-pub(super) struct Backoff(BTreeMap<Uuid, Done>);
+pub(super) struct History(BTreeMap<Uuid, Done>);
 
 /// What was done for one instance.
 #[derive(Debug, Default)]
 struct Done {
     /// The last thing that was settled: another is settled at once.
-    settled: Option<(Vec<Finding>, Pause)>,
+    settled: Option<(Vec<Finding>, Backoff)>,
     synced: Option<Synced>,
 }
 
 /// Copying that was begun.
 #[derive(Debug)]
 struct Synced {
-    pause: Pause,
+    pause: Backoff,
     /// How often the copies' node had been connected to.
     connections: Option<u64>,
 }
 
-/// When the same may be done again, and how long the next pause is.
-#[derive(Debug, Clone, Copy)]
-struct Pause {
-    end: Instant,
-    next: Duration,
-}
-
-impl Pause {
-    /// A pause from now on; longer than the one before, where that was for the same.
-    fn after(before: Option<Pause>, now: Instant) -> Self {
-        let length = before.map_or(PAUSE_FIRST, |before| before.next);
-        Pause { end: now + length, next: (length * 2).min(PAUSE_MAX) }
-    }
-}
-
-impl Backoff {
+impl History {
     /// Whether what the instance needs may be done now. `connections` counts those to the node of its copies: one that
     /// came back is tried at once.
     pub(super) fn allows(
@@ -65,10 +49,10 @@ impl Backoff {
             Verdict::InOrder | Verdict::Syncing => false,
             Verdict::Settle(findings) => done
                 .and_then(|done| done.settled.as_ref())
-                .is_none_or(|(settled, pause)| settled != findings || now >= pause.end),
+                .is_none_or(|(settled, pause)| settled != findings || pause.is_over(now)),
             Verdict::Sync { .. } => done
                 .and_then(|done| done.synced.as_ref())
-                .is_none_or(|synced| synced.connections != connections || now >= synced.pause.end),
+                .is_none_or(|synced| synced.connections != connections || synced.pause.is_over(now)),
         }
     }
 
@@ -79,11 +63,12 @@ impl Backoff {
             Verdict::InOrder | Verdict::Syncing => {}
             Verdict::Settle(findings) => {
                 let before = done.settled.take().filter(|(settled, _)| settled == findings);
-                done.settled = Some((findings.clone(), Pause::after(before.map(|(_, pause)| pause), now)));
+                done.settled =
+                    Some((findings.clone(), Backoff::after(SCHEDULE, before.map(|(_, pause)| pause), now)));
             }
             Verdict::Sync { .. } => {
                 let before = done.synced.take().filter(|synced| synced.connections == connections);
-                let pause = Pause::after(before.map(|synced| synced.pause), now);
+                let pause = Backoff::after(SCHEDULE, before.map(|synced| synced.pause), now);
                 done.synced = Some(Synced { pause, connections });
             }
         }
@@ -93,9 +78,9 @@ impl Backoff {
     /// order for long enough.
     pub(super) fn in_order(&mut self, instance: Uuid, now: Instant) {
         let Some(done) = self.0.get(&instance) else { return };
-        let settled = done.settled.as_ref().map(|(_, pause)| pause.end);
-        let synced = done.synced.as_ref().map(|synced| synced.pause.end);
-        if settled.into_iter().chain(synced).all(|end| now >= end) {
+        let settled = done.settled.as_ref().map(|(_, pause)| *pause);
+        let synced = done.synced.as_ref().map(|synced| synced.pause);
+        if settled.into_iter().chain(synced).all(|pause| pause.is_over(now)) {
             self.0.remove(&instance);
         }
     }
@@ -146,7 +131,7 @@ mod tests {
 
     /// The pauses between tries of the same, the connections to the node being these.
     fn pauses(verdict: &Verdict, connections: &[u64]) -> Vec<u64> {
-        let mut memory = Backoff::default();
+        let mut memory = History::default();
         let mut now = Instant::now();
         let mut pauses = Vec::new();
         for connections in connections {
@@ -175,7 +160,7 @@ mod tests {
 
     #[test]
     fn another_thing_to_settle_is_settled_at_once() {
-        let mut memory = Backoff::default();
+        let mut memory = History::default();
         let now = Instant::now();
         let broken = verdict(CopyState::Consistent, MirrorStatus::Broken);
         let back = verdict(CopyState::Inconsistent, MirrorStatus::Ready);
@@ -191,9 +176,9 @@ mod tests {
 
     #[test]
     fn an_instance_that_stays_in_order_is_forgotten_and_one_that_flaps_is_not() {
-        let mut memory = Backoff::default();
+        let mut memory = History::default();
         let now = Instant::now();
-        let later = now + PAUSE_FIRST;
+        let later = now + SCHEDULE.first;
         memory.note(MAIL, &sync(), Some(1), now);
         memory.in_order(MAIL, now + Duration::from_secs(5));
         assert!(!memory.allows(MAIL, &sync(), Some(1), later - Duration::from_secs(1)));
@@ -206,7 +191,7 @@ mod tests {
 
     #[test]
     fn nothing_is_done_where_nothing_is_needed() {
-        let memory = Backoff::default();
+        let memory = History::default();
         for verdict in [
             verdict(CopyState::Consistent, MirrorStatus::Ready),
             verdict(CopyState::Inconsistent, MirrorStatus::Syncing),

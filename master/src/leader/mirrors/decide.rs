@@ -11,12 +11,13 @@
 
 use muster_core::{
     calls::MirrorStatus,
-    model::{CopyState, Instance},
+    model::{Cluster, CopyState, Instance},
     names::NodeName,
 };
+use muster_proto::v1;
 use uuid::Uuid;
 
-use super::observed::{ObservedMirrors, disk_words};
+use super::observed::{ObservedMirrors, disk_words, mirrors_of};
 
 /// A replica that is not in the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,6 +97,18 @@ pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict 
         Some(node) => Verdict::Sync { node, behind },
         None if syncing => Verdict::Syncing,
         None => Verdict::InOrder,
+    }
+}
+
+/// Returns the reason for a settle job, if the configuration differs from the mirrors that this guest has or last had.
+pub(crate) fn settle_reason(
+    cluster: &Cluster,
+    instance: &Instance,
+    guest: &v1::GuestState,
+) -> Option<String> {
+    match cluster.copies_follow(instance).then(|| decide(instance, &mirrors_of(guest)))? {
+        Verdict::Settle(findings) => Some(reason(&findings)),
+        Verdict::InOrder | Verdict::Syncing | Verdict::Sync { .. } => None,
     }
 }
 

@@ -15,6 +15,7 @@ mod observed;
 mod reconciler;
 
 pub(crate) use self::{
+    decide::settle_reason,
     observed::{ObservedMirror, ObservedMirrors, degraded, disk_words, mirror_of, mirrors_of},
     reconciler::keep,
 };

@@ -6,12 +6,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::{Duration, Instant},
 };
 
 use muster_core::{
-    locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
     ops::{MirrorsSettle, MirrorsSync, Op},
@@ -21,30 +19,29 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use uuid::Uuid;
 
 use super::{
-    backoff::Backoff,
+    backoff::History,
     decide::{Verdict, decide, reason},
     observed::{ObservedMirrors, mirrors_of},
 };
-use crate::{
-    driver::{Command, Request},
-    leader::cluster_handle::ClusterHandle,
+use crate::leader::{
+    cluster_handle::ClusterHandle,
+    reconcile::{BusyInstances, NodeStates, Submitter, ask_again, fresh_states},
 };
 
 /// How often mirrors are looked at.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Between two looks: changes in quick succession are looked at together.
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
-/// A state that is older says nothing: nodes push theirs every 10 s at least, and this is a little more.
-const FRESH: Duration = Duration::from_secs(12);
 /// Instances whose copies are brought in sync on one node at the same time: more would only make each take longer, and
 /// every guest wait for its writes.
 const SYNCS_PER_NODE_MAX: usize = 8;
-/// Before the queue is asked again after it took no job.
-const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 
-/// Looks for ever.
-pub(crate) async fn keep(handle: ClusterHandle) {
-    let mut keeper = Keeper::default();
+/// A predicate for the instances whose resync must wait. Settling never does.
+pub(crate) type HoldsResync = dyn Fn(&InstanceName) -> bool + Send + Sync;
+
+/// Repairs mirrors until the daemon stops.
+pub(crate) async fn keep(handle: ClusterHandle, holds_resync: Box<HoldsResync>) {
+    let mut keeper = Keeper { memory: History::default(), submitter: Submitter::default(), holds_resync };
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -61,9 +58,10 @@ pub(crate) async fn keep(handle: ClusterHandle) {
 struct Picture<'a> {
     cluster: &'a Cluster,
     /// What nodes that can be asked say of themselves.
-    said: BTreeMap<NodeName, Arc<v1::NodeState>>,
+    said: NodeStates,
     /// How often nodes were connected to.
     connections: BTreeMap<NodeName, u64>,
+    holds_resync: &'a HoldsResync,
 }
 
 /// What is to be done for an instance.
@@ -101,12 +99,6 @@ impl Need {
         };
         std::iter::once(&self.primary).chain(copies)
     }
-
-    /// Whether one of these jobs works on the instance, or is to.
-    fn is_busy(&self, jobs: &[Locks]) -> bool {
-        let own = Locks::within_cluster().exclusive(LockName::Instance(&self.name));
-        jobs.iter().any(|job| job.conflicts(&own))
-    }
 }
 
 /// Whether a guest computes, or has ended by itself: its copies are what their mirrors were then. Nothing is said of one that
@@ -120,7 +112,7 @@ fn runs(guest: &v1::GuestState) -> Option<bool> {
 }
 
 /// What instances need, those first that must be settled.
-fn needs(picture: &Picture<'_>, memory: &mut Backoff, now: Instant) -> Vec<Need> {
+fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need> {
     let mut guests: BTreeMap<&NodeName, BTreeMap<Uuid, &v1::GuestState>> = BTreeMap::new();
     for (node, state) in &picture.said {
         let told = state.guests.iter().filter(|guest| runs(guest).is_some());
@@ -139,8 +131,8 @@ fn needs(picture: &Picture<'_>, memory: &mut Backoff, now: Instant) -> Vec<Need>
         }
         let verdict = decide(instance, &mirrors);
         let copies_on = match &verdict {
-            // Nothing follows a guest that has ended.
-            Verdict::Sync { .. } if !runs => continue,
+            // Nothing follows a guest that has ended, and one in a crash loop must not overwrite its replica.
+            Verdict::Sync { .. } if !runs || (picture.holds_resync)(&instance.name) => continue,
             Verdict::InOrder => {
                 memory.in_order(instance.uuid, now);
                 continue;
@@ -178,11 +170,10 @@ fn take_turn(need: &Need, syncing: &mut BTreeMap<NodeName, usize>) -> bool {
     free
 }
 
-#[derive(Default)]
 struct Keeper {
-    memory: Backoff,
-    /// Until when the queue is left alone, since it took no job.
-    refused: Option<Instant>,
+    memory: History,
+    submitter: Submitter,
+    holds_resync: Box<HoldsResync>,
 }
 
 impl Keeper {
@@ -192,17 +183,17 @@ impl Keeper {
         let Some(cluster) = cluster.filter(|cluster| cluster.hypervisor.writes_to_disks()) else {
             return self.memory.clear();
         };
-        if self.refused.is_some_and(|end| Instant::now() < end) {
+        if self.submitter.refusal(Instant::now()).is_some() {
             return;
         }
         self.memory.retain(&cluster);
-        let found = needs(&picture(handle, &cluster), &mut self.memory, Instant::now());
+        let found = needs(&picture(handle, &cluster, &*self.holds_resync), &mut self.memory, Instant::now());
         drop(cluster);
         if found.is_empty() {
             return;
         }
-        let jobs = handle.view.locks();
-        let free = found.into_iter().filter(|need| !need.is_busy(&jobs));
+        let busy = BusyInstances::of(&handle.view.locks());
+        let free = found.into_iter().filter(|need| !busy.contains(&need.name));
         let (syncs, settles): (Vec<Need>, Vec<Need>) = free.partition(Need::is_sync);
         // A silent node of copies must not hold up what is to be settled.
         self.act(handle, &settles).await;
@@ -215,17 +206,10 @@ impl Keeper {
             return;
         }
         let names: BTreeSet<NodeName> = needs_before.iter().flat_map(Need::nodes).cloned().collect();
-        let names: Vec<NodeName> = names.into_iter().collect();
-        let live = handle.nodes.refresh_live(&names).await;
+        let silent = ask_again(&handle.nodes, &names).await;
         let Some(cluster) = handle.view.cluster() else { return };
-        let mut picture = picture(handle, &cluster);
-        // Who did not answer says nothing.
-        for (name, state) in live {
-            match state {
-                Ok(state) => drop(picture.said.insert(name, state)),
-                Err(_) => drop(picture.said.remove(&name)),
-            }
-        }
+        let mut picture = picture(handle, &cluster, &*self.holds_resync);
+        picture.said.retain(|node, _| !silent.contains(node));
         let same = |need: &Need| {
             let before =
                 |before: &Need| before.instance == need.instance && before.is_sync() == need.is_sync();
@@ -235,54 +219,28 @@ impl Keeper {
         let found: Vec<Need> = needs(&picture, &mut self.memory, now).into_iter().filter(same).collect();
         drop(picture);
         drop(cluster);
-        let jobs = handle.view.locks();
-        for need in found.iter().filter(|need| !need.is_busy(&jobs)) {
-            if !self.submit(handle, need).await {
+        let busy = BusyInstances::of(&handle.view.locks());
+        for need in found.iter().filter(|need| !busy.contains(&need.name)) {
+            let Some((op, reason)) = need.op() else { continue };
+            if self.submitter.submit(handle, op, reason).await.is_none() {
                 return;
             }
-        }
-    }
-
-    /// Submits a job, and returns whether the queue took it. Once this returns, others see the job.
-    async fn submit(&mut self, handle: &ClusterHandle, need: &Need) -> bool {
-        let Some((op, reason)) = need.op() else { return true };
-        let op_id = op.row().op_id;
-        let request = Request { reason: reason.clone(), ..Request::new(op, "muster-masterd") };
-        let submitted = handle.ask(|reply| Command::Submit(Box::new(request), reply)).await;
-        let submitted = submitted.map_err(|status| status.message().to_owned());
-        match submitted.and_then(|result| result.map_err(|refusal| refusal.to_string())) {
-            Ok(job) => {
-                tracing::info!(job, op_id, instance = %need.name, reason, "submitted a job to repair a mirror");
-                self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
-                self.refused = None;
-                true
-            }
-            Err(why) => {
-                if self.refused.is_none() {
-                    tracing::warn!(op_id, instance = %need.name, reason, why, "could not submit a job to repair a mirror");
-                }
-                self.refused = Some(Instant::now() + REFUSED_PAUSE);
-                false
-            }
+            self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
         }
     }
 }
 
-fn picture<'a>(handle: &ClusterHandle, cluster: &'a Cluster) -> Picture<'a> {
-    let mut picture = Picture { cluster, said: BTreeMap::new(), connections: BTreeMap::new() };
-    for node in cluster.nodes.values().filter(|node| !node.offline && !node.hooks_only) {
-        let name = &node.name;
-        let reached = handle.nodes.not_reached(name).is_none();
-        let state = handle.nodes.state(name).filter(|(_, age)| reached && *age < FRESH);
-        picture.said.extend(state.map(|(state, _)| (name.clone(), state)));
-        let connections = handle.nodes.connections(name);
-        picture.connections.extend(connections.map(|count| (name.clone(), count)));
-    }
-    picture
+fn picture<'a>(handle: &ClusterHandle, cluster: &'a Cluster, holds_resync: &'a HoldsResync) -> Picture<'a> {
+    let said = fresh_states(&handle.nodes, cluster);
+    let connections =
+        said.keys().filter_map(|name| Some((name.clone(), handle.nodes.connections(name)?))).collect();
+    Picture { cluster, said, connections, holds_resync }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use muster_core::{hypervisor::HypervisorKind, model::CopyState, ops::examples};
 
     use super::*;
@@ -291,7 +249,8 @@ mod tests {
     struct World {
         cluster: Cluster,
         said: BTreeMap<NodeName, Arc<v1::NodeState>>,
-        memory: Backoff,
+        memory: History,
+        is_held: bool,
     }
 
     fn name(text: &str) -> NodeName {
@@ -327,13 +286,18 @@ mod tests {
             let two = v1::NodeState { guests: vec![guest(instance, run, mirror)], ..Default::default() };
             let said = [(name("node2"), two), (name("node3"), v1::NodeState::default())];
             let said = said.map(|(name, state)| (name, Arc::new(state))).into();
-            World { cluster, said, memory: Backoff::default() }
+            World { cluster, said, memory: History::default(), is_held: false }
         }
 
         /// What is needed, in words.
         fn needs(&mut self) -> Vec<String> {
-            let connections = BTreeMap::from([(name("node3"), 1)]);
-            let picture = Picture { cluster: &self.cluster, said: self.said.clone(), connections };
+            let (connections, is_held) = (BTreeMap::from([(name("node3"), 1)]), self.is_held);
+            let picture = Picture {
+                cluster: &self.cluster,
+                said: self.said.clone(),
+                connections,
+                holds_resync: &move |_| is_held,
+            };
             let needs = needs(&picture, &mut self.memory, Instant::now());
             let words = needs.iter().map(|need| {
                 let (op, reason) = need.op().unwrap();
@@ -441,21 +405,20 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_with_a_job_is_left_alone() {
+    fn a_held_resync_waits_but_settling_does_not() {
+        for (state, needs) in [(CopyState::Consistent, vec![SETTLE]), (CopyState::Stale, vec![])] {
+            let world = World::new(state, v1::RunState::Running, v1::MirrorStatus::Broken);
+            assert_eq!(World { is_held: true, ..world }.needs(), needs);
+        }
+    }
+
+    #[test]
+    fn both_nodes_must_answer_before_a_resync() {
         let world = World::new(CopyState::Stale, v1::RunState::Running, v1::MirrorStatus::Broken);
         let connections = BTreeMap::new();
-        let picture = Picture { cluster: &world.cluster, said: world.said, connections };
-        let need = needs(&picture, &mut Backoff::default(), Instant::now()).remove(0);
-        let locks = |name: &str| {
-            Locks::within_cluster().exclusive(LockName::Instance(&InstanceName::parse(name).unwrap()))
-        };
-        assert!(need.is_busy(&[locks("db1"), locks("mail1")]));
-        assert!(need.is_busy(&[Locks::cluster()]));
-        assert!(need.is_busy(&[Locks::within_cluster().shared(LockName::Instance(&need.name))]));
-        assert!(!need.is_busy(&[
-            locks("db1"),
-            Locks::within_cluster().exclusive(LockName::Node(&NodeName::parse("node3").unwrap()))
-        ]));
+        let picture =
+            Picture { cluster: &world.cluster, said: world.said, connections, holds_resync: &|_| false };
+        let need = needs(&picture, &mut History::default(), Instant::now()).remove(0);
         assert_eq!(need.nodes().map(NodeName::as_str).collect::<Vec<_>>(), ["node2", "node3"]);
     }
 }

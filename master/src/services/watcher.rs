@@ -1,0 +1,81 @@
+//! The service that shows automatic restarts, and pauses and continues them.
+
+use std::{sync::Arc, time::Duration};
+
+use muster_core::{
+    params::{BeParams, OnFailure, resolve},
+    text::duration,
+};
+use muster_host::wall_clock_ms;
+use muster_proto::v1::{self, watcher_service_server::WatcherService};
+use tonic::{Request, Response, Status};
+
+use crate::leader::{cluster_handle::ClusterHandle, reconcile::millis, watcher::Watcher};
+
+/// A longer pause is a mistake: `on_failure=none` turns restarts off.
+const PAUSE_MS_MAX: u64 = 366 * 24 * 3_600_000;
+/// The most instances in one answer; `gnt-instance list` has the rest.
+const WAITING_MAX: usize = 1000;
+
+pub(super) struct WatcherGrpc {
+    pub(super) handle: ClusterHandle,
+    pub(super) watcher: Arc<Watcher>,
+}
+
+#[tonic::async_trait]
+impl WatcherService for WatcherGrpc {
+    async fn get_watcher(
+        &self,
+        _: Request<v1::GetWatcherRequest>,
+    ) -> Result<Response<v1::WatcherInfo>, Status> {
+        self.info().map(Response::new)
+    }
+
+    async fn set_watcher(
+        &self,
+        request: Request<v1::SetWatcherRequest>,
+    ) -> Result<Response<v1::WatcherInfo>, Status> {
+        let v1::SetWatcherRequest { pause_ms } = request.into_inner();
+        if pause_ms > PAUSE_MS_MAX {
+            return Err(Status::invalid_argument(format!(
+                "cannot pause the watcher for {}: the limit is {}; to turn restarts off, run `gnt-cluster modify -B \
+                 on_failure=none`",
+                duration(pause_ms),
+                duration(PAUSE_MS_MAX)
+            )));
+        }
+        self.handle.cluster()?;
+        self.watcher.set_pause(&self.handle, Duration::from_millis(pause_ms)).await?;
+        match pause_ms {
+            0 => tracing::info!("the watcher continues"),
+            _ => tracing::info!(length = duration(pause_ms), "the watcher is paused"),
+        }
+        self.info().map(Response::new)
+    }
+}
+
+impl WatcherGrpc {
+    fn info(&self) -> Result<v1::WatcherInfo, Status> {
+        let cluster = self.handle.cluster()?;
+        let names = self.watcher.waiting();
+        let waiting = names.iter().take(WAITING_MAX).filter_map(|name| {
+            let instance = cluster.instances.get(name)?;
+            let restart = Some(self.watcher.restart_info(&self.handle, &cluster, instance)?);
+            Some(v1::WaitingInstance {
+                name: name.to_string(),
+                primary: instance.primary.to_string(),
+                restart,
+            })
+        });
+        let defaults: BeParams = resolve(&[&cluster.defaults.be]);
+        Ok(v1::WatcherInfo {
+            paused_until_ms: self
+                .watcher
+                .paused_for()
+                .map(|rest| wall_clock_ms().saturating_add(millis(rest))),
+            restarts_by_default: defaults.on_failure == OnFailure::Restart,
+            waiting: waiting.collect(),
+            waiting_omitted: u64::try_from(names.len().saturating_sub(WAITING_MAX)).unwrap_or(u64::MAX),
+        })
+    }
+}
