@@ -21,6 +21,7 @@ use super::{
     site::{AllowedParameters, CommandFlags, CopyfileFlags},
     tags::ClusterTagsVerb,
     values,
+    watcher::WatcherVerb,
 };
 
 /// Verbs of `gnt-cluster`.
@@ -46,6 +47,9 @@ pub(crate) enum ClusterVerb {
     /// Show, pause or drain the job queue
     #[command(subcommand)]
     Queue(QueueVerb),
+    /// Show, pause or continue the automatic restarts of guests
+    #[command(subcommand)]
+    Watcher(WatcherVerb),
     /// Back up configuration and jobs to a file while the master runs; keys are not included
     Backup(BackupStoreFlags),
     /// Save the cluster's private keys to a file (run on the master); required to restore on another host

@@ -264,11 +264,6 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (&["cluster repair-disk-sizes"], &[], "`gnt-cluster verify-disks` checks the disks"),
     (
-        &["cluster watcher"],
-        &[],
-        "there is no watcher: an instance that crashed stays down until `gnt-instance start web1`",
-    ),
-    (
         &["job cancel"],
         &["--pending", "--queued", "--waiting"],
         "specify the jobs; `gnt-job list --pending --no-headers -o id` prints their IDs",

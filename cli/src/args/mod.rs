@@ -34,6 +34,7 @@ mod since;
 mod site;
 mod tags;
 mod values;
+mod watcher;
 
 use std::{ffi::OsString, path::Path};
 
@@ -75,6 +76,7 @@ pub(crate) use since::Since;
 pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
 pub(crate) use tags::{ClusterTagsVerb, TagArgs, TagsVerb};
 pub(crate) use values::{NicParameters, RebootType};
+pub(crate) use watcher::WatcherVerb;
 
 const EXAMPLES: &str = "\
 Examples:

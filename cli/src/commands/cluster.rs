@@ -19,7 +19,7 @@ use serde_json::json;
 use super::{
     backup_store, client_cert, cloud_init, master_failover, node_command,
     operation::{self, OperationBatch},
-    tags, verify, warn_if_given,
+    tags, verify, warn_if_given, watcher,
 };
 use crate::{
     args::{
@@ -59,6 +59,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
             if output.json { print_json(&json!({ "master": master })) } else { print(&master) }
         }
         ClusterVerb::Queue(verb) => queue(&Master::connect(connection).await?, verb).await,
+        ClusterVerb::Watcher(verb) => watcher::run(&Master::connect(connection).await?, verb).await,
         ClusterVerb::Backup(flags) => backup_store::run(&Master::connect(connection).await?, &flags).await,
         ClusterVerb::ExportKeys(flags) => {
             backup_store::export_keys(&Master::connect(connection).await?, &flags).await
@@ -125,6 +126,7 @@ pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure
         | ClusterVerb::Version(_)
         | ClusterVerb::MasterPing
         | ClusterVerb::Queue(_)
+        | ClusterVerb::Watcher(_)
         | ClusterVerb::Backup(_)
         | ClusterVerb::ExportKeys(_)
         | ClusterVerb::Command(_)

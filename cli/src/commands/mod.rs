@@ -33,6 +33,7 @@ mod show;
 mod tag_files;
 mod tags;
 mod verify;
+mod watcher;
 
 use crate::{
     args::{CommandLine, ConnectionFlags, Group, NoConflictsCheck, ProgramVerb},

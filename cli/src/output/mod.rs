@@ -35,6 +35,7 @@ pub(crate) mod tags;
 pub(crate) mod upgrade;
 mod value;
 pub(crate) mod volumes;
+pub(crate) mod watcher;
 pub(crate) mod yaml;
 
 use std::io::{self, Write};
