@@ -3,6 +3,8 @@
 //!
 //! A daemon that is not root cannot switch users, so its guests run as the daemon's user.
 
+mod file_limit;
+
 use std::{
     fs::{self, File, Permissions},
     io,
@@ -21,9 +23,10 @@ use muster_host::{
     Config, FileError, MODE_PRIVATE, MODE_PUBLIC, OpenFiles, Process, failed, find_program, make_dir,
     make_private_dir, read_text, remove_file, spawn_detached, write_whole,
 };
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use uuid::Uuid;
 
+use self::file_limit::Limit;
+pub(crate) use self::file_limit::raise_file_limit;
 use crate::storage::names;
 
 /// Where nothing is configured, the first of these that this host has. Neither accounts nor containers use the first one; the
@@ -194,8 +197,17 @@ impl GuestUsers {
     /// # Errors
     /// When it is not installed or can't be executed.
     pub(crate) fn spawn(&self, guest: Uuid, program: GuestProgram<'_>) -> io::Result<Process> {
+        self.spawn_with(guest, program, Limit::Hard)
+    }
+
+    /// Starts a program like [`GuestUsers::spawn`], so that [`raise_file_limit`] works for it.
+    pub(crate) fn spawn_growable(&self, guest: Uuid, program: GuestProgram<'_>) -> io::Result<Process> {
+        self.spawn_with(guest, program, Limit::raisable())
+    }
+
+    fn spawn_with(&self, guest: Uuid, program: GuestProgram<'_>, limit: Limit) -> io::Result<Process> {
         let file = find_program(Path::new(program.name))?;
-        let mut words = limits(program.disk_bytes_max.max(FILE_BYTES_MIN));
+        let mut words = limit.words(program.disk_bytes_max.max(FILE_BYTES_MIN));
         words.extend(self.uid(guest).into_iter().flat_map(|uid| user(uid, program.groups)));
         words.push(file.display().to_string());
         words.extend_from_slice(program.arguments);
@@ -214,24 +226,6 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
     let listener = UnixListener::bind(path)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
-}
-
-/// What follows `env` so that a program's files stay as short as this. A write beyond that fails, and does not end it.
-fn limits(file_bytes_max: u64) -> Vec<String> {
-    vec!["--ignore-signal=XFSZ".to_owned(), "prlimit".to_owned(), format!("--fsize={file_bytes_max}")]
-}
-
-/// Raises the file size limit of a running program to at least `bytes`.
-pub(crate) fn raise_file_limit(pid: i32, bytes: u64) -> io::Result<()> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
-    let current =
-        limits.lines().find_map(|line| line.strip_prefix("Max file size")?.split_whitespace().next());
-    // `unlimited` is not a number.
-    if current.and_then(|limit| limit.parse::<u64>().ok()).is_some_and(|limit| limit < bytes) {
-        let pid = Pid::from_raw(pid).ok_or(io::ErrorKind::InvalidInput)?;
-        prlimit(Some(pid), Resource::Fsize, Rlimit { current: Some(bytes), maximum: Some(bytes) })?;
-    }
-    Ok(())
 }
 
 /// What makes a program run as a user without any privileges, and without a way to get some.
@@ -307,22 +301,6 @@ mod tests {
     fn a_program_runs_with_the_rights_that_it_needs() {
         assert_eq!(user(7, &[]).join(" "), "setpriv --reuid=7 --regid=7 --clear-groups --no-new-privs");
         assert_eq!(user(7, &[5, 6])[3], "--groups=5,6");
-        assert_eq!(limits(9).join(" "), "--ignore-signal=XFSZ prlimit --fsize=9");
-    }
-
-    #[test]
-    fn the_file_size_limit_is_raised_but_never_lowered() {
-        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let pid = i32::try_from(child.id()).unwrap();
-        // Only the soft limit is low, because raising the hard one needs a capability.
-        let limit = Rlimit { current: Some(1000), maximum: Some(3000) };
-        prlimit(Pid::from_raw(pid), Resource::Fsize, limit).unwrap();
-        let raised = [2000, 500].map(|bytes| raise_file_limit(pid, bytes).is_ok());
-        let found =
-            prlimit(Pid::from_raw(pid), Resource::Fsize, Rlimit { current: Some(0), maximum: Some(0) });
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert_eq!((raised, found.unwrap().current), ([true, true], Some(2000)));
     }
 
     #[test]

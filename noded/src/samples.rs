@@ -32,6 +32,7 @@ pub(crate) fn guest(os: &str) -> GuestSpec {
         nics: Vec::new(),
         tags: Tags::default(),
         path_roots: Vec::new(),
+        layout: None,
         machine: None,
         cloud_init: Default::default(),
         os_is_image: false,

@@ -7,7 +7,7 @@ use std::{
 
 use muster_core::{
     params::{Link, NicMode},
-    spec::GuestSpec,
+    spec::NicSpec,
 };
 use serde::Deserialize;
 
@@ -39,10 +39,10 @@ fn first_address(interfaces: &[Interface]) -> Option<IpAddr> {
 }
 
 /// Checks that the `ssh_port` of each user-mode NIC is free. QEMU's own error would not give the cause.
-pub(crate) fn check_ssh_ports(guest: &GuestSpec) -> Result<(), String> {
+pub(crate) fn check_ssh_ports<'a>(nics: impl IntoIterator<Item = &'a NicSpec>) -> Result<(), String> {
     // They stay bound until the end, so that two NICs cannot have the same one.
     let mut bound = Vec::new();
-    for nic in guest.nics.iter().filter(|nic| nic.params.mode == NicMode::User) {
+    for nic in nics.into_iter().filter(|nic| nic.params.mode == NicMode::User) {
         let Some(port) = nic.params.ssh_port.and_then(|port| u16::try_from(port.0).ok()) else { continue };
         bound.push(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|why| {
             format!(

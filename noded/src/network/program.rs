@@ -50,7 +50,7 @@ pub(super) async fn script(path: &Path, env: &[(String, String)]) -> Result<(), 
 }
 
 /// Returns the output of a program that succeeds, or a description of its failure.
-async fn execute(
+pub(crate) async fn execute(
     program: &Path,
     arguments: &[String],
     env: &[(String, String)],

@@ -58,7 +58,7 @@ pub(super) enum RouteError {
 pub(super) async fn attach(device: Device, nic: &NicSpec, routing: Routing) -> Result<(), RouteError> {
     let ip = nic.ip.ok_or(RouteError::NoAddress)?;
     let (family, name) = (family(ip), device.name().to_owned());
-    enable_proxying(&name)?;
+    set_proxying(&name, "1")?;
     device.bring_up().map_err(RouteError::Up)?;
     let _rules = RULES.lock().await;
     remove_stale_rules(family, Some(&name)).await?;
@@ -71,6 +71,14 @@ pub(super) async fn attach(device: Device, nic: &NicSpec, routing: Routing) -> R
         tokio::spawn(remove_rule_after(device, family));
     }
     Ok(())
+}
+
+/// Removes the rule and the settings of a device that is down, and so has lost its routes.
+pub(super) async fn detach(device: &Device, nic: &NicSpec) -> Result<(), RouteError> {
+    set_proxying(device.name(), "0")?;
+    let Some(ip) = nic.ip else { return Ok(()) };
+    let _rules = RULES.lock().await;
+    Ok(remove_stale_rules(family(ip), Some(device.name())).await?)
 }
 
 /// Adds the route of a NIC if it was deferred.
@@ -104,10 +112,10 @@ fn family(ip: IpAddr) -> &'static str {
     if ip.is_ipv4() { "-4" } else { "-6" }
 }
 
-fn enable_proxying(device: &str) -> Result<(), RouteError> {
+fn set_proxying(device: &str, value: &str) -> Result<(), RouteError> {
     for (family, setting) in SYSCTLS {
         let path = format!("/proc/sys/net/{family}/conf/{device}/{setting}");
-        match fs::write(&path, "1") {
+        match fs::write(&path, value) {
             // A node may have IPv6 turned off.
             Err(error) if family == "ipv6" && error.kind() == io::ErrorKind::NotFound => {}
             written => written.map_err(|source| RouteError::Sysctl { path, source })?,
@@ -126,7 +134,7 @@ async fn remove_rule_after(device: Device, family: &'static str) {
     }
 }
 
-/// Removes this daemon's rules whose device is gone, and those that name a device which was just created.
+/// Removes this daemon's rules whose device is gone, and those that name a device which is being set up.
 async fn remove_stale_rules(family: &str, new_device: Option<&str>) -> Result<(), ProgramError> {
     let rules: Vec<Value> = iproute2_json(&format!("ip {family} -json -Numeric rule show")).await?;
     for selector in rules.iter().filter_map(|rule| stale_selector(rule, new_device)) {

@@ -6,6 +6,7 @@ use std::{
     os::fd::{AsFd, AsRawFd, OwnedFd},
 };
 
+use muster_core::spec::{Layout, NicSpec};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 const TUN: &str = "/dev/net/tun";
@@ -18,10 +19,19 @@ const NAME_BYTES: usize = 16;
 /// The descriptors through which QEMU uses a tap device.
 #[derive(Debug)]
 pub(crate) struct Tap {
+    pub(super) name: String,
     /// One for each queue.
     pub(crate) queues: Vec<OwnedFd>,
     /// One for each queue with `vhost_net`, else none.
     pub(crate) vhost: Vec<OwnedFd>,
+}
+
+impl Tap {
+    /// Records in a guest's layout that a NIC uses this device.
+    pub(crate) fn record(&self, nic: &NicSpec, layout: &mut Layout) {
+        layout.taps.insert(nic.id, self.name.clone());
+        layout.devices.entry(nic.id).or_default().vhost = !self.vhost.is_empty();
+    }
 }
 
 /// The kernel's `ifreq`, as long as its longest variant.
@@ -85,7 +95,7 @@ pub(super) fn open_vhost(queues: u32) -> io::Result<Vec<OwnedFd>> {
 }
 
 /// A handle for configuring a tap device. It does not keep the device alive.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Device {
     name: String,
     /// The answer to `SIOCGIFINDEX`. The kernel reuses names at once, but not indexes.
@@ -113,6 +123,11 @@ impl Device {
         control(&name, libc::SIOCSIFHWADDR, address)?;
         let index = query(&name, libc::SIOCGIFINDEX)?.value;
         Ok((Device { name, index }, descriptors))
+    }
+
+    /// Finds an existing device.
+    pub(super) fn find(name: &str) -> io::Result<Self> {
+        Ok(Device { name: name.to_owned(), index: query(name, libc::SIOCGIFINDEX)?.value })
     }
 
     pub(super) fn name(&self) -> &str {

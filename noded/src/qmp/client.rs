@@ -151,6 +151,16 @@ impl Qmp {
         self.execute(command, arguments).await
     }
 
+    /// Passes QEMU a descriptor, which it keeps under this name until a command uses it or `closefd` closes it.
+    ///
+    /// # Errors
+    /// As [`Qmp::execute`].
+    pub async fn pass_fd(&self, name: &str, fd: BorrowedFd<'_>) -> Result<(), QmpError> {
+        let silent = |_| QmpError::Silent { what: "getfd".to_owned(), limit: COMMAND_LIMIT };
+        let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
+        self.send("getfd", json!({ "fdname": name }), false, Some(fd)).await.map(drop)
+    }
+
     async fn send(
         &self,
         command: &str,

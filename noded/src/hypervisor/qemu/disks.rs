@@ -1,4 +1,4 @@
-//! Opens and closes volumes in a running guest, for disks that have no device until its next start.
+//! Opens and closes volumes in a running guest, apart from the devices through which it uses them.
 //!
 //! QEMU is changed first and the record second, and each step is skipped if it is done, so a call can be repeated after
 //! a crash between them.
@@ -8,7 +8,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{
-    super::HypervisorError,
+    super::{HotplugError, HypervisorError},
     Qemu, argv, ask, file_error,
     graph::{self, DiskKey},
     guest::Guest,
@@ -30,16 +30,26 @@ impl Qemu {
         Ok((address, bytes))
     }
 
+    /// Raises QEMU's file size limit so that it can write a volume to its end. Returns the volume's size in bytes.
+    pub(super) async fn allow_writes(&self, guest: &Guest, disk: &DiskSpec) -> Result<u64, HypervisorError> {
+        let (instance, volume) = (guest.instance, disk.volume.name);
+        let size = self.disks.of_volume(&disk.volume).and_then(|store| store.size(volume));
+        let bytes = size.map_err(|source| HypervisorError::Disk { instance, source })?;
+        let qemu = process::find(&guest.files.pid).ok_or(HypervisorError::NotRunning(instance))?;
+        let raised = raise_file_limit(qemu.pid, bytes).await;
+        raised.map_err(|source| HotplugError::FileLimit { volume, bytes, source })?;
+        Ok(bytes)
+    }
+
     pub(super) async fn open_volume(&self, guest: &Guest, disk: &DiskSpec) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         if !graph::disks(guest, &client).await?.iter().any(|open| open.is(disk.volume.name)) {
-            let (address, bytes) = self.give_disk(guest.instance, disk)?;
-            // Raising it needs CAP_SYS_RESOURCE. The guest can do without: until it has a device for the disk, the disk
-            // holds only zeros, and a snapshot of it writes no data.
-            if let Some(Err(error)) =
-                process::find(&guest.files.pid).map(|qemu| raise_file_limit(qemu.pid, bytes))
-            {
-                tracing::debug!(guest = %guest.instance, %error, "cannot raise QEMU's file size limit");
+            let (address, _) = self.give_disk(guest.instance, disk)?;
+            // The guest can do without: until it has a device for the disk, the disk holds only zeros, and a snapshot of it
+            // writes no data.
+            if let Err(error) = self.allow_writes(guest, disk).await {
+                let error = muster_host::error_chain(&error);
+                tracing::debug!(guest = %guest.instance, error, "a guest cannot write to a new disk");
             }
             let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
             ask(

@@ -20,6 +20,8 @@ pub(crate) struct GuestFiles {
     pub(crate) sending: PathBuf,
     /// There once the node has begun to shut the guest down for its host.
     pub(crate) host_shutdown: PathBuf,
+    /// The NICs that the guest was asked to release.
+    pub(crate) nic_requests: PathBuf,
     pub(crate) log: PathBuf,
     /// What the guest wrote to its serial console.
     pub(crate) console_log: PathBuf,
@@ -50,6 +52,7 @@ impl GuestFiles {
             incoming: folder.join("incoming.json"),
             sending: folder.join("sending.json"),
             host_shutdown: folder.join("host_shutdown"),
+            nic_requests: folder.join("nic_requests.json"),
             log: folder.join("qemu.log"),
             console_log: folder.join("console.log"),
             control: socket("q"),

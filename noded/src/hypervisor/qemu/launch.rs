@@ -4,7 +4,7 @@ use std::{fs, os::fd::OwnedFd, sync::Arc, time::Duration};
 
 use muster_core::{
     params::Accel,
-    spec::{GuestSpec, Machine},
+    spec::{GuestSpec, Layout, Machine},
 };
 use muster_host::{OpenFiles, Process};
 use tokio::time::sleep;
@@ -79,7 +79,7 @@ impl Qemu {
         let instance = guest.uuid;
         let refused = |words| HypervisorError::Start { instance, words };
         argv::check(guest, request.boot.as_ref())
-            .and_then(|()| network::check_ssh_ports(guest))
+            .and_then(|()| network::check_ssh_ports(&guest.nics))
             .map_err(refused)?;
         let (mut disks, mut sizes) = (Vec::new(), Vec::new());
         for disk in &guest.disks {
@@ -102,11 +102,13 @@ impl Qemu {
         let vnc = vnc::prepare(guest, files, &mut open).await?;
         self.write_seed(guest, files)?;
         self.prepare_firmware(guest, begin, files)?;
-        let taps = connect_nics(guest, begin, &mut open).await?;
+        let mut layout = argv::layout::of(guest);
+        let taps = connect_nics(guest, machine.accel, &mut layout, begin, &mut open).await?;
         let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc };
         let arguments = argv::arguments(guest, &machine, &resources, begin);
         let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
-        let spec = Some(Arc::new(GuestSpec { machine: Some(machine), ..guest.clone() }));
+        let (machine, layout) = (Some(machine), Some(Box::new(layout)));
+        let spec = Some(Arc::new(GuestSpec { machine, layout, ..guest.clone() }));
         let record = Record { instance, generation: guest.generation, spec, ended: None };
         // Before the process: whatever dies in between, the guest is found.
         record.write(files).map_err(|source| file_error("write", &files.record, source))?;
@@ -120,27 +122,33 @@ impl Qemu {
             files: open,
             log: &log,
         };
-        let process = self.users.spawn(instance, program);
+        let process = self.users.spawn_growable(instance, program);
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))
     }
 }
 
-/// Creates the tap devices of a guest's bridged and routed NICs.
+/// Creates the tap devices of a guest's bridged and routed NICs, and records them in its layout.
 async fn connect_nics(
     guest: &GuestSpec,
+    accel: Accel,
+    layout: &mut Layout,
     begin: StartMode,
     open: &mut OpenFiles,
 ) -> Result<Vec<Option<TapFds>>, HypervisorError> {
-    let (queues, vhost) = argv::nics::tap_options(&guest.hv);
-    let routing = if begin == StartMode::Incoming { Routing::Deferred } else { Routing::Now };
-    let mut pass = |fds: Vec<OwnedFd>| fds.into_iter().map(|fd| open.add(fd)).collect();
+    let (queues, is_arriving) = (argv::nics::queues(&guest.hv), begin == StartMode::Incoming);
+    let routing = if is_arriving { Routing::Deferred } else { Routing::Now };
+    let mut pass = |fds: Vec<OwnedFd>| fds.into_iter().map(|fd| open.add(fd).to_string()).collect();
     let mut taps = Vec::new();
     for (index, nic) in guest.nics.iter().enumerate() {
-        let tap = match nic.params.mode.has_tap() {
-            true => Some(network::connect(guest, index, queues, vhost, routing).await?),
-            false => None,
-        };
-        taps.push(tap.map(|tap| TapFds { queues: pass(tap.queues), vhost: pass(tap.vhost) }));
+        if !nic.params.mode.has_tap() {
+            taps.push(None);
+            continue;
+        }
+        let arriving = is_arriving.then(|| argv::layout::placement(layout, nic.id));
+        let vhost = argv::nics::vhost(&guest.hv, accel, nic, arriving);
+        let tap = network::connect(guest, index, nic, queues, vhost, routing).await?;
+        tap.record(nic, layout);
+        taps.push(Some(TapFds { queues: pass(tap.queues), vhost: pass(tap.vhost) }));
     }
     Ok(taps)
 }

@@ -4,7 +4,7 @@
 //! only by its alias, so the version is queried once the control connection is up. The OS is not recorded anywhere;
 //! a migration takes it from the configuration.
 
-use std::{path::Path, sync::Arc};
+use std::{fs, path::Path, sync::Arc};
 
 use muster_core::{
     devices::{BUS_SLOT_FIRST, DeviceName, Mac, PoolName, Slot, VolumeRef},
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
-    Qemu,
+    Qemu, argv,
     files::GuestFiles,
     guest::Guest,
     probe,
@@ -69,6 +69,13 @@ impl Qemu {
         {
             spec.hv.accel = accel;
         }
+        if let Some(spec) = &mut spec
+            && let (Some(nic), Some(tap)) = (spec.nics.first(), tap_name(files, &arguments))
+        {
+            let mut layout = argv::layout::of(spec);
+            layout.taps.insert(nic.id, tap);
+            spec.layout = Some(Box::new(layout));
+        }
         Record {
             instance: old.instance,
             generation: old.generation,
@@ -97,6 +104,13 @@ pub(super) async fn pin_machine_type(guest: &Guest, client: &Qmp) -> Result<(), 
         guest.pin_machine_type(machine_type);
     }
     Ok(())
+}
+
+/// Finds the name of the NIC's tap device, by QEMU's descriptor for it.
+fn tap_name(files: &GuestFiles, arguments: &[String]) -> Option<String> {
+    let (pid, fd) = (process::find(&files.pid)?.pid, property(arguments, "-netdev", "fd")?);
+    let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{fd}")).ok()?;
+    info.lines().find_map(|line| Some(line.strip_prefix("iff:")?.trim().to_owned()))
 }
 
 /// Iterates over the values of an option.
@@ -147,6 +161,7 @@ fn reconstruct(
         tags: Default::default(),
         path_roots: Vec::new(),
         machine: machine(arguments),
+        layout: None,
         cloud_init: Default::default(),
         os_is_image: false,
     })

@@ -6,7 +6,10 @@ use muster_core::{
     spec::GuestSpec,
 };
 
-use super::{super::super::Boot, Line, disks, text};
+use super::{super::super::Boot, Line, text};
+
+/// The `bootindex` at which the second kind of device starts: NICs after disks, or disks after NICs. No rank reaches it.
+const SECOND_KIND: u32 = 100_000;
 
 /// Returns the kernel that QEMU loads, if any. `of_os` is the kernel of the OS definition.
 pub(in super::super) fn kernel(hv: &HvParams, of_os: Option<&Boot>) -> Option<Boot> {
@@ -31,13 +34,14 @@ fn joined(parts: &[&str]) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the `bootindex` of a disk, by its position among those with a device. QEMU gives 0 to a kernel.
-pub(super) fn disk_index(guest: &GuestSpec, position: usize) -> usize {
-    match guest.hv.boot_order {
-        BootOrder::Disk => position + 1,
-        BootOrder::Cdrom => position + 2,
-        BootOrder::Network => guest.nics.len() + position + 1,
-    }
+/// Returns the `bootindex` of a disk. QEMU gives 0 to a kernel.
+pub(super) fn disk_index(hv: &HvParams, rank: u16) -> u32 {
+    let first = match hv.boot_order {
+        BootOrder::Disk => 1,
+        BootOrder::Cdrom => 2,
+        BootOrder::Network => SECOND_KIND,
+    };
+    first + u32::from(rank)
 }
 
 /// Returns the `bootindex` of the first CD-ROM drive, if the guest boots from it.
@@ -49,14 +53,13 @@ pub(super) fn cdrom_index(hv: &HvParams) -> Option<usize> {
 }
 
 /// Returns the `bootindex` of a NIC, if it needs one.
-pub(super) fn nic_index(guest: &GuestSpec, index: usize) -> Option<usize> {
-    match guest.hv.boot_order {
+pub(super) fn nic_index(guest: &GuestSpec, rank: u16) -> Option<u32> {
+    let first = match guest.hv.boot_order {
         // SeaBIOS tries the network last, and media must not change that.
-        BootOrder::Disk | BootOrder::Cdrom => {
-            is_strict(guest).then(|| disk_index(guest, disks::attached(guest).count() + index))
-        }
-        BootOrder::Network => Some(index + 1),
-    }
+        BootOrder::Disk | BootOrder::Cdrom => is_strict(guest).then_some(SECOND_KIND)?,
+        BootOrder::Network => 1,
+    };
+    Some(first + u32::from(rank))
 }
 
 /// Whether SeaBIOS must be kept from devices without a `bootindex`: the seed and CD-ROM drives. OVMF skips them anyway.

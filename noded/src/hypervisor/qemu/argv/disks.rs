@@ -3,16 +3,16 @@
 use muster_core::{
     devices::Slot,
     params::{Chipset, DiskCache, DiskType, Firmware, HvParams, ScsiController},
-    spec::{DiskSpec, GuestSpec},
+    spec::{DiskSpec, GuestSpec, Layout, Placement},
 };
 use serde_json::{Value, json};
 
 use super::{
     super::{disk_io::Volume, graph::DiskKey},
-    Line, block, boot, pci,
+    Line, block, boot, layout, pci,
 };
 
-pub(super) fn add(line: &mut Line, guest: &GuestSpec, volumes: &[Volume]) {
+pub(super) fn add(line: &mut Line, guest: &GuestSpec, layout: &Layout, volumes: &[Volume]) {
     if guest.hv.disk_type == DiskType::ScsiHd {
         line.json("-device", &scsi_controller(guest.hv.scsi_controller_type));
     }
@@ -21,13 +21,13 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, volumes: &[Volume]) {
         let key = if is_flash { DiskKey::flash() } else { DiskKey::of(disk.volume.name) };
         line.json("-blockdev", &block::node(&guest.hv, &key, volume));
     }
-    for (position, (disk, slot)) in attached(guest).enumerate() {
-        line.json("-device", &device(guest, disk, slot, position));
+    for (disk, slot) in attached(guest) {
+        line.json("-device", &device(guest, disk, slot, layout::placement(layout, disk.id)));
     }
 }
 
 /// Iterates over the disks that have a disk device.
-pub(super) fn attached(guest: &GuestSpec) -> impl Iterator<Item = (&DiskSpec, Slot)> {
+pub(in super::super) fn attached(guest: &GuestSpec) -> impl Iterator<Item = (&DiskSpec, Slot)> {
     guest.data_disks().filter_map(|disk| Some((disk, disk.slot?)))
 }
 
@@ -49,18 +49,23 @@ pub(super) fn on_ide(driver: &str, position: usize, hv: &HvParams) -> Value {
     json!({ "driver": driver, "bus": format!("ide.{bus}"), "unit": unit })
 }
 
-/// Describes a disk's device. `position` counts the disks that have one.
-fn device(guest: &GuestSpec, disk: &DiskSpec, slot: Slot, position: usize) -> Value {
-    let hv = &guest.hv;
+/// Describes a disk's device.
+pub(in super::super) fn device(
+    guest: &GuestSpec,
+    disk: &DiskSpec,
+    slot: Slot,
+    placement: Placement,
+) -> Value {
+    let (hv, unit) = (&guest.hv, usize::from(placement.unit));
     let mut device = match hv.disk_type {
         DiskType::Paravirtual => pci::at(json!({ "driver": "virtio-blk-pci" }), slot, hv),
-        DiskType::Ide => on_ide("ide-hd", position, hv),
-        DiskType::ScsiHd => json!({ "driver": "scsi-hd", "bus": "scsi.0", "scsi-id": position, "lun": 0 }),
+        DiskType::Ide => on_ide("ide-hd", unit, hv),
+        DiskType::ScsiHd => json!({ "driver": "scsi-hd", "bus": "scsi.0", "scsi-id": unit, "lun": 0 }),
     };
     let key = DiskKey::of(disk.volume.name);
     device["id"] = json!(key.device());
     device["drive"] = json!(key.node());
-    device["bootindex"] = json!(boot::disk_index(guest, position));
+    device["bootindex"] = json!(boot::disk_index(hv, placement.boot_rank));
     // A guest that sees an I/O error remounts its file system read-only, whereas a paused one can retry the request.
     device["werror"] = json!("stop");
     device["rerror"] = json!("stop");

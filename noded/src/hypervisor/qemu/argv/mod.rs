@@ -4,12 +4,14 @@
 //! JSON values, which the command line and QMP both accept.
 //!
 //! A migration needs the same devices at the same addresses on both nodes, which may run different releases. The
-//! devices that a given specification yields must therefore never change.
+//! devices that a given specification yields must therefore never change. Nothing may depend on the position of a disk or
+//! NIC in its list, which hotplug changes: `layout.rs` assigns numbers that last.
 
 pub(super) mod block;
 pub(super) mod boot;
 pub(super) mod disks;
 pub(super) mod firmware;
+pub(super) mod layout;
 pub(super) mod machine;
 pub(super) mod media;
 pub(super) mod nics;
@@ -82,12 +84,13 @@ pub(super) fn arguments(
     mode: StartMode,
 ) -> Vec<String> {
     let mut line = Line::default();
+    let layout = layout::of(guest);
     machine::add(&mut line, guest, machine, resources);
-    for port in pci::root_ports(guest) {
+    for port in pci::root_ports(guest, &layout) {
         line.json("-device", &port);
     }
-    disks::add(&mut line, guest, &resources.disks);
-    nics::add(&mut line, guest, &resources.taps);
+    disks::add(&mut line, guest, &layout, &resources.disks);
+    nics::add(&mut line, guest, &layout, &resources.taps);
     line.json("-object", &json!({ "qom-type": "rng-random", "id": "rng0", "filename": "/dev/urandom" }));
     let rng = json!({ "driver": "virtio-rng-pci", "rng": "rng0" });
     line.json("-device", &pci::on_root_bus(rng, guest.rng_slot().into()));

@@ -15,10 +15,12 @@
 //! Linux enumerates the root bus first, and then the buses behind it in the order of their bridges. Media are behind the
 //! last bridges, so they change neither the names of disks nor the bus numbers from which NICs get their names.
 
+use std::collections::BTreeSet;
+
 use muster_core::{
     devices::{PORTS_MAX, Slot},
     params::{Chipset, Firmware, HvParams, NicType},
-    spec::GuestSpec,
+    spec::{GuestSpec, Layout},
 };
 use serde_json::{Value, json};
 
@@ -31,6 +33,8 @@ const MULTIFUNCTION_SLOT_FIRST: u8 = 16;
 const FUNCTIONS_PER_SLOT: u8 = 8;
 const MEDIA_PORT_SLOT_FIRST: u8 = 20;
 const MEDIA_BRIDGE_SLOT: u32 = 4;
+/// The I/O windows that root ports get with OVMF: enough for the most NICs of an instance.
+const UEFI_IO_PORTS_MAX: usize = 8;
 
 /// A device with a slot of its own on the root bus.
 #[derive(Debug, Clone, Copy)]
@@ -50,16 +54,16 @@ pub(super) enum MediaSlot {
 }
 
 /// Describes the root ports for a guest's disks and NICs.
-pub(super) fn root_ports(guest: &GuestSpec) -> Vec<Value> {
+pub(super) fn root_ports(guest: &GuestSpec, layout: &Layout) -> Vec<Value> {
     match guest.hv.machine_version.chipset() {
-        Chipset::Q35 => (0..guest.ports).map(|number| root_port(guest, number)).collect(),
+        Chipset::Q35 => (0..guest.ports).map(|number| root_port(layout, number)).collect(),
         Chipset::Pc => Vec::new(),
     }
 }
 
-fn root_port(guest: &GuestSpec, number: u8) -> Value {
+fn root_port(layout: &Layout, number: u8) -> Value {
     let mut port = json!({ "driver": "pcie-root-port", "id": format!("rp{number}"), "chassis": number + 1 });
-    if !has_io_window(guest, number) {
+    if !layout.io_ports.contains(&number) {
         port["io-reserve"] = json!(0);
     }
     let Some(rest) = number.checked_sub(SINGLE_PORTS) else {
@@ -73,16 +77,20 @@ fn root_port(guest: &GuestSpec, number: u8) -> Value {
     port
 }
 
-/// Whether a root port may get I/O space. That holds the windows of only 15 bridges, or 9 with OVMF, which also gives
+/// Chooses the root ports that may get I/O space. That holds the windows of only 15 bridges, or 9 with OVMF, which also gives
 /// them to empty ports. Virtio devices behind a root port need none.
-fn has_io_window(guest: &GuestSpec, number: u8) -> bool {
+pub(super) fn io_ports(guest: &GuestSpec) -> BTreeSet<u8> {
     let nics_need_io = match guest.hv.nic_type {
         NicType::Paravirtual => false,
         NicType::E1000 | NicType::Rtl8139 => true,
     };
     match guest.hv.firmware {
-        Firmware::Bios => nics_need_io || number < SINGLE_PORTS,
-        Firmware::Uefi => nics_need_io && guest.nics.iter().any(|nic| nic.slot == Slot::Port(number)),
+        Firmware::Bios => (0..guest.ports).filter(|number| nics_need_io || *number < SINGLE_PORTS).collect(),
+        Firmware::Uefi if nics_need_io => {
+            let spare = guest.slots().filter_map(Slot::port).max().map_or(0, |last| last + 1)..guest.ports;
+            guest.nics.iter().filter_map(|nic| nic.slot.port()).chain(spare).take(UEFI_IO_PORTS_MAX).collect()
+        }
+        Firmware::Uefi => BTreeSet::new(),
     }
 }
 

@@ -6,18 +6,19 @@ use muster_core::{
     cloud_init::CloudInit,
     devices::Slot,
     params::{Accel, Applies, HvParams, Overrides, ParamValue, Params, Support, ValueKind, resolve},
-    spec::{DiskSpec, NicSpec},
+    spec::{DiskSpec, NicSpec, Placement},
 };
 use uuid::Uuid;
 
 use super::*;
+use crate::{network::Vhost, samples};
 
 /// Returns a guest with two disks and a user-mode NIC at these addresses.
 fn guest(slots: [Slot; 3], ports: u8) -> GuestSpec {
     let disk = |number: u128, slot: Slot| {
         let serial = if slot.port().is_some() { format!("serial{number}") } else { String::new() };
         let volume = json!({ "pool": "file", "name": Uuid::from_u128(number) });
-        json!({ "id": Uuid::nil(), "slot": slot, "serial": serial, "volume": volume, "size_mib": 16 })
+        json!({ "id": Uuid::from_u128(number + 10), "slot": slot, "serial": serial, "volume": volume, "size_mib": 16 })
     };
     serde_json::from_value(json!({
         "uuid": Uuid::from_u128(7), "name": "web1.example", "generation": 0, "hypervisor": "qemu", "os": "none",
@@ -41,9 +42,14 @@ fn new_guest(hv: &str) -> GuestSpec {
 fn lines(guest: &GuestSpec, mode: StartMode) -> String {
     let of_os =
         Boot { kernel: "/os/vmlinuz".into(), initrd: Some("/os/initrd".into()), append: "quiet".into() };
-    let (queues, vhost) = nics::tap_options(&guest.hv);
-    let fds = |first: RawFd| (first..).take(queues.try_into().unwrap()).collect();
-    let tap = || TapFds { queues: fds(6), vhost: if vhost { fds(20) } else { Vec::new() } };
+    let count = nics::queues(&guest.hv).try_into().unwrap();
+    let fds = |first: RawFd| (first..).take(count).map(|fd| fd.to_string()).collect();
+    // The node has KVM and vhost-net.
+    let tap = |nic: &NicSpec| {
+        let vhost =
+            if nics::vhost(&guest.hv, Accel::Kvm, nic, None) == Vhost::Off { Vec::new() } else { fds(20) };
+        nic.params.mode.has_tap().then(|| TapFds { queues: fds(6), vhost })
+    };
     let resources = Resources {
         files: &GuestFiles::of(Path::new("/state,"), Path::new("/run"), guest.uuid),
         sockets: Sockets {
@@ -55,7 +61,7 @@ fn lines(guest: &GuestSpec, mode: StartMode) -> String {
         disks: ["/srv/a,b.raw", "/srv/c.raw", "/srv/vars.raw"]
             .map(|path| Volume::buffered(crate::storage::DiskAddress::File(path.into())))
             .into(),
-        taps: guest.nics.iter().map(|nic| nic.params.mode.has_tap().then(tap)).collect(),
+        taps: guest.nics.iter().map(tap).collect(),
         kernel: boot::kernel(&guest.hv, Some(&of_os)),
         cdroms: ["/first.iso", "/second.iso"].map(|path| Some(path.into())),
         vnc: guest.hv.vnc_bind_address.as_ref().map(|bind| VncPort {
@@ -141,8 +147,12 @@ fn boot_parameters() {
     check(&all, &["-kernel /k\n-initrd /i\n-append root=/dev/vdb rw console=ttyS0,9600\n"]);
     check(&new_guest("kernel_path=/k root_path= kernel_args= serial_console=false"), &["!-append"]);
     check(&new_guest("kernel_args=debug"), &["-kernel /os/vmlinuz\n", "-append quiet debug\n"]);
-    let network =
-        ["!-kernel", "'bootindex':1,'bus':'rp2'", "'bootindex':2,'bus':'rp0'", "'bootindex':3,'bus':'rp1'"];
+    let network = [
+        "!-kernel",
+        "'bootindex':1,'bus':'rp2'",
+        "'bootindex':100000,'bus':'rp0'",
+        "'bootindex':100001,'bus':'rp1'",
+    ];
     check(&new_guest("boot_order=network"), &network);
 }
 
@@ -175,7 +185,7 @@ fn a_disk_without_a_slot_has_a_block_node_and_takes_no_position() {
 
 #[test]
 fn nic_parameters() {
-    check(&bridged(""), &["-netdev {'fd':'6','id':'net0','type':'tap'}", "!'mq'"]);
+    check(&bridged("vhost_net=false"), &["-netdev {'fd':'6','id':'net0','type':'tap'}", "!'mq'"]);
     check(&bridged("vhost_net=true"), &["'type':'tap','vhost':true,'vhostfd':'20'}"]);
     let queues = ["'fds':'6:7'", "'vhostfds':'20:21'", "'mq':true", "'vectors':6"];
     check(&bridged("vhost_net=true virtio_net_queues=2"), &queues);
@@ -183,8 +193,57 @@ fn nic_parameters() {
     let e1000 = bridged("vhost_net=true virtio_net_queues=2 nic_type=e1000");
     check(&e1000, &["'driver':'e1000'", "'fd':'6'", "!vhost", "!'mq'", "!io-reserve"]);
     let mut three = bridged("");
-    three.nics.extend([new_guest("").nics, new_guest("").nics].concat());
+    three.nics.extend([3, 4].map(|number| samples::nic(number, &[("mode", "user")])));
     check(&three, &["'id':'net1','net':'10.0.2.0/24'", "'id':'net2','net':'10.0.3.0/24'"]);
+}
+
+#[test]
+fn vhost_net_is_automatic_only_where_it_helps_and_the_guest_can_follow() {
+    let decide = |hv: &str, accel, slot, arriving: Option<bool>| {
+        let arriving = arriving.map(|vhost| Placement { vhost, ..Placement::default() });
+        nics::vhost(&new_guest(hv).hv, accel, &NicSpec { slot, ..samples::nic(1, &[]) }, arriving)
+    };
+    let (port, bus) = (Slot::Port(1), Slot::Bus(7));
+    assert_eq!(decide("", Accel::Kvm, port, None), Vhost::IfAvailable);
+    assert_eq!(decide("", Accel::Kvm, port, Some(true)), Vhost::IfAvailable);
+    assert_eq!(decide("", Accel::Kvm, port, Some(false)), Vhost::Off);
+    assert_eq!(decide("", Accel::Kvm, bus, None), Vhost::Off);
+    assert_eq!(decide("", Accel::Tcg, port, None), Vhost::Off);
+    assert_eq!(decide("nic_type=e1000", Accel::Kvm, port, None), Vhost::Off);
+    assert_eq!(decide("vhost_net=false", Accel::Kvm, port, None), Vhost::Off);
+    assert_eq!(decide("vhost_net=true", Accel::Tcg, bus, Some(false)), Vhost::Required);
+}
+
+#[test]
+fn unplugging_changes_nothing_about_the_other_devices() {
+    for hv in ["disk_type=scsi-hd boot_order=network", "firmware=uefi nic_type=e1000", "cdrom_image_path=/1"]
+    {
+        let mut guest = new_guest(hv);
+        guest.nics.push(samples::nic(3, &[("mode", "user")]));
+        guest.layout = Some(Box::new(layout::of(&guest)));
+        let before = lines(&guest, StartMode::Running);
+        guest.disks[0].slot = None;
+        guest.nics.remove(0);
+        let after = lines(&guest, StartMode::Running);
+        let added: Vec<&str> = after.lines().filter(|line| before.lines().all(|old| old != *line)).collect();
+        assert_eq!(added, [r#"-netdev {"id":"gap0","restrict":true,"type":"user"}"#], "{hv}");
+        assert!(after.find("gap0") < after.find("net1"), "{after}");
+    }
+}
+
+#[test]
+fn a_new_device_boots_last_and_one_that_returns_keeps_its_numbers() {
+    let numbers = |layout: Result<_, _>, id| {
+        let Placement { boot_rank, unit, .. } = layout::placement(&layout.unwrap(), id);
+        (boot_rank, unit)
+    };
+    let mut guest = new_guest("disk_type=scsi-hd");
+    guest.layout = Some(Box::new(layout::of(&guest)));
+    guest.disks[0].slot = None;
+    let (returning, new, nic) = (guest.disks[0].id, Uuid::max(), samples::nic(3, &[("mode", "user")]));
+    assert_eq!(numbers(layout::with_disk(&guest, returning), returning), (0, 0));
+    assert_eq!(numbers(layout::with_disk(&guest, new), new), (2, 0));
+    assert_eq!(numbers(layout::with_nic(&guest, &nic), nic.id), (1, 1));
 }
 
 #[test]
@@ -201,7 +260,10 @@ fn firmware_parameters() {
     check(&equipped("disk_type=ide"), &["'node-name':'disk00000000000000000003'", "!pflash", "!ide.2"]);
     check(&new_guest("boot_order=network"), &["accel=tcg,graphics=off\n"]);
     check(&new_guest("boot_order=network serial_console=false"), &["!graphics"]);
-    check(&new_guest("firmware=uefi nic_type=e1000"), &["'id':'rp1','io-reserve':0}", "'id':'rp2'}"]);
+    check(
+        &new_guest("firmware=uefi nic_type=e1000"),
+        &["'id':'rp1','io-reserve':0}", "'id':'rp2'}", "'id':'rp3'}"],
+    );
 }
 
 #[test]
@@ -218,8 +280,12 @@ fn uefi_does_not_boot_from_a_controller_without_a_driver() {
 fn cdrom_parameters() {
     let with = |hv: &str| new_guest(&format!("cdrom_image_path=/1 cdrom2_image_path=/2 {hv}"));
     check(&with(""), &["{'bus':'ide.2'", "{'bus':'ide.3'", "-boot strict=on", "-kernel", "usb-tablet"]);
-    let order =
-        ["'bootindex':1,'bus':'ide.2'", "'bootindex':2,'bus':'rp0'", "'bootindex':4,'bus':'rp2'", "!-kernel"];
+    let order = [
+        "'bootindex':1,'bus':'ide.2'",
+        "'bootindex':2,'bus':'rp0'",
+        "'bootindex':100000,'bus':'rp2'",
+        "!-kernel",
+    ];
     check(&with("boot_order=cdrom"), &order);
     check(&with("boot_order=cdrom cdrom_disk_type=paravirtual"), &[order[0], "{'bus':'media1'", "!media0"]);
     check(&with("cdrom_disk_type=scsi-cd"), &["'id':'cdrom-scsi'", "'id':'vd-cdrom1','lun':0,'scsi-id':1"]);
@@ -265,7 +331,11 @@ fn every_switch_and_choice_changes_the_command_line() {
             ValueKind::Choice(values) => values,
             ValueKind::Number | ValueKind::Size | ValueKind::Path | ValueKind::Text => continue,
         };
-        for value in values.iter().filter(|value| **value != current) {
+        // The node has resolved `auto` and the empty value to these.
+        let resolved = [("disk_cache", "writeback"), ("disk_aio", "threads"), ("vhost_net", "True")];
+        for value in
+            values.iter().filter(|value| **value != current && !resolved.contains(&(def.name, value)))
+        {
             let mut changed = base.clone();
             HvParams::set(&mut changed.hv, def.name, value);
             let differs = lines(&changed, StartMode::Running) != lines(&base, StartMode::Running);

@@ -1,28 +1,141 @@
 //! Plugs, unplugs and grows the devices of a running guest.
+//!
+//! A migration builds its target from the saved specification, which must therefore list exactly QEMU's devices. A device is
+//! saved before it is plugged in, and is removed from the specification only after QEMU has lost it. So the specification
+//! can only have too many, and [`reconcile`] repairs that: after a failure, after a crash of the daemon, and when the guest
+//! releases a device later than it was given time for.
 
-use std::sync::Arc;
+mod disks;
+mod nics;
+mod reconcile;
+mod release;
+mod requests;
 
-use muster_core::calls::HotplugChange;
-
-use super::{
-    super::{HotplugError, HypervisorError},
-    Qemu,
-    guest::Guest,
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Write},
+    path::PathBuf,
+    sync::{Arc, Mutex, Weak},
 };
-use crate::cancel::Cancel;
+
+use muster_core::{calls::HotplugChange, spec::GuestSpec};
+use muster_host::lock;
+use serde_json::{Value, json};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+
+use self::reconcile::reconcile;
+pub(super) use self::reconcile::watch;
+use super::{
+    super::{HotplugError, HypervisorError, hotplug_error::Action},
+    Qemu, ask, file_error,
+    graph::items,
+    guest::Guest,
+    status,
+};
+use crate::{cancel::Cancel, qmp::Qmp, seed};
+
+/// The locks of [`Devices`], by the guest's directory.
+static LOCKS: Mutex<BTreeMap<PathBuf, Weak<AsyncMutex<()>>>> = Mutex::new(BTreeMap::new());
+
+/// Exclusive access to a guest's devices.
+struct Devices<'a> {
+    guest: &'a Guest,
+    client: &'a Qmp,
+    _locked: OwnedMutexGuard<()>,
+}
+
+impl<'a> Devices<'a> {
+    /// Waits for the previous holder, all of whose waits have a timeout.
+    async fn lock(guest: &'a Guest, client: &'a Qmp) -> Self {
+        let mutex = {
+            let mut locks = lock(&LOCKS);
+            locks.retain(|_, mutex| mutex.strong_count() > 0);
+            let mutex = locks.get(&guest.files.folder).and_then(Weak::upgrade).unwrap_or_default();
+            locks.insert(guest.files.folder.clone(), Arc::downgrade(&mutex));
+            mutex
+        };
+        Devices { guest, client, _locked: mutex.lock_owned().await }
+    }
+
+    async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
+        ask(self.guest, self.client, command, arguments).await
+    }
+
+    /// Lists the ids of QEMU's devices.
+    async fn ids(&self) -> Result<Vec<String>, HypervisorError> {
+        let listed = self.ask("qom-list", json!({ "path": "/machine/peripheral" })).await?;
+        Ok(items(&listed).filter_map(|device| device["name"].as_str()).map(str::to_owned).collect())
+    }
+
+    fn spec(&self) -> Result<Arc<GuestSpec>, HotplugError> {
+        self.guest.spec().ok_or(HotplugError::NoRecord)
+    }
+
+    /// Changes the specification, and saves it if it differs.
+    fn save(&self, change: impl FnOnce(&mut GuestSpec)) -> Result<(), HypervisorError> {
+        let before = self.spec()?;
+        let mut after = GuestSpec::clone(&before);
+        change(&mut after);
+        if after == *before {
+            return Ok(());
+        }
+        if after.nics != before.nics {
+            self.rewrite_seed(&after)
+                .map_err(|source| file_error("write", &self.guest.files.seed, source))?;
+        }
+        let saved = self.guest.change_spec(|spec| *spec = after);
+        saved.map_err(|source| file_error("write", &self.guest.files.record, source))
+    }
+
+    /// Updates the NICs in the cloud-init seed, which the guest reads when it reboots, and which a migration's target builds
+    /// from the specification. The file is overwritten in place, because QEMU has it open; its size is constant.
+    fn rewrite_seed(&self, spec: &GuestSpec) -> io::Result<()> {
+        let Some(content) = &spec.cloud_init else { return Ok(()) };
+        File::options().write(true).open(&self.guest.files.seed)?.write_all(&seed::image(spec, content)?)
+    }
+}
 
 impl Qemu {
     pub(super) async fn change_devices(
         &self,
-        _guest: &Guest,
-        _change: &HotplugChange,
-        _cancel: &Cancel,
+        guest: &Guest,
+        change: &HotplugChange,
+        cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
-        Err(HotplugError::Placeholder.into())
+        let client = Self::control(guest).await?;
+        let devices = Devices::lock(guest, &client).await;
+        reconcile(&devices).await?;
+        let changed = self.change_locked(&devices, change, cancel).await;
+        let reconciled = reconcile(&devices).await;
+        (self.changed)();
+        changed.and(reconciled)
     }
-}
 
-/// Keeps the specification true when the guest releases a device after the call has given up. Ends with the guest.
-pub(super) async fn watch(_guest: Arc<Guest>, _changed: Arc<dyn Fn() + Send + Sync>) {
-    // PLACEHOLDER
+    async fn change_locked(
+        &self,
+        devices: &Devices<'_>,
+        change: &HotplugChange,
+        cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        let spec = devices.spec()?;
+        if requests::note(&devices.guest.files, &spec, change)? == requests::Call::Undo {
+            return Ok(());
+        }
+        let action = Action::of(&spec, change)?;
+        if action.involves_guest() && status(devices.guest, devices.client).await? != "running" {
+            return Err(HotplugError::Paused.into());
+        }
+        match action {
+            Action::Record => {}
+            Action::PlugDisk(disk) => self.plug_disk(devices, disk).await?,
+            Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,
+            Action::GrowDisk { volume, size_mib } => self.grow_disk(devices, volume, size_mib).await?,
+            Action::PlugNic { index, nic } => nics::plug(devices, index, nic).await?,
+            Action::UnplugNic(nic) => return nics::unplug(devices, nic, cancel).await,
+            Action::RewireNic { index, old, new } => nics::rewire(&spec, index, old, new).await?,
+            Action::ReplaceNic { index, old, new } => nics::replace(devices, index, old, new, cancel).await?,
+        }
+        devices.save(|spec| change.apply(spec))
+    }
 }

@@ -1,0 +1,73 @@
+//! Plugs, unplugs and grows disks whose volumes QEMU has open.
+
+use muster_core::{calls::HotplugChange, spec::DiskSpec};
+use serde_json::json;
+use uuid::Uuid;
+
+use super::{
+    super::{
+        super::{HotplugError, HypervisorError, hotplug_error::disk_label},
+        Qemu,
+        argv::{self, layout},
+        graph::{self, DiskNode},
+    },
+    Devices,
+    reconcile::forget_missing,
+    release::release,
+};
+use crate::cancel::Cancel;
+
+const MIB: u64 = 1024 * 1024;
+
+async fn node(devices: &Devices<'_>, volume: Uuid) -> Result<DiskNode, HypervisorError> {
+    let open = graph::disks(devices.guest, devices.client).await?;
+    Ok(open.into_iter().find(|node| node.is(volume)).ok_or(HotplugError::NotOpen(volume))?)
+}
+
+impl Qemu {
+    pub(super) async fn plug_disk(
+        &self,
+        devices: &Devices<'_>,
+        disk: &DiskSpec,
+    ) -> Result<(), HypervisorError> {
+        let (spec, node) = (devices.spec()?, node(devices, disk.volume.name).await?);
+        let slot = disk.slot.ok_or(HotplugError::NotOpen(disk.volume.name))?;
+        self.allow_writes(devices.guest, disk).await?;
+        let layout = layout::with_disk(&spec, disk.id)?;
+        let mut device = argv::disks::device(&spec, disk, slot, layout::placement(&layout, disk.id));
+        devices.save(|spec| {
+            spec.layout = Some(Box::new(layout));
+            HotplugChange::PlugDisk { disk: Box::new(disk.clone()) }.apply(spec);
+        })?;
+        // Writes to the disk's own node would bypass its mirror.
+        device["drive"] = json!(graph::top(devices.guest, devices.client, &node).await?);
+        devices.ask("device_add", device).await.map(drop)
+    }
+
+    pub(super) async fn grow_disk(
+        &self,
+        devices: &Devices<'_>,
+        volume: Uuid,
+        size_mib: u64,
+    ) -> Result<(), HypervisorError> {
+        let (spec, node) = (devices.spec()?, node(devices, volume).await?);
+        let disk = spec.disks.iter().find(|disk| disk.volume.name == volume);
+        let bytes = self.allow_writes(devices.guest, disk.ok_or(HotplugError::NotOpen(volume))?).await?;
+        if bytes / MIB < size_mib {
+            return Err(HotplugError::NotGrown { volume, bytes, size_mib }.into());
+        }
+        let top = graph::top(devices.guest, devices.client, &node).await?;
+        // QEMU truncates the file to the size that it is given, so that is the file's own.
+        devices.ask("block_resize", json!({ "node-name": top, "size": bytes })).await.map(drop)
+    }
+}
+
+pub(super) async fn unplug(
+    devices: &Devices<'_>,
+    disk: &DiskSpec,
+    cancel: &Cancel,
+) -> Result<(), HypervisorError> {
+    let id = node(devices, disk.volume.name).await?.key.device();
+    release(devices, &id, disk_label(disk), cancel).await?;
+    forget_missing(devices).await
+}
