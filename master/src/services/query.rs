@@ -111,9 +111,10 @@ impl QueryService for Queries {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();
             fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
-            fill_sync_bytes(&mut info, running.state(instance));
+            let guest = running.state(instance);
+            fill_sync_bytes(&mut info, guest);
             let age = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
-            let guest = running.state(instance).zip(running.spec(instance));
+            let guest = guest.and_then(|guest| Some((guest, decode_spec(&guest.spec)?)));
             info.running = guest.map(|(guest, spec)| v1::RunningGuest {
                 io_error: reports::io_error(guest),
                 stats: reports::stats(guest, age.unwrap_or_default()),

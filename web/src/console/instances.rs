@@ -193,7 +193,7 @@ fn restarts(restart: &RestartInfo) -> Markup {
     html! {
         (counted(restart.attempts, "attempt"))
         @if let Some(when) = fields::next_attempt(restart) { ", the next " (when) }
-        @if let Some(what) = &restart.waiting_for { div { "Held: " (visible_line(what)) } }
+        @if let Some(what) = &restart.waiting_for { div { "Waiting: " (visible_line(what)) } }
         @if let Some(failure) = &restart.last_failure { div { "Last failure: " (visible_line(failure)) } }
         @if let Some(job) = restart.last_job { div { "Last job: " (link("jobs", &job.to_string())) } }
     }

@@ -27,7 +27,7 @@ fn restarts(restart: &RestartInfo) -> Yaml {
     let entries = [
         Some(("attempts", Yaml::number(restart.attempts))),
         shared::next_attempt(restart).map(|when| ("next attempt", Yaml::text(&when))),
-        restart.waiting_for.as_ref().map(|what| ("held", Yaml::text(what))),
+        restart.waiting_for.as_ref().map(|what| ("waiting", Yaml::text(what))),
         restart.last_job.map(|job| ("last job", Yaml::number(job))),
         restart.last_failure.as_ref().map(|failure| ("last failure", Yaml::text(failure))),
     ];

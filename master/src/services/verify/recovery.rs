@@ -50,7 +50,7 @@ pub(super) fn restart_text(on_failure: OnFailure, restart: Option<&v1::RestartIn
             format!("the next restart attempt is in {}", duration(ms.div_ceil(1_000).saturating_mul(1_000)))
         }
     });
-    let waiting = restart.waiting_for.as_ref().map(|what| format!("the restart is held: {what}"));
+    let waiting = restart.waiting_for.as_ref().map(|what| format!("the restart is pending: {what}"));
     let plan = match (next, waiting) {
         (Some(next), Some(waiting)) => format!("{next}; {waiting}"),
         (Some(only), None) | (None, Some(only)) => only,
@@ -61,8 +61,9 @@ pub(super) fn restart_text(on_failure: OnFailure, restart: Option<&v1::RestartIn
 
 fn last_failure(restart: &v1::RestartInfo) -> String {
     let Some(failure) = &restart.last_failure else { return String::new() };
-    let job = restart.last_job.map(|job| format!(" (job {job})")).unwrap_or_default();
-    format!("; the last attempt{job} failed: {failure}")
+    // The job may be newer than the failure.
+    let job = restart.last_job.map(|job| format!("; last job: {job}")).unwrap_or_default();
+    format!("{job}; last failure: {failure}")
 }
 
 /// Reports a guest that keeps failing, even if it runs at the moment.
@@ -137,11 +138,11 @@ mod tests {
         let text = |restart| restart_text(OnFailure::Restart, Some(&restart));
         assert_eq!(
             text(v1::RestartInfo { next_attempt_in_ms: Some(19_200), ..denied(3) }),
-            "the next restart attempt is in 20 s; the last attempt (job 17) failed: denied"
+            "the next restart attempt is in 20 s; last job: 17; last failure: denied"
         );
         let held =
             v1::RestartInfo { waiting_for: Some("the watcher is paused".into()), ..Default::default() };
-        assert_eq!(text(held), "the restart is held: the watcher is paused");
+        assert_eq!(text(held), "the restart is pending: the watcher is paused");
         assert!(
             restart_text(OnFailure::None, Some(&denied(1)))
                 .contains("on_failure=none: run `gnt-instance start`")
@@ -157,7 +158,7 @@ mod tests {
         };
         assert_eq!(found(4), [""; 0]);
         let expected = "mail1 EINSTANCERESTART: keeps failing: 5 attempts to restart it, and it has not stayed up; \
-                        the last attempt (job 17) failed: denied";
+                        last job: 17; last failure: denied";
         assert_eq!(found(5), [expected]);
     }
 }
