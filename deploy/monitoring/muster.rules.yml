@@ -50,3 +50,30 @@ groups:
         annotations:
           summary: "A certificate expires in {{ $value | humanizeDuration }}"
           description: "Run: gnt-cluster renew-certs, for the authority with --new-ca"
+      - alert: MusterGuestIoError
+        # A guest that the node resumes and that pauses again at once is one alert.
+        expr: max_over_time(muster_guest_io_error[2m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Guest {{ $labels.guest }} on {{ $labels.node }} is paused by a disk problem: {{ $labels.cause }}"
+          description: "It resumes when its storage has space or works again. Run: gnt-instance info {{ $labels.guest }}"
+      - alert: MusterStorageNearlyFull
+        expr: muster_node_disk_free_bytes / muster_node_disk_bytes < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The storage of node {{ $labels.node }} has {{ $value | humanizePercentage }} free"
+          description: "Disks are sparse, and their guests pause when it is full. Run: gnt-node volumes -o +used"
+      - alert: MusterGuestKeepsRestarting
+        expr: muster_guest_restart_attempts >= 5
+        labels: { severity: warning }
+        annotations:
+          summary: "Guest {{ $labels.guest }} has not stayed up after {{ $value }} restart attempts"
+          description: "Run: gnt-instance info {{ $labels.guest }}"
+      - alert: MusterWatcherPaused
+        expr: muster_watcher_paused == 1
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: Automatic restarts have been paused for 6 hours
+          description: "Guests that crash stay down. Run: gnt-cluster watcher continue"

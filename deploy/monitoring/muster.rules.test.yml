@@ -1,0 +1,65 @@
+# Unit tests of the alerts on guests and storage: promtool test rules muster.rules.test.yml
+rule_files: [muster.rules.yml]
+evaluation_interval: 1m
+tests:
+  - name: a guest that resumes for a moment keeps its alert
+    interval: 1m
+    input_series:
+      - { series: 'muster_guest_io_error{guest="web1",node="node1",cause="no_space"}', values: 0 0 1 0 1 0 0 0 0 }
+      - { series: 'muster_guest_io_error{guest="web1",node="node1",cause="io_error"}', values: 0x8 }
+    alert_rule_test:
+      - { alertname: MusterGuestIoError, eval_time: 1m, exp_alerts: [] }
+      - alertname: MusterGuestIoError
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, guest: web1, node: node1, cause: no_space }
+            exp_annotations:
+              summary: "Guest web1 on node1 is paused by a disk problem: no_space"
+              description: "It resumes when its storage has space or works again. Run: gnt-instance info web1"
+      - { alertname: MusterGuestIoError, eval_time: 8m, exp_alerts: [] }
+
+  - name: only storage with less than a tenth free is nearly full
+    interval: 1m
+    input_series:
+      - { series: 'muster_node_disk_bytes{node="full"}', values: 100x10 }
+      - { series: 'muster_node_disk_free_bytes{node="full"}', values: 5x10 }
+      - { series: 'muster_node_disk_bytes{node="roomy"}', values: 100x10 }
+      - { series: 'muster_node_disk_free_bytes{node="roomy"}', values: 11x10 }
+      - { series: 'muster_node_disk_bytes{node="hooks-only"}', values: 0x10 }
+      - { series: 'muster_node_disk_free_bytes{node="hooks-only"}', values: 0x10 }
+    alert_rule_test:
+      - alertname: MusterStorageNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, node: full }
+            exp_annotations:
+              summary: The storage of node full has 5% free
+              description: "Disks are sparse, and their guests pause when it is full. Run: gnt-node volumes -o +used"
+
+  - name: the fifth restart attempt alerts
+    interval: 1m
+    input_series:
+      - { series: 'muster_guest_restart_attempts{guest="web1",node="node1"}', values: 4 5 }
+    alert_rule_test:
+      - { alertname: MusterGuestKeepsRestarting, eval_time: 0m, exp_alerts: [] }
+      - alertname: MusterGuestKeepsRestarting
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, guest: web1, node: node1 }
+            exp_annotations:
+              summary: Guest web1 has not stayed up after 5 restart attempts
+              description: "Run: gnt-instance info web1"
+
+  - name: a pause of the watcher alerts only when it is long
+    interval: 1m
+    input_series:
+      - { series: muster_watcher_paused, values: 1x370 }
+    alert_rule_test:
+      - { alertname: MusterWatcherPaused, eval_time: 5h, exp_alerts: [] }
+      - alertname: MusterWatcherPaused
+        eval_time: 6h5m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: Automatic restarts have been paused for 6 hours
+              description: "Guests that crash stay down. Run: gnt-cluster watcher continue"
