@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{ask, ganeti, serve};
+use super::{Web, ask, ganeti, serve};
 use crate::cluster::{Cluster, STATE_LIMIT, run, start, wait_until};
 use crate::python::tests_dir;
 
@@ -34,22 +34,44 @@ fn expressions(board: &str) -> Vec<String> {
     targets.map(|target| target["expr"].as_str().unwrap().to_owned()).collect()
 }
 
+/// Gets `/metrics`, and checks it with promtool if that is there.
+pub(crate) fn checked_metrics(web: &Web) -> String {
+    let (status, page) = ask(web, 1, &[json!(["GET", "/metrics", "reader:reader", ""])]).remove(0);
+    assert_eq!(status, 200, "{page}");
+    if let Some(ganeti) = ganeti() {
+        let mut check = prometheus(&ganeti, "promtool");
+        check.args(["check", "metrics"]);
+        let findings = start(check, &page).finish().exits(0);
+        assert_eq!(findings.stdout + &findings.stderr, "");
+    }
+    page
+}
+
+#[test]
+fn the_alert_rules_pass_their_tests() {
+    let Some(ganeti) = ganeti() else { return };
+    for (verb, file, result) in
+        [("check", "muster.rules.yml", "11 rules found"), ("test", "muster.rules.test.yml", "SUCCESS")]
+    {
+        let mut promtool = prometheus(&ganeti, "promtool");
+        promtool.args([verb, "rules"]).arg(tests_dir().join("../deploy/monitoring").join(file));
+        run(promtool).exits(0).says(&[result]);
+    }
+}
+
 #[test]
 fn a_real_prometheus_reads_the_metrics() {
     let Some(ganeti) = ganeti() else { return };
-    let mut rules = prometheus(&ganeti, "promtool");
-    rules.args(["check", "rules"]).arg(tests_dir().join("../deploy/monitoring/muster.rules.yml"));
-    run(rules).exits(0).says(&["7 rules found"]);
     let cluster = Cluster::up(2);
     cluster.ok("instance add -t diskless -n node1 -o none --no-start web0");
     cluster.script(1, "instance-add-pre.d", "10-no", "exit 1");
     cluster.gnt("instance add -t diskless -n node1 -o none --no-start web1").exits(1);
     let web = serve(&cluster, "");
-    let (_, page) = ask(&web, 1, &[json!(["GET", "/metrics", "reader:reader", ""])]).remove(0);
-    let mut check = prometheus(&ganeti, "promtool");
-    check.args(["check", "metrics"]);
-    let findings = start(check, &page).finish().exits(0);
-    assert_eq!(findings.stdout + &findings.stderr, "");
+    let page = checked_metrics(&web);
+    let manual = fs::read_to_string(tests_dir().join("../docs/monitoring.md")).unwrap();
+    for name in page.lines().filter_map(|line| names(line.strip_prefix("# TYPE ")?).next()) {
+        assert!(manual.contains(&format!("`{name}`")), "docs/monitoring.md does not describe {name}");
+    }
     let (board, rules) = (monitoring("muster.grafana.json"), monitoring("muster.rules.yml"));
     for name in names(&board).chain(names(&rules)) {
         assert!(page.contains(name), "there is no {name}:\n{page}");
@@ -82,7 +104,9 @@ fn a_real_prometheus_reads_the_metrics() {
     let is_read = wait_until(STATE_LIMIT, || value(denied).contains("=> 1 "));
     let nodes = value("sum(muster_node_up)");
     // What a panel shows needs two readings; there is something in each.
-    let mut empty = expressions(&board);
+    // Fake guests have no counters, so the rankings of guests only have to be valid.
+    let or_zero = |query: String| if query.starts_with("topk") { query + " or vector(0)" } else { query };
+    let mut empty: Vec<String> = expressions(&board).into_iter().map(or_zero).collect();
     let has_data = wait_until(STATE_LIMIT, || {
         empty.retain(|expression| !value(expression).contains("=> "));
         empty.is_empty()

@@ -21,6 +21,7 @@ use std::process::{Child, Command};
 use muster_proto::v1;
 use serde_json::{Value, json};
 
+pub(crate) use self::metrics::checked_metrics;
 use crate::cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until};
 use crate::python::{python, tests_dir};
 use crate::tools::not_run;
