@@ -151,7 +151,7 @@ fn message(method: &str, is_long: bool) -> Vec<u8> {
             v1::RunHooksEvent { event: Some(event) }.encode_to_vec()
         }
         "Execute" => {
-            let event = execute_event::Event::Progress(v1::Progress { text, percent: None });
+            let event = execute_event::Event::Progress(v1::Progress { text, percent: None, copy: None });
             v1::ExecuteEvent { event: Some(event) }.encode_to_vec()
         }
         // As many guests as a message may have; of each one nothing is said, which takes two bytes.
