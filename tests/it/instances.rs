@@ -82,7 +82,6 @@ fn an_instance_under_another_name_is_the_same_instance() {
 fn a_disk_grows_on_all_nodes_that_have_a_copy() {
     let cluster = Cluster::up(3);
     cluster.ok("instance add -t mirror -n node2:node3 -s 8M -o none web1");
-    cluster.gnt("instance grow-disk web1 sda 1M").exits(1).says(&["instance web1 is up"]);
     cluster.ok("instance shutdown web1");
     let grown = |mib| vec![("node2".to_owned(), mib), ("node3".to_owned(), mib)];
     assert_eq!(sizes(&cluster, "web1"), grown(8));

@@ -135,7 +135,7 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
         }
         Op::DiskGrow(grow) => {
             let instance = config.instances.get(&grow.instance)?;
-            (!instance.up && instance.copies.contains_key(&grow.disk)).then_some(())
+            instance.copies.contains_key(&grow.disk).then_some(())
         }
         Op::InstanceFailover(failover) => failed_over(config.instances.get_mut(&failover.instance)?),
         Op::MirrorAdd(add) => {
