@@ -10,7 +10,7 @@ use crate::{
 #[test]
 fn a_guest_that_ends_says_how_and_one_outlives_its_daemon() {
     let cluster = cluster(2);
-    cluster.ok("instance add -t file -n node2 -s 16M -m 96M -o tiny web1");
+    cluster.ok("instance add -t file -n node2 -s 16M -m 96M -o tiny -B on_failure=none web1");
     booted(&cluster, 2, "web1", 1);
     has_status(&cluster, "web1", "running");
     ask(&cluster, "web1", "record write 3; record count\n", "RECORDS 3");

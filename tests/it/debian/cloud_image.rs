@@ -92,7 +92,7 @@ fn the_same_image_boots_with_uefi_and_is_the_same_machine_after_a_failover() {
     let Some(cluster) = create(options) else { return };
     let ask = |line| in_guest(&cluster, "web1", line);
     ask(r"sudo efibootmgr -c -d /dev/vda -p 15 -L Survivor -l '\EFI\BOOT\BOOTX64.EFI' && sync");
-    cluster.ok("instance modify --net 0:modify,ip=192.0.2.50 web1");
+    cluster.ok("instance modify --net 0:modify,ip=192.0.2.50 -B on_failure=none web1");
 
     kill_process(guests::pid(&cluster, 1, "web1"), Signal::KILL).unwrap();
     guests::has_status(&cluster, "web1", "ERROR_crashed");

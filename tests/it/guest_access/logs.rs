@@ -19,7 +19,7 @@ fn the_log_shows_why_an_empty_disk_does_not_boot() {
 #[test]
 fn logs_outlive_a_shutdown_a_crash_and_a_failover() {
     let cluster = guests::cluster(2);
-    cluster.ok("instance add -t diskless -n node1 -o tiny --no-start web1");
+    cluster.ok("instance add -t diskless -n node1 -o tiny -B on_failure=none --no-start web1");
     let log = "instance console --log web1";
     let boots = |line: &str| cluster.ok(line).stdout.matches("GUEST READY name=web1").count();
     cluster.gnt(log).exits(1).says(&["node1 has no log of web1", "--node"]);

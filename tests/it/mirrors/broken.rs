@@ -5,7 +5,7 @@ use std::fs;
 use muster_proto::v1::JobStatus;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{went_on, with_writer};
+use super::{went_on, with_writer, with_writer_without_restarts};
 use crate::{
     cluster::{Cluster, wait_for},
     guests::{copies_are_identical, has_status, in_sync, last_ack, machines, pid, processes_on, writes_past},
@@ -31,7 +31,7 @@ fn is_stale(cluster: &Cluster) -> bool {
 
 #[test]
 fn a_failover_asks_the_primary_before_it_relies_on_a_copy() {
-    let cluster = with_writer();
+    let cluster = with_writer_without_restarts();
     let file = |name: &str| cluster.dir().join(name).display().to_string();
     let (begun, may_end) = (file("begun"), file("may-end"));
     cluster.script(1, "instance-failover-pre.d", "10-waits", &wait_script(&begun, &may_end));

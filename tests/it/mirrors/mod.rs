@@ -34,6 +34,13 @@ fn with_writer() -> Cluster {
     cluster
 }
 
+/// The same, with a guest that stays down when it is killed.
+fn with_writer_without_restarts() -> Cluster {
+    let cluster = with_writer();
+    cluster.ok("instance modify -B on_failure=none web1");
+    cluster
+}
+
 /// Such an instance on a cluster that has none.
 fn writer_on(cluster: &Cluster) {
     cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");

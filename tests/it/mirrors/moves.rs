@@ -9,7 +9,7 @@ use std::{
 use muster_proto::v1::JobStatus;
 use rustix::process::{Signal, kill_process};
 
-use super::{number, rounds, went_on, with_writer};
+use super::{number, rounds, went_on, with_writer, with_writer_without_restarts};
 use crate::{
     ask::is_ended,
     cluster::{Cluster, STATE_LIMIT, wait_for, wait_until},
@@ -153,7 +153,7 @@ fn comes_to(death: Death, cluster: &Cluster, job: u64) {
 #[test]
 fn a_new_secondary_leaves_no_gap() {
     for death in [Death::WithBoth, Death::WithoutOld, Death::Later] {
-        let cluster = with_writer();
+        let cluster = with_writer_without_restarts();
         let job = cluster.submit("instance replace-disks -n node3 web1");
         comes_to(death, &cluster, job);
         kill_process(pid(&cluster, 1, "web1"), Signal::KILL).unwrap();

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use rustix::process::{Signal, kill_process};
 
-use super::{number, rounds, went_on, with_writer};
+use super::{number, rounds, went_on, with_writer, with_writer_without_restarts};
 use crate::{
     cluster::{Cluster, wait_for},
     guests::{has_status, in_sync, last_ack, pid, processes_on, writes_past},
@@ -13,7 +13,7 @@ use crate::{
 
 #[test]
 fn what_was_acknowledged_survives_the_primarys_guest() {
-    let cluster = with_writer();
+    let cluster = with_writer_without_restarts();
     for round in 1..=rounds(2, 20) {
         let instance = cluster.instance("web1");
         let (old, new) = (number(&instance.primary), number(&instance.secondaries[0]));

@@ -140,6 +140,7 @@ fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes()
 
     // An upgraded candidate follows the old master, and can't take over.
     upgrade_host(3, "node1, node2");
+    cluster.gnt_at(3, "cluster watcher info").exits(1).says(&["no watcher", "upgrade"]);
     cluster.gnt_at(3, "cluster verify").exits(0).says(&["still need the upgrade", ": node1, node2"]);
     cluster.gnt_at(3, "cluster master-failover -f").exits(1).says(&["older release: node1, node2"]);
     // With an upgraded majority it can, and the old candidate is left behind.

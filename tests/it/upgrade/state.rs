@@ -8,6 +8,7 @@ use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, listings::compare, recorded::Recor
 use crate::{
     cluster::{Cluster, wait_for},
     guests::disk_file,
+    restarts::{end_guest, is_back, restarted},
 };
 
 const SOON_S: i64 = 30;
@@ -42,6 +43,26 @@ fn a_cluster_of_8560023_opens_whole_and_works() {
     assert!((1..=3).all(|node| copy(node).join("log.db").exists()));
     recorded.cluster.ok("node modify --master-candidate no node3");
     wait_for("a former candidate keeps no keys", || !copy(3).exists());
+}
+
+#[test]
+fn an_upgraded_cluster_restarts_no_guest_until_that_is_enabled() {
+    let recorded = Recorded::unpack(FIRST_RAFT, SOON_S);
+    let cluster = &recorded.cluster;
+    recorded.start_all();
+    recorded.finish_jobs();
+    let advice = "gnt-cluster modify -B on_failure=restart";
+    cluster.ok("cluster watcher info").says(&["off by default", advice]);
+    cluster.gnt("cluster verify").says(&[advice]);
+    end_guest(cluster, "db1", "crashed");
+    // The watcher has seen db1 by the time it restarts a guest that crashed later.
+    cluster.ok("instance add -t diskless -n node2 -o none -B on_failure=restart new1");
+    end_guest(cluster, "new1", "crashed");
+    is_back(cluster, "new1");
+    assert_eq!(cluster.instance("db1").status, "ERROR_crashed");
+    cluster.ok("cluster modify -B on_failure=restart");
+    is_back(cluster, "db1");
+    assert_eq!(restarted(cluster), ["new1", "db1"]);
 }
 
 fn opens_whole_and_works(release: &'static str) -> Recorded {
