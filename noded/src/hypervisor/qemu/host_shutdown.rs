@@ -70,7 +70,8 @@ async fn stays_paused(guest: &Guest) {
     let mut ran = Instant::now();
     while ran.elapsed() < PAUSE_LIMIT {
         sleep(PAUSE_POLL).await;
-        if guest.state() != State::Paused {
+        // After an I/O error, it runs for a moment at each retry.
+        if guest.state() != State::Paused && guest.io_errors.cause().is_none() {
             ran = Instant::now();
         }
     }
