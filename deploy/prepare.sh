@@ -85,7 +85,8 @@ if [ "$purpose" = tests ]; then
 fi
 if [ -n "$labs" ]; then
     # For tests/guest/debian.sh, and for the scripts of ganeti-instance-debootstrap, which is unpacked with udevadm.
-    for package in mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2; do
+    # The host of tests/guest/lab.sh boots this machine's systemd.
+    for package in mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd; do
         dpkg-query -W -f '${Status}\n' "$package" 2>/dev/null | grep -q ' installed$' || missing="$missing $package"
     done
 fi
@@ -146,4 +147,10 @@ if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
         tests/guest/debootstrap.sh
     }
     tests/guest/debian.sh
+fi
+if [ -n "$labs" ]; then
+    tests/guest/lab.sh || {
+        as_root deploy/prepare.sh install
+        tests/guest/lab.sh
+    }
 fi
