@@ -34,7 +34,12 @@ pub(crate) fn name(number: u32) -> String {
 }
 
 pub(crate) fn add(number: u32, node: &str) -> Operation {
-    Operation::InstanceAdd(InstanceAdd {
+    Operation::InstanceAdd(diskless(number, node))
+}
+
+/// Describes an instance without disks that is not started.
+pub(crate) fn diskless(number: u32, node: &str) -> InstanceAdd {
+    InstanceAdd {
         name: name(number),
         primary: node.to_owned(),
         disk_template: "diskless".to_owned(),
@@ -43,7 +48,12 @@ pub(crate) fn add(number: u32, node: &str) -> Operation {
         os: "none".to_owned(),
         no_start: true,
         ..InstanceAdd::default()
-    })
+    }
+}
+
+/// Removes an instance at once: its guest has no OS that could shut down.
+pub(crate) fn remove(number: u32) -> Operation {
+    Operation::InstanceRemove(InstanceRemove { instance: name(number), shutdown_timeout_s: Some(0) })
 }
 
 pub(crate) fn modify(number: u32, round: u32) -> Operation {
@@ -150,6 +160,12 @@ impl Client {
         Ok(cluster.uuid.parse()?)
     }
 
+    pub(crate) async fn instance(&self, number: u32) -> Result<v1::InstanceInfo, Failure> {
+        let request = v1::ListInstancesRequest { names: vec![name(number)], live: false, ask_agents: false };
+        let mut known = QueryServiceClient::new(self.0.clone()).list_instances(request).await?.into_inner();
+        Ok(known.instances.pop().ok_or_else(|| format!("there is no instance {}", name(number)))?)
+    }
+
     /// The numbers of its instances.
     pub(crate) async fn instances(&self) -> Result<Vec<u32>, Failure> {
         let request = v1::ListInstancesRequest { names: Vec::new(), live: false, ask_agents: false };
@@ -171,9 +187,6 @@ impl Client {
             // However it ends.
             self.follow(left.id).await.ok();
         }
-        let remove = |number| {
-            Operation::InstanceRemove(InstanceRemove { instance: name(number), shutdown_timeout_s: None })
-        };
         self.jobs(self.instances().await?.into_iter().map(remove)).await?;
         self.archive().await
     }

@@ -87,6 +87,28 @@ impl Figures {
         Ok(())
     }
 
+    /// Reports a number with its baseline, and their ratio.
+    pub(crate) fn ratio(
+        &mut self,
+        what: &str,
+        value: f64,
+        unit: &str,
+        (name, floor): (&str, f64),
+    ) -> Result<(), Failure> {
+        match &mut self.json {
+            Some(all) => {
+                let floor = json!({"what": name, "value": floor, "unit": unit});
+                all.push(json!({"what": what, "value": value, "unit": unit, "floor": floor}));
+            }
+            None => {
+                let (beside, ratio) = (format!("  beside {name}"), value / floor);
+                writeln!(io::stdout(), "{what:<44} {value:.1} {unit}")?;
+                writeln!(io::stdout(), "{beside:<44} {floor:.1} {unit}  {ratio:.2} times")?;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn end(self) -> Result<(), Failure> {
         if let Some(all) = self.json {
             writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&all)?)?;

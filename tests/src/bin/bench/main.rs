@@ -5,18 +5,22 @@
 //! muster-bench --dir /tmp/bench
 //! ```
 //!
-//! It makes instances `muster-bench-0`, `muster-bench-1`, ... without disks and puts scripts into the nodes' hook directories.
+//! It makes instances `muster-bench-0`, `muster-bench-1`, ... and puts scripts into the nodes' hook directories.
 //! In the end, and before it begins, it removes them and archives its jobs, those of an earlier run that was killed too: one run
 //! at a time. Compare figures of one machine and one run only. docs/performance.md says what they mean.
 
 mod beside;
 mod client;
+mod disks;
 mod figures;
 mod floor;
+mod guest;
 mod hooks;
 mod hostile;
 mod jobs;
 mod machine;
+mod nbd;
+mod restarts;
 mod scale;
 mod web;
 
@@ -61,6 +65,12 @@ struct Arguments {
     /// Only measure jobs beside a hostile node and a hostile reader, for so many seconds
     #[arg(long, conflicts_with_all = ["connections", "browsers"])]
     hostile: Option<u32>,
+    /// Only measure restarts of crashed guests, on a cluster with `--hypervisor qemu`
+    #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances"])]
+    restarts: bool,
+    /// Only measure plain and mirrored disks, on a cluster with `--hypervisor qemu`; combines with --restarts
+    #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances"])]
+    disks: bool,
     /// One JSON document
     #[arg(long)]
     json: bool,
@@ -131,6 +141,15 @@ async fn measure(
     }
     if let Some(seconds) = arguments.hostile {
         return hostile::measure(layout, client, seconds, arguments.clients, figures).await;
+    }
+    if arguments.restarts {
+        restarts::measure(layout, client, arguments.rounds, figures).await?;
+    }
+    if arguments.disks {
+        disks::measure(layout, client, arguments.rounds, figures).await?;
+    }
+    if arguments.restarts || arguments.disks {
+        return Ok(());
     }
     machine::idle_memory(layout, figures)?;
     for instance in 0..arguments.clients.max(10) {
