@@ -36,7 +36,7 @@ impl Qemu {
         let layout = layout::with_disk(&spec, disk.id)?;
         let mut device = argv::disks::device(&spec, disk, slot, layout::placement(&layout, disk.id));
         devices.save(|spec| {
-            spec.layout = Some(Box::new(layout));
+            spec.layout = Some(Box::new(layout.clone()));
             HotplugChange::PlugDisk { disk: Box::new(disk.clone()) }.apply(spec);
         })?;
         // Writes to the disk's own node would bypass its mirror.

@@ -73,7 +73,7 @@ impl<'a> Devices<'a> {
     }
 
     /// Changes the specification, and saves it if it differs.
-    fn save(&self, change: impl FnOnce(&mut GuestSpec)) -> Result<(), HypervisorError> {
+    fn save(&self, change: impl Fn(&mut GuestSpec)) -> Result<(), HypervisorError> {
         let before = self.spec()?;
         let mut after = GuestSpec::clone(&before);
         change(&mut after);
@@ -84,7 +84,8 @@ impl<'a> Devices<'a> {
             self.rewrite_seed(&after)
                 .map_err(|source| file_error("write", &self.guest.files.seed, source))?;
         }
-        let saved = self.guest.change_spec(|spec| *spec = after);
+        // A volume may have been opened meanwhile.
+        let saved = self.guest.change_spec(change);
         saved.map_err(|source| file_error("write", &self.guest.files.record, source))
     }
 

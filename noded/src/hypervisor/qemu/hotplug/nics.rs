@@ -75,7 +75,7 @@ async fn add(
     }
     let placement = layout::placement(&layout, nic.id);
     devices.save(|spec| {
-        spec.layout = Some(Box::new(layout));
+        spec.layout = Some(Box::new(layout.clone()));
         spec.nics.insert(index.min(spec.nics.len()), nic.clone());
     })?;
     let fds = match tap {

@@ -119,7 +119,7 @@ pub(super) async fn forget_missing(devices: &Devices<'_>) -> Result<(), Hypervis
         return Ok(());
     }
     devices.save(|spec| {
-        spec.layout = Some(Box::new(layout));
+        spec.layout = Some(Box::new(layout.clone()));
         spec.nics.retain(|nic| !missing_nics.contains(&nic.id));
         spec.disks
             .iter_mut()
