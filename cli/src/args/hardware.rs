@@ -11,7 +11,7 @@ use muster_core::{
 
 use super::{
     cloud_init::CloudInitFlags,
-    ganeti::{self, NoConflictsCheck, NoNameChecks, NoPrompt},
+    ganeti::{NoConflictsCheck, NoNameChecks, NoPrompt},
     params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, device_help},
     values::{self, Placement},
 };
@@ -136,16 +136,15 @@ pub(crate) struct InstanceChanges {
     /// Remove the offline mark; the instance stays down
     #[arg(long)]
     pub(crate) online: bool,
-    /// Leave device changes until the next start; Muster always does
-    #[arg(long, help_heading = ganeti::HEADING)]
-    no_hotplug: bool,
-    /// The same, because hotplug is not supported yet
-    #[arg(long, conflicts_with = "no_hotplug", help_heading = ganeti::HEADING)]
-    hotplug_if_possible: bool,
-    // It is declared so that it is not taken for an abbreviation of the flag above.
-    /// Refused, because hotplug is not supported yet
-    #[arg(long, help_heading = ganeti::HEADING)]
+    /// Fail unless the running guest gets every change of its disks and NICs at once
+    #[arg(long, group = "hotplug_mode")]
     pub(crate) hotplug: bool,
+    /// Apply changes of disks and NICs at once where possible; the default, except with -i and --network
+    #[arg(long, group = "hotplug_mode")]
+    pub(crate) hotplug_if_possible: bool,
+    /// Leave changes of disks and NICs until the next start
+    #[arg(long, group = "hotplug_mode")]
+    pub(crate) no_hotplug: bool,
     #[command(flatten)]
     prompt: NoPrompt,
 }

@@ -4,7 +4,7 @@ use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
     names::OsName,
-    ops::{Change, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange},
+    ops::{Change, Hotplug, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange},
     params::{BeParams, ParamChange, ParamError, SecretOsParams},
 };
 
@@ -136,18 +136,32 @@ fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>
     Ok(changes)
 }
 
+/// Chooses when a running guest gets the changes of its devices. Where the choice has no effect it is the default, which a
+/// master of release 0.1.0 accepts.
+fn hotplug(given: &InstanceChanges) -> Hotplug {
+    let has_devices = !given.disks.is_empty() || !given.nics.is_empty();
+    // Scripts rely on these waiting for the next start, as they did in release 0.1.0.
+    let has_shorthand = first_nic(&given.parameters) != NicSettings::default();
+    let changes_nic = given.nics.iter().any(|change| matches!(change, DeviceChange::Modify { .. }));
+    let applies_nic_change = if has_shorthand { given.hotplug_if_possible } else { changes_nic };
+    if given.no_hotplug {
+        if has_devices { Hotplug::Never } else { Hotplug::AddRemove }
+    } else if given.hotplug && (has_devices || has_shorthand) {
+        Hotplug::Required
+    } else if applies_nic_change {
+        Hotplug::IfPossible
+    } else {
+        Hotplug::AddRemove
+    }
+}
+
 /// Builds the operations of `gnt-instance modify`, one for each instance.
 pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Failure> {
     let first = given.names.first().expect("clap requires an instance");
-    if given.hotplug {
-        return Err(Failure::Usage(format!(
-            "--hotplug: hotplug is not supported yet; without this flag, the change takes effect at the next start \
-             (gnt-instance reboot -t full {first})"
-        )));
-    }
     warn_of_conflicts_check(given.parameters.conflicts);
     let change = InstanceModify {
         nics: nic_changes(&given)?,
+        hotplug: hotplug(&given),
         hv: merged(&given.parameters.hv.hv)?,
         be: backend(&given.parameters)?,
         os_params: merged(&given.parameters.os.os_params)?,
