@@ -34,7 +34,7 @@ fn take_disks(params: &mut Params) -> Result<BTreeSet<DeviceRef>, Refusal> {
 }
 
 pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Operation, Refusal> {
-    // Only the disks of a stopped instance grow, and their replicas with them: there is nothing to synchronize.
+    // The job never waits: the master resynchronizes the replica of a running instance afterwards, and the job warns of it.
     params.without_effect(&["wait_for_sync"])?;
     let disk = device_ref(&index.into())
         .ok_or_else(|| Refusal::bad(format!("there is no disk {index:?}; {DISKS}")))?;

@@ -3,6 +3,7 @@
 use muster_core::{
     disk_template::DiskTemplate,
     names::NodeName,
+    ops::Hotplug,
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
 use muster_proto::v1::{InstanceModify, operation::Operation};
@@ -13,6 +14,16 @@ use crate::{
     rapi::{ApiRequest, cluster, instances, params::Params},
 };
 
+/// Reads the two flags. As in Ganeti, either turns hotplug on, and `hotplug` is the stricter one.
+fn hotplug(params: &mut Params) -> Result<Hotplug, Refusal> {
+    Ok(match (params.flag("hotplug")?, params.is_on("hotplug_if_possible")?) {
+        (Some(true), _) => Hotplug::Required,
+        (_, true) => Hotplug::IfPossible,
+        (Some(false), false) => Hotplug::Never,
+        (None, false) => Hotplug::AddRemove,
+    })
+}
+
 pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // A job that this one depends on may still have to create it.
     let present = instances::find(ask, name).await?.unwrap_or_default();
@@ -20,9 +31,9 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
     params.alias("beparams", "custom_beparams");
     params.alias("hvparams", "custom_hvparams");
     settings::take_unsupported(params)?;
-    // `force` overrides checks that Muster does not make, and no device can be hotplugged.
-    params.without_effect(&["force", "hotplug_if_possible"])?;
-    params.only_flag("hotplug", false, "a change takes effect at the next start")?;
+    // It overrides checks that Muster does not make.
+    params.without_effect(&["force"])?;
+    let hotplug = hotplug(params)?;
     params.parsed("pnode", "migrate or fail over the instance to change its node", |wanted| {
         NodeName::parse(wanted.as_str()?).ok().filter(|wanted| wanted.as_str() == present.primary)
     })?;
@@ -30,7 +41,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
     let template = params.parsed("disk_template", convertible, |name| DiskTemplate::parse(name.as_str()?))?;
     // Clients send back values that they have read.
     let template = template.filter(|template| template.as_str() != present.disk_template);
-    let change = InstanceModify {
+    let mut change = InstanceModify {
         instance: name.to_owned(),
         disks: settings::take_changes(params, "disks", settings::disk)?,
         nics: settings::take_changes(params, "nics", |nic| settings::nic(nic, &cluster))?,
@@ -48,6 +59,10 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         offline: params.flag("offline")?.filter(|offline| *offline || !present.admin_up),
         ..InstanceModify::default()
     };
+    // A master of release 0.1.0 refuses the field.
+    if !change.disks.is_empty() || !change.nics.is_empty() {
+        hotplug.as_str().clone_into(&mut change.hotplug);
+    }
     if placement::is_requested(params)?
         && template == Some(DiskTemplate::Mirror)
         && change.secondary.is_none()
