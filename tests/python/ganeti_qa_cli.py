@@ -120,6 +120,8 @@ STEPS = {
     "instance list": qa_instance.TestInstanceList,
     "instance tags": on_instance(qa_tags.TestInstanceTags),
     "instance modify": on_instance(qa_instance.TestInstanceModify),
+    # The suite runs it only with the hypervisor kvm.
+    "instance hotplug": on_instance(qa_instance._TestKVMHotplug),
     "instance device names": on_instance(qa_instance.TestInstanceDeviceNames),
     "instance reboot": on_instance(qa_instance.TestInstanceReboot),
     "instance console": on_instance(qa_instance.TestInstanceConsole),

@@ -5,12 +5,15 @@ use std::{
     process::{Child, Command},
 };
 
-use muster_proto::v1::{Guest, GuestMachine, MigrateReceive, MigrateSend, MirrorSync, RunState};
+use muster_proto::v1::{
+    Guest, GuestMachine, MigrateReceive, MigrateSend, MirrorSync, RunState, hotplug::Change,
+};
 use serde_json::{Value, json};
 
 use crate::{
     data_certificates::new_ca,
     hosts::Host,
+    hotplug::{change, plug_nic},
     program::{uuid, wait_for},
     qemu::{guest, nic, small_guest, start_paused, stop, with_hv},
 };
@@ -59,7 +62,6 @@ async fn a_failed_receiver_is_quoted_and_the_next_attempt_has_its_own_limits() {
         let set = one.bench.qmp("query-migrate-parameters", &json!({}));
         (set["max-bandwidth"].as_u64().unwrap() >> 20, set["downtime-limit"].as_u64().unwrap())
     };
-    let of_qemu = limits();
 
     let port = two.receive(Guest { nics: vec![nic(2)], ..running.clone() }, "node1").await.unwrap();
     let limited = MigrateSend { port, bandwidth_mib_s: 500, downtime_ms: 40, ..MigrateSend::default() };
@@ -74,7 +76,7 @@ async fn a_failed_receiver_is_quoted_and_the_next_attempt_has_its_own_limits() {
 
     let port = two.receive(running, "node1").await.unwrap();
     one.send(&two, port).await.unwrap();
-    assert_eq!(limits(), of_qemu);
+    assert_eq!(limits(), (1 << 20, 300), "no limit in practice, and QEMU's downtime");
     one.finish().await.unwrap();
     two.resume().await.unwrap();
     assert_eq!(
@@ -124,7 +126,7 @@ fn addresses(host: &Host) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_guest_of_the_last_release_is_reported_takes_a_disk_and_migrates() {
+async fn a_guest_of_the_last_release_is_reported_takes_devices_and_migrates() {
     let ca = new_ca();
     let (mut one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
     for volume in [2, 3, 4] {
@@ -138,13 +140,18 @@ async fn a_guest_of_the_last_release_is_reported_takes_a_disk_and_migrates() {
     let before = addresses(&one);
     one.restart().await;
     one.open_disk(4, 0).await.unwrap();
-    let mut spec = one.bench.spec().await;
+    let spec = one.bench.spec().await;
     let disks: Vec<_> =
         spec.disks.iter().map(|disk| (&*disk.name, disk.slot.as_deref(), disk.size_mib)).collect();
     assert_eq!(disks, [("sda", Some("bus:5"), 16), ("sdb", Some("bus:6"), 16), ("", None, 16)]);
     assert_eq!((&*spec.nics[0].slot, &*spec.nics[0].mac), ("bus:7", "aa:00:00:00:00:09"));
     assert!(spec.machine.as_ref().unwrap().machine_type.starts_with("pc-q35-"), "{spec:?}");
 
+    let refused = change(&one, Change::UnplugDisk(uuid(3))).await.unwrap_err();
+    assert!(refused.contains("disk sdb was created before release 0.2.0"), "{refused}");
+    change(&one, Change::PlugDisk(crate::qemu::disk(4, 0))).await.unwrap();
+    change(&one, plug_nic(1)).await.unwrap();
+    let mut spec = one.bench.spec().await;
     for (disk, volume) in spec.disks.iter_mut().zip(2..) {
         assert_eq!(disk.disk_uuid, uuid(volume));
         one.add_mirror(volume, &two, volume + 10, MirrorSync::Full).await;

@@ -75,23 +75,23 @@ fn sixteen_mirrored_disks_and_eight_nics_fail_over_and_are_the_limit() {
 }
 
 #[test]
-fn changes_apply_in_order_and_a_running_guest_keeps_the_disks_that_it_uses() {
+fn changes_apply_in_order_and_without_hotplug_a_running_guest_keeps_its_disks() {
     let cluster = Cluster::up(2);
     cluster.ok("instance add -t mirror -n node1:node2 -s 8M -i 10.0.0.1 -o none web1");
     cluster
-        .ok("instance modify --disk add:size=2M,name=logs --disk 1:add,size=3M --disk 1:name=data \
+        .ok("instance modify --no-hotplug --disk add:size=2M,name=logs --disk 1:add,size=3M --disk 1:name=data \
              --net 0:add,name=front,ip=10.0.0.2 --net -1:name=back web1")
         .says(&["next start", "disk/1", "disk/2", "nic/0"]);
     assert_eq!(disks(&cluster, "web1"), ["sda@port:1=8", "data@port:4=3", "logs@port:3=2"]);
     assert_eq!(nics(&cluster, "web1"), ["front=10.0.0.2", "back=10.0.0.1"]);
 
     // The guest has no device for `logs` yet, but it has one for `sda`.
-    cluster.gnt("instance modify --disk logs:remove --disk sda:remove web1").exits(1);
+    cluster.gnt("instance modify --no-hotplug --disk logs:remove --disk sda:remove web1").exits(1);
     assert_eq!((cluster.instance("web1").disks.len(), volumes(&cluster, 1)), (3, 3));
     cluster.ok("instance modify --disk logs:remove --disk add:size=1M --disk remove web1");
     assert_eq!((volumes(&cluster, 1), volumes(&cluster, 2)), (2, 2));
     cluster.ok("instance reboot -t full web1");
-    cluster.gnt("instance modify --disk data:remove web1").exits(1);
+    cluster.gnt("instance modify --no-hotplug --disk data:remove web1").exits(1);
 
     cluster.ok("instance shutdown web1");
     let data = cluster.instance("web1").disks[1].id.clone();

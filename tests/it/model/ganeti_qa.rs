@@ -20,12 +20,11 @@ const FAILING: &[(&str, &str)] = &[
         "group assign-nodes",
         "it expects a refusal to split a mirrored instance, and none exists at that point",
     ),
-    ("instance grow-disk", "the disk of a running guest cannot grow"),
     ("instance rename", "it expects a refusal because of /etc/hosts, but names are not resolved"),
 ];
 
-const STEPS: usize = 50;
-const PASSING_MIN: usize = 35;
+const STEPS: usize = 51;
+const PASSING_MIN: usize = 37;
 /// The steps run several hundred commands, each in a shell.
 const LIMIT: Duration = Duration::from_secs(600);
 

@@ -87,7 +87,10 @@ fn devices_and_layered_parameters_are_set_and_listed() {
     run(&cluster, Operation::InstanceAdd(v1::InstanceAdd { disks, nics, hv_params, be_params, ..add() }));
 
     let web = web1(&cluster);
-    assert_eq!(shown(&web.be_params), ["maxmem=256 instance", "vcpus=2 cluster"]);
+    assert_eq!(
+        shown(&web.be_params),
+        ["maxmem=256 instance", "on_failure=restart cluster", "vcpus=2 cluster"]
+    );
     assert_eq!(
         shown(&web.hv_params),
         ["accel=tcg cluster", "disk_aio=io_uring os", "nic_type=e1000 instance"]
@@ -115,7 +118,7 @@ fn the_running_guest_is_current_as_soon_as_a_job_ends() {
     let disks =
         vec![v1::DeviceChange { action: "add".to_owned(), device: String::new(), values: map("size=4") }];
     run(&cluster, Operation::InstanceModify(v1::InstanceModify { disks, memory_mib: Some(256), ..modify() }));
-    assert_eq!(pending(&cluster), ["be/maxmem 128>256", "disk/1 absent>present"]);
+    assert_eq!(pending(&cluster), ["be/maxmem 128>256"], "the disk is plugged in");
 
     cluster.ok("instance shutdown web1");
     assert_eq!(web1(&cluster).running, None);

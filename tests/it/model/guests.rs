@@ -73,10 +73,10 @@ fn three_mirrored_disks_and_two_nics_keep_their_identity_and_a_fourth_disk_joins
     is_unchanged(3);
 
     // The running guest keeps its machine through a migration, whatever is pending.
-    cluster.ok("instance modify --disk add:size=8M -B vcpus=2 web1").says(&["next start"]);
+    cluster.ok("instance modify --no-hotplug --disk add:size=8M -B vcpus=2 web1").says(&["next start"]);
     assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);
     in_sync(&cluster, "web1");
-    cluster.gnt("instance modify -f --disk 1:remove web1").exits(1).says(&["shut"]);
+    cluster.gnt("instance modify -f --no-hotplug --disk 1:remove web1").exits(1).says(&["shut"]);
     cluster.ok("instance migrate -f web1");
     is_unchanged(3);
     assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);

@@ -13,7 +13,7 @@ fn pending(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-fn nic_changes_are_pending_until_the_next_start() {
+fn without_hotplug_nic_changes_are_pending_until_the_next_start() {
     let cluster = Cluster::up(1);
     cluster.ok("cluster modify -N mode=bridged,link=br0");
     cluster.ok("instance add -t diskless -n node1 -o none --net 1:link=br1,vlan=100:7,name=back web1");
@@ -21,7 +21,9 @@ fn nic_changes_are_pending_until_the_next_start() {
     assert_eq!(pending(&cluster), [""; 0]);
 
     cluster.ok("cluster modify -N link=br2");
-    cluster.ok("instance modify --net back:modify,vlan=200 --net add:mode=routed,ip=192.0.2.7 web1");
+    cluster.ok(
+        "instance modify --no-hotplug --net back:modify,vlan=200 --net add:mode=routed,ip=192.0.2.7 web1",
+    );
     assert_eq!(fields(&cluster, "nic.mode/2,nic.ip/2"), "routed|192.0.2.7");
     let changes = ["nic.link/0", "nic.vlan/1", "nic/2"];
     assert_eq!(pending(&cluster), changes);
@@ -31,7 +33,7 @@ fn nic_changes_are_pending_until_the_next_start() {
     assert_eq!(pending(&cluster), [""; 0]);
 
     let mac = fields(&cluster, "nic.mac/1");
-    cluster.ok("instance modify --net back:remove web1");
+    cluster.ok("instance modify --no-hotplug --net back:remove web1");
     assert_eq!(pending(&cluster), [format!("nic/{mac}")]);
 }
 
