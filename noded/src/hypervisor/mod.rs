@@ -8,6 +8,7 @@
 
 mod access;
 mod all;
+mod error;
 mod fake;
 mod hotplug_error;
 mod qemu;
@@ -23,18 +24,13 @@ use uuid::Uuid;
 
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
+pub use error::{HypervisorError, IoError};
 pub use hotplug_error::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
 pub use qemu::parse_agent_interfaces;
 pub use stats::{DiskStats, GuestStats, NicStats};
 
-use crate::{
-    cancel::{Cancel, ENDED},
-    guest_users::GuestUserError,
-    network::NetworkError,
-    progress::ProgressFn,
-    storage::StorageError,
-};
+use crate::{cancel::Cancel, progress::ProgressFn};
 
 /// A request to start or receive a guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,16 +67,6 @@ pub enum RunState {
     Stopped,
 }
 
-/// The I/O error for which a guest is paused.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IoError {
-    /// `None` if it is not known.
-    pub volume: Option<Uuid>,
-    /// Whether the storage is full, rather than failing.
-    pub no_space: bool,
-    pub reason: String,
-}
-
 /// A hypervisor's report of one guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestReport {
@@ -95,6 +81,7 @@ pub struct GuestReport {
     pub spec: Option<Arc<GuestSpec>>,
     /// `ADDRESS:PORT` of its VNC port, while it is up and has one.
     pub vnc_address: Option<String>,
+    /// Set while it is paused by an I/O error, including during a retry that fails.
     pub io_error: Option<IoError>,
     /// Set while it is up, from the first sample on.
     pub stats: Option<GuestStats>,
@@ -112,107 +99,6 @@ impl GuestReport {
     }
 }
 
-/// An error of a hypervisor operation.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum HypervisorError {
-    /// A disk of the guest can't be opened.
-    #[error("could not open a disk of guest {instance}")]
-    Disk {
-        instance: Uuid,
-        #[source]
-        source: StorageError,
-    },
-    /// A file of the hypervisor could not be used.
-    #[error("could not {doing} {path}")]
-    File {
-        doing: &'static str,
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
-    /// A state file can't be read, is damaged, or is of a newer release.
-    #[error(transparent)]
-    Format(#[from] muster_host::FormatError),
-    /// The hypervisor's program can't be executed.
-    #[error("could not execute {program}")]
-    Program {
-        program: &'static str,
-        #[source]
-        source: std::io::Error,
-    },
-    /// The guest's user can't have what it needs.
-    #[error(transparent)]
-    User(#[from] GuestUserError),
-    /// A NIC cannot be connected on this node.
-    #[error(transparent)]
-    Network(#[from] NetworkError),
-    /// The volume cannot be closed, because the guest has a device for it.
-    #[error("cannot detach disk {volume}: the guest uses it; shut the instance down first")]
-    DiskInUse { volume: Uuid },
-    #[error(transparent)]
-    Hotplug(#[from] HotplugError),
-    /// The guest was started and is down again.
-    #[error("cannot start guest {instance}: {words}")]
-    Start { instance: Uuid, words: String },
-    /// A path of a socket is longer than a socket's address.
-    #[error(
-        "the path of socket {path} has {bytes} bytes, and at most {bytes_max} are allowed: choose a shorter run_dir",
-        bytes = path.as_os_str().len()
-    )]
-    SocketPath {
-        path: PathBuf,
-        /// What an address has room for.
-        bytes_max: usize,
-    },
-    /// Its copies do not follow, or are not known to be the same.
-    #[error("guest {instance} has no mirror in sync: {why}")]
-    Mirror { instance: Uuid, why: String },
-    /// The guest is down or unknown.
-    #[error("guest {0} is not running on this node")]
-    NotRunning(Uuid),
-    /// The guest's hypervisor has no consoles.
-    #[error("a guest of the {} hypervisor has no console", .0.as_str())]
-    NoConsole(HypervisorKind),
-    /// The guest was started without a serial port.
-    #[error(
-        "guest {0} has no console, because it was started with serial_console=false: change that hypervisor parameter \
-         and restart the instance"
-    )]
-    NoSerialPort(Uuid),
-    /// The guest's hypervisor has no screens.
-    #[error("a guest of the {} hypervisor has no screen", .0.as_str())]
-    NoScreen(HypervisorKind),
-    /// The guest was started without a display adapter.
-    #[error(
-        "guest {0} has no screen, because it was started with vga=none or by release 0.1.0: check that hypervisor \
-         parameter, and restart the instance with `gnt-instance reboot --type full`"
-    )]
-    NoDisplay(Uuid),
-    /// The guest did not do what its hypervisor was asked for.
-    #[error("cannot control guest {instance}: {words}")]
-    Control { instance: Uuid, words: String },
-    /// The guest's process outlives being killed.
-    #[error("the process of guest {instance} still exists {seconds} s after it was killed")]
-    SurvivedKill {
-        instance: Uuid,
-        /// How long it was awaited.
-        seconds: u64,
-    },
-    /// No hypervisor of this node mirrors disks.
-    #[error("no hypervisor on this node can mirror disks")]
-    NoMirrors,
-    /// The guest can't be moved or copied as it is.
-    #[error("cannot move guest {instance}: {why}")]
-    Move { instance: Uuid, why: String },
-    /// The guest's hypervisor moves no guests.
-    #[error("a guest of the {} hypervisor cannot be moved or copied while it is running", .0.as_str())]
-    NoMoves(HypervisorKind),
-    /// The call was told to end before the guest had followed.
-    #[error("{ENDED}: guest {0} is left in its current state")]
-    Cancelled(Uuid),
-}
-
 /// A backend that starts and stops guests. Calls block; several may come at once, but never two for one guest. One that
 /// waits for a guest gives up as soon as it is cancelled, and leaves the guest in whatever state it is.
 pub trait Hypervisor: Send + Sync {
@@ -222,12 +108,16 @@ pub trait Hypervisor: Send + Sync {
     /// Whether it has started this guest, and not stopped it since.
     fn knows(&self, instance: Uuid) -> bool;
 
-    /// Starts a guest; one that runs is left alone (a repeated call is fine). Its disks exist.
-    /// On failure the guest is down; when it was cancelled it may be in either state.
+    /// Starts a guest; one that runs is left alone (a repeated call is fine). Its disks exist. Unless the request is for a
+    /// paused guest, the caller has marked the replicas without a mirror as stale, and a guest that is paused is resumed as
+    /// by [`Hypervisor::resume`].
+    ///
+    /// On failure the guest is down, or paused as before; when it was cancelled it may be in any state.
     fn start(&self, request: &StartRequest, cancel: &Cancel) -> Result<(), HypervisorError>;
 
-    /// Makes a guest that was started paused, or has arrived from another host, compute; one that does is left alone. One
-    /// whose state is still on its way is awaited for a while. On failure it is as before.
+    /// Resumes a paused guest; one that runs is left alone. One whose state is still arriving is awaited for a while, and
+    /// one that is being sent to another host is refused. Requests that had failed are retried and awaited: if they fail
+    /// again, so does this, with [`HypervisorError::PausedByIoError`]. On failure the guest stays paused.
     fn resume(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
 
     /// Kills and forgets a guest that is of the past: nothing that it does counts any more. One that is unknown is fine.
@@ -237,7 +127,8 @@ pub trait Hypervisor: Send + Sync {
     /// Stops a guest within the limit, by force where it does not follow; one that is down or unknown is fine.
     /// On failure it may be in either state; the call may be repeated.
     ///
-    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration.
+    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration, and the loss of
+    /// unwritten data if the guest was paused by an I/O error.
     fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError>;
 
     /// Shuts a guest down as [`Hypervisor::stop`] does, because the host is going down, and reports it as
@@ -261,7 +152,8 @@ pub trait Hypervisor: Send + Sync {
     fn close_disk(&self, instance: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
 
     /// Makes a guest that is up start anew within its machine: after a clean shutdown where there is time for one, by
-    /// force at the limit. A repeated call makes it start anew once more. On failure it may be in any state.
+    /// force at the limit. A repeated call makes it start anew once more. A guest that stays paused by an I/O error
+    /// is not reset. After any other failure it may be in any state.
     fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError>;
 
     /// All guests known here, by uuid. Called often; must not wait for a guest.
@@ -344,7 +236,7 @@ pub trait LiveMigration {
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
 
     /// Fills disks (the second of each pair, which exist) with what a guest's disks (the first) hold at one moment. The
-    /// guest goes on. On failure it is as before, and what was filled is worthless.
+    /// guest goes on, and its writes never depend on the copy. On failure it is as before, and what was filled is worthless.
     fn snapshot(
         &self,
         instance: Uuid,

@@ -20,7 +20,7 @@ use tokio::{
         },
         watch,
     },
-    time::{MissedTickBehavior, interval, sleep},
+    time::{Interval, MissedTickBehavior, interval, sleep},
 };
 use uuid::Uuid;
 
@@ -28,6 +28,7 @@ use super::{
     agent::AgentClient,
     disk_io,
     files::GuestFiles,
+    io_errors::{self, IoErrors},
     logs,
     mirror::{self, GuestMirrors, Records},
     reboot,
@@ -67,6 +68,13 @@ impl State {
     }
 }
 
+/// A reason to query a guest's state again.
+enum Change {
+    State,
+    IoError,
+    Disconnected,
+}
+
 /// A monitored QEMU guest.
 pub(crate) struct Guest {
     pub(crate) files: GuestFiles,
@@ -87,6 +95,9 @@ pub(crate) struct Guest {
     /// How often it started anew.
     restarts: watch::Sender<u64>,
     pub(crate) mirrors: GuestMirrors,
+    pub(super) io_errors: IoErrors,
+    /// Held while a snapshot is made, and while the leftovers of an earlier daemon's snapshot are removed.
+    pub(super) snapshot_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Guest {
@@ -95,7 +106,7 @@ impl Guest {
         files: GuestFiles,
         record: Record,
         copies: Arc<Records>,
-        changed: impl Fn() + Send + Sync + 'static,
+        changed: Arc<dyn Fn() + Send + Sync>,
     ) -> Arc<Self> {
         // The process is the truth: how it ended may have been recorded a moment before it did.
         let (state, is_news) = match process::find(&files.pid) {
@@ -116,6 +127,8 @@ impl Guest {
             connection: watch::Sender::new(None),
             restarts: watch::Sender::new(0),
             mirrors: GuestMirrors::new(copies),
+            io_errors: IoErrors::new(Arc::clone(&changed)),
+            snapshot_turn: Arc::default(),
         });
         if is_news {
             // Nobody was there when it crashed.
@@ -123,7 +136,7 @@ impl Guest {
         }
         if state == State::Unknown {
             tokio::spawn(mirror::watch(Arc::clone(&guest)));
-            tokio::spawn(follow(Arc::clone(&guest), changed));
+            tokio::spawn(follow(Arc::clone(&guest), move || changed()));
         }
         guest
     }
@@ -232,7 +245,8 @@ impl Guest {
         let mut trim = interval(TRIM_PERIOD);
         trim.set_missed_tick_behavior(MissedTickBehavior::Delay);
         released::pin_machine_type(self, client).await?;
-        let mut is_first = true;
+        self.io_errors.listen_to(client).await;
+        let (mut is_first, mut has_failed) = (true, false);
         loop {
             let status = client.execute("query-status", Value::Null).await?;
             match status.get("status").and_then(Value::as_str) {
@@ -243,6 +257,9 @@ impl Guest {
                         reboot::restore_action(self, client).await?;
                     }
                     self.set(State::Running, changed);
+                    if has_failed || self.io_errors.cause().is_some() {
+                        io_errors::refresh(self, client).await?;
+                    }
                 }
                 Some("shutdown") if self.is_rebooting() => {
                     client.execute("system_reset", Value::Null).await?;
@@ -258,35 +275,51 @@ impl Guest {
                     client.execute("quit", Value::Null).await?;
                     return Ok(Ended::ShutDown);
                 }
-                Some(_) | None => self.set(State::Paused, changed),
+                Some(_) | None => {
+                    // First, so that the pause is never reported without its cause.
+                    io_errors::refresh(self, client).await?;
+                    self.set(State::Paused, changed);
+                }
             }
             if is_first {
                 self.connection.send_replace(Some(Arc::clone(client)));
                 is_first = false;
             }
             // Whatever event it is that tells of a change, the state itself is asked for.
-            loop {
-                let event = tokio::select! {
-                    event = events.recv() => event,
-                    () = client.ended() => return Ok(Ended::Crashed),
-                    _ = trim.tick() => {
-                        self.trim();
-                        continue;
-                    }
-                };
-                match event {
-                    Ok(event) => {
-                        self.mirrors.hear(self, &event);
-                        if changes_state(&event) {
-                            break;
-                        }
-                    }
-                    Err(RecvError::Lagged(_)) => {
-                        self.mirrors.missed_some();
-                        break;
-                    }
-                    Err(RecvError::Closed) => return Ok(Ended::Crashed),
+            match self.next_change(client, events, &mut trim).await {
+                Change::State => has_failed = false,
+                Change::IoError => has_failed = true,
+                Change::Disconnected => return Ok(Ended::Crashed),
+            }
+        }
+    }
+
+    /// Waits until the guest's state may have changed, and trims its logs meanwhile.
+    async fn next_change(&self, client: &Qmp, events: &mut Receiver<Event>, trim: &mut Interval) -> Change {
+        loop {
+            let event = tokio::select! {
+                event = events.recv() => event,
+                () = client.ended() => return Change::Disconnected,
+                _ = trim.tick() => {
+                    self.trim();
+                    continue;
                 }
+            };
+            match event {
+                Ok(event) => {
+                    self.mirrors.hear(self, &event);
+                    if io_errors::is_pause_event(&event) {
+                        return Change::IoError;
+                    }
+                    if changes_state(&event) {
+                        return Change::State;
+                    }
+                }
+                Err(RecvError::Lagged(_)) => {
+                    self.mirrors.missed_some();
+                    return Change::State;
+                }
+                Err(RecvError::Closed) => return Change::Disconnected,
             }
         }
     }

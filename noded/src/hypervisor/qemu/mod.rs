@@ -13,6 +13,7 @@ mod guest_agents;
 mod host_files;
 mod host_shutdown;
 mod hotplug;
+mod io_errors;
 mod launch;
 mod live_migration;
 mod logs;
@@ -24,6 +25,7 @@ mod probe;
 mod reboot;
 mod record;
 mod released;
+mod resume;
 mod screen;
 mod shutdown;
 mod snapshot;
@@ -43,7 +45,7 @@ use muster_host::{FileError, error_chain};
 use serde_json::Value;
 use tokio::{
     runtime::Handle,
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 use uuid::Uuid;
 
@@ -63,7 +65,6 @@ use super::{
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
-    process,
     program_log::tail,
     qmp::{Qmp, QmpError},
     storage::{DiskStores, file_uuid, names},
@@ -75,12 +76,8 @@ const SERVE_LIMIT: Duration = Duration::from_secs(30);
 /// How long guests that are found again may take to tell what they do, all together; those that take longer are taken to
 /// run.
 const FOUND_LIMIT: Duration = Duration::from_secs(5);
-/// How long QEMU may take to end once it was told to; then it is killed.
-const QUIT_LIMIT: Duration = Duration::from_secs(5);
 /// How long the mirrors of a guest that is stopped by force may take to end: long enough for a peer that hangs to be cut off.
 const MIRRORS_LIMIT: Duration = Duration::from_secs(10);
-/// Between two looks whether a killed process is gone.
-const GONE_AGAIN: Duration = Duration::from_millis(20);
 /// The longest path of a socket: what its address has room for, without the NUL at the end.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
@@ -165,7 +162,7 @@ impl Qemu {
             }
         };
         match record {
-            Some(record) => drop(self.adopt(files, record)),
+            Some(record) => snapshot::clear_leftovers(self.adopt(files, record), self.disks.clone()),
             // The daemon died before there was a process.
             None => self.forget(instance)?,
         }
@@ -181,11 +178,11 @@ impl Qemu {
     }
 
     fn adopt(&self, files: GuestFiles, record: Record) -> Arc<Guest> {
-        let changed = Arc::clone(&self.changed);
         let instance = record.instance;
-        let guest = Guest::watch(files, record, Arc::clone(&self.records), move || changed());
+        let guest = Guest::watch(files, record, Arc::clone(&self.records), Arc::clone(&self.changed));
         if !guest.has_ended() {
             tokio::spawn(hotplug::watch(Arc::clone(&guest), Arc::clone(&self.changed)));
+            tokio::spawn(io_errors::auto_resume(Arc::clone(&guest), self.disks.clone()));
             tokio::spawn(stats::watch(Arc::clone(&guest)));
         }
         self.lock().insert(instance, Arc::clone(&guest));
@@ -227,50 +224,6 @@ impl Qemu {
         }
     }
 
-    /// Ends the mirrors of a guest that is about to be ended by force: it computes no more, so its copies are the same.
-    async fn end_mirrors_in_order(guest: &Guest) {
-        if guest.mirrors.is_idle(guest) {
-            return;
-        }
-        if let Some(client) = guest.qmp().await
-            && client.execute("stop", Value::Null).await.is_ok()
-        {
-            guest.mirrors.end_in_order(guest, &client).await;
-        }
-    }
-
-    /// Ends QEMU, whatever the guest does.
-    async fn force(guest: &Guest) -> Result<(), HypervisorError> {
-        let quit = async {
-            if let Some(client) = guest.qmp().await {
-                let _ends_before_it_answers = client.execute("quit", Value::Null).await;
-            }
-            guest.ended().await;
-        };
-        let instance = guest.instance;
-        if timeout(QUIT_LIMIT, quit).await.is_err() {
-            tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
-        }
-        Self::killed(guest).await
-    }
-
-    /// Ends QEMU without asking it.
-    async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
-        let instance = guest.instance;
-        let killing = async {
-            // Also one that was not known to run: it was being started when an earlier daemon died.
-            while process::find(&guest.files.pid).is_some() {
-                if let Err(error) = process::kill(&guest.files.pid) {
-                    tracing::warn!(guest = %instance, %error, "cannot kill QEMU");
-                }
-                sleep(GONE_AGAIN).await;
-            }
-            guest.ended().await;
-        };
-        let seconds = QUIT_LIMIT.as_secs();
-        timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
-    }
-
     /// Ends and forgets a guest.
     async fn end(&self, guest: &Guest) -> Result<(), HypervisorError> {
         Self::force(guest).await?;
@@ -294,20 +247,20 @@ impl Qemu {
         launched
     }
 
-    /// Whether a guest that is up is the one that is to be: no earlier one, and none that awaits another's state.
+    /// Whether a guest that is up is the one that is to be: no earlier one, none that awaits another's state, and none
+    /// that has just shut down.
     async fn is_current_generation(guest: &Guest, request: &StartRequest) -> Result<bool, HypervisorError> {
         if guest.generation < request.guest.generation {
             tracing::warn!(guest = %request.guest.uuid, "killing a stale guest before starting it again");
             return Ok(false);
         }
         let client = Self::control(guest).await?;
-        Ok(status(guest, &client).await? != "inmigrate")
-    }
-
-    /// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
-    async fn can_follow(guest: &Guest) -> bool {
-        let asked = async { status(guest, &*Self::control(guest).await?).await };
-        asked.await.is_ok_and(|status| !matches!(status.as_str(), "prelaunch" | "inmigrate" | "postmigrate"))
+        let status = status(guest, &client).await?;
+        if status == "shutdown" {
+            // Its mirrors are being ended in order.
+            let _forced_where_late = timeout(MIRRORS_LIMIT, guest.ended()).await;
+        }
+        Ok(!matches!(status.as_str(), "inmigrate" | "shutdown"))
     }
 
     /// The control connection of a guest that is up.
@@ -386,7 +339,7 @@ impl Hypervisor for Qemu {
                 if self.still_runs(&guest, cancel).await?
                     && Self::is_current_generation(&guest, request).await?
                 {
-                    return Ok(());
+                    return if request.paused { Ok(()) } else { resume::for_start(&guest, cancel).await };
                 }
                 self.end(&guest).await?;
             }
@@ -396,12 +349,7 @@ impl Hypervisor for Qemu {
 
     fn resume(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError> {
         let guest = self.guest(instance).ok_or(HypervisorError::NotRunning(instance))?;
-        self.runtime.block_on(async {
-            tokio::select! {
-                resumed = live_migration::resume(&guest) => resumed,
-                () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
-            }
-        })
+        self.runtime.block_on(resume::resume(&guest, cancel))
     }
 
     fn kill(&self, instance: Uuid) -> Result<(), HypervisorError> {
@@ -414,21 +362,17 @@ impl Hypervisor for Qemu {
 
     fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError> {
         let Some(guest) = self.guest(instance) else { return Ok(Vec::new()) };
-        guest.end_reboot();
-        self.runtime.block_on(async {
-            let limit = if Self::can_follow(&guest).await { limit } else { Duration::ZERO };
+        let unwritten = self.runtime.block_on(async {
             tokio::select! {
-                ended = timeout(limit, shutdown::shut_down(&guest, limit)) => {
-                    if ended.is_err() {
-                        tracing::info!(guest = %instance, "a guest did not shut down in time; forcing it off");
-                        let _not_clean_where_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(&guest)).await;
-                    }
-                    Self::force(&guest).await
-                }
+                stopped = Self::power_off(&guest, limit) => stopped,
                 () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
             }
         })?;
-        let warnings = live_migration::receiver_output(&guest).into_iter().collect();
+        let lost = |cause| {
+            format!("the guest was forced off and its unwritten data is lost: it was paused by {cause}")
+        };
+        let warnings =
+            live_migration::receiver_output(&guest).into_iter().chain(unwritten.map(lost)).collect();
         self.forget(instance)?;
         Ok(warnings)
     }
@@ -463,7 +407,10 @@ impl Hypervisor for Qemu {
 
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError> {
         let report = |guest: &Arc<Guest>| {
+            let io_error = guest.io_errors.cause().filter(|_| !guest.has_ended());
             let state = match guest.state() {
+                // It runs for a moment at each retry.
+                State::Unknown | State::Running if io_error.is_some() => RunState::Paused,
                 State::Unknown | State::Running => RunState::Running,
                 State::Paused => RunState::Paused,
                 State::Ended(_) if host_shutdown::was_cause(guest) => RunState::HostShutdown,
@@ -474,8 +421,6 @@ impl Hypervisor for Qemu {
             let (memory_mib, vcpus) = spec.as_ref().map_or((0, 0), |it| (it.be.memory_mib(), it.be.vcpus.0));
             let vnc_address = guest.vnc_address.clone().filter(|_| !guest.has_ended());
             let (stats, disk_io) = (stats::report(guest), guest.disk_io.clone());
-            // PLACEHOLDER
-            let io_error = None;
             GuestReport {
                 instance,
                 state,

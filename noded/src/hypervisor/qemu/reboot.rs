@@ -2,6 +2,8 @@
 //!
 //! With `reboot_behavior=exit`, QEMU turns every reset into a shutdown, including one that the daemon requests. That
 //! action is therefore suspended for the duration of a reboot.
+//!
+//! A guest that stays paused by an I/O error is not reset: it would lose its unwritten data, and pause again.
 
 use std::time::Duration;
 
@@ -13,7 +15,8 @@ use tokio::{
 };
 
 use super::{
-    super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, shutdown,
+    super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, io_errors,
+    shutdown,
 };
 use crate::{
     cancel::Cancel,
@@ -68,6 +71,7 @@ pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
 }
 
 async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), HypervisorError> {
+    io_errors::retry(guest, client).await?;
     if !limit.is_zero() {
         guest.begin_reboot().map_err(|source| file_error("write", &guest.files.rebooting, source))?;
         let mut restarts = guest.restarts();
@@ -75,6 +79,7 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
             _ = restarts.changed() => return Ok(()),
             () = guest.ended() => return Err(HypervisorError::NotRunning(guest.instance)),
             never = shutdown::request(guest, limit) => match never {},
+            error = io_errors::stays_paused(guest) => return Err(error),
             () = sleep(limit) => {}
         }
     }

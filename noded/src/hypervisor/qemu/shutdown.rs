@@ -1,16 +1,28 @@
-//! Requests a clean shutdown of a guest: through its agent if one answers, and with the ACPI power button.
+//! Stops a guest. A clean shutdown is requested through its agent if one answers, and with the ACPI power button. A guest
+//! that does not follow in time, or stays paused by an I/O error, is forced off.
 
 use std::{convert::Infallible, time::Duration};
 
 use serde_json::Value;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::{guest::Guest, guest_agents::check_port};
+use super::{
+    super::{HypervisorError, IoError},
+    MIRRORS_LIMIT, Qemu,
+    guest::Guest,
+    guest_agents::check_port,
+    io_errors, status,
+};
+use crate::process;
 
 /// The interval between requests: a guest that is still booting misses them.
 const REQUEST_AGAIN: Duration = Duration::from_secs(5);
 /// The agent's head start over the power button, which does no harm to a shutdown in progress.
 const AGENT_LIMIT: Duration = Duration::from_secs(5);
+/// How long QEMU may take to end once it was told to; then it is killed.
+const QUIT_LIMIT: Duration = Duration::from_secs(5);
+/// Between two looks whether a killed process is gone.
+const GONE_AGAIN: Duration = Duration::from_millis(20);
 
 /// Requests a shutdown until the future is dropped. `limit` is the time that the caller allows the guest. The agent gets
 /// at most a quarter of it, so that a broken agent leaves time for the power button.
@@ -37,8 +49,95 @@ async fn request_by_agent(guest: &Guest, limit: Duration) -> bool {
 
 /// Requests a shutdown until the guest has exited. The caller enforces `limit`.
 pub(super) async fn shut_down(guest: &Guest, limit: Duration) {
+    try_to_shut_down(guest, limit).await;
+    if !guest.has_ended() {
+        tokio::select! {
+            () = guest.ended() => {}
+            never = request(guest, limit) => match never {},
+        }
+    }
+}
+
+/// Requests a shutdown until the guest has exited, or cannot follow because it stays paused by an I/O error.
+async fn try_to_shut_down(guest: &Guest, limit: Duration) {
     tokio::select! {
         () = guest.ended() => {}
+        _cause = io_errors::stays_paused(guest) => {}
         never = request(guest, limit) => match never {},
+    }
+}
+
+impl Qemu {
+    /// Shuts a guest down within the limit, or else forces it off. Returns the I/O error for which it was paused then.
+    pub(super) async fn power_off(
+        guest: &Guest,
+        limit: Duration,
+    ) -> Result<Option<IoError>, HypervisorError> {
+        guest.end_reboot();
+        if !limit.is_zero() && Self::can_follow(guest).await {
+            let _forced_where_late = timeout(limit, try_to_shut_down(guest, limit)).await;
+        }
+        let mut unwritten = None;
+        if !guest.has_ended() {
+            tracing::info!(guest = %guest.instance, "a guest did not shut down; forcing it off");
+            let _not_clean_where_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(guest)).await;
+            unwritten = guest.io_errors.cause();
+        }
+        Self::force(guest).await.map(|()| unwritten)
+    }
+
+    /// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
+    pub(super) async fn can_follow(guest: &Guest) -> bool {
+        let asked = async { status(guest, &*Self::control(guest).await?).await };
+        asked.await.is_ok_and(|status| !matches!(status.as_str(), "prelaunch" | "inmigrate" | "postmigrate"))
+    }
+
+    /// Pauses a guest that is about to be forced off and ends its mirrors, so that its replicas count as identical.
+    ///
+    /// A write that failed may have changed a part of the disk, and none of the replica. The mirrors of such a guest are
+    /// left as in a crash: the replicas have every acknowledged write, but are not identical.
+    pub(super) async fn end_mirrors_in_order(guest: &Guest) {
+        guest.io_errors.suspend_retries().await;
+        if guest.mirrors.is_idle(guest) {
+            return;
+        }
+        if let Some(client) = guest.qmp().await
+            && client.execute("stop", Value::Null).await.is_ok()
+            && matches!(io_errors::refresh(guest, &client).await, Ok(None))
+        {
+            guest.mirrors.end_in_order(guest, &client).await;
+        }
+    }
+
+    /// Ends QEMU, whatever the guest does.
+    pub(super) async fn force(guest: &Guest) -> Result<(), HypervisorError> {
+        let quit = async {
+            if let Some(client) = guest.qmp().await {
+                let _ends_before_it_answers = client.execute("quit", Value::Null).await;
+            }
+            guest.ended().await;
+        };
+        let instance = guest.instance;
+        if timeout(QUIT_LIMIT, quit).await.is_err() {
+            tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
+        }
+        Self::killed(guest).await
+    }
+
+    /// Ends QEMU without asking it.
+    pub(super) async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
+        let instance = guest.instance;
+        let killing = async {
+            // Also one that was not known to run: it was being started when an earlier daemon died.
+            while process::find(&guest.files.pid).is_some() {
+                if let Err(error) = process::kill(&guest.files.pid) {
+                    tracing::warn!(guest = %instance, %error, "cannot kill QEMU");
+                }
+                sleep(GONE_AGAIN).await;
+            }
+            guest.ended().await;
+        };
+        let seconds = QUIT_LIMIT.as_secs();
+        timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
     }
 }

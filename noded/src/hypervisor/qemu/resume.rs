@@ -1,0 +1,108 @@
+//! Resumes a paused guest on request, whatever paused it, unless it is migrating to another host.
+
+use std::{fs, time::Duration};
+
+use muster_host::error_chain;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    super::HypervisorError,
+    Qemu, ask, file_error, gone,
+    guest::Guest,
+    io_errors, live_migration,
+    migration::{Migration, Stage},
+    status,
+};
+use crate::{cancel::Cancel, network::add_deferred_routes, qmp::Qmp};
+
+/// QEMU wakes a guest in the next round of its main loop.
+const WAKE_LIMIT: Duration = Duration::from_secs(10);
+const WAKE_AGAIN: Duration = Duration::from_millis(20);
+
+/// Resumes a guest, and waits for the requests that it retries.
+pub(super) async fn resume(guest: &Guest, cancel: &Cancel) -> Result<(), HypervisorError> {
+    let has_arrived = guest.files.incoming.exists();
+    let resumed = tokio::select! {
+        resumed = resume_and_confirm(guest) => resumed,
+        () = cancel.told() => Err(HypervisorError::Cancelled(guest.instance)),
+    };
+    // After a success, the caller adds them. This guest resumes later by itself.
+    if has_arrived && matches!(resumed, Err(HypervisorError::PausedByIoError { .. })) {
+        add_routes(guest).await;
+    }
+    resumed
+}
+
+/// Resumes a guest that a start finds up. That completes a migration whose last step has failed.
+pub(super) async fn for_start(guest: &Guest, cancel: &Cancel) -> Result<(), HypervisorError> {
+    let has_arrived = guest.files.incoming.exists();
+    resume(guest, cancel).await?;
+    if has_arrived {
+        add_routes(guest).await;
+    }
+    Ok(())
+}
+
+async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
+    let client = Qemu::control(guest).await?;
+    let before = status(guest, &client).await?;
+    let resume = async {
+        match before.as_str() {
+            "running" | "inmigrate" => {}
+            "suspended" => wake(guest, &client).await?,
+            _ => leave_migration(guest, &client, &before).await?,
+        }
+        guest.io_errors.allow_retries();
+        live_migration::resume(guest).await
+    };
+    // A migration hides the run state that the guest had before.
+    if matches!(before.as_str(), io_errors::STATUS | "inmigrate" | "postmigrate")
+        || guest.io_errors.cause().is_some()
+    {
+        io_errors::confirm(guest, &client, resume).await
+    } else {
+        resume.await
+    }
+}
+
+/// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
+async fn leave_migration(guest: &Guest, client: &Qmp, status: &str) -> Result<(), HypervisorError> {
+    let sending = &guest.files.sending;
+    if status != "postmigrate" && !sending.exists() {
+        return Ok(());
+    }
+    match Migration::look(guest, client).await?.stage {
+        Stage::None | Stage::Over => {}
+        Stage::Going | Stage::Ready | Stage::Leaving | Stage::Completed => {
+            let words = "it is paused for a migration to another node, and cannot be resumed here".to_owned();
+            return Err(HypervisorError::Control { instance: guest.instance, words });
+        }
+    }
+    gone(fs::remove_file(sending)).map_err(|source| file_error("remove", sending, source))?;
+    if status == "postmigrate" {
+        ask(guest, client, "cont", Value::Null).await?;
+    }
+    Ok(())
+}
+
+/// Wakes a guest that has suspended itself to RAM. QEMU accepts `cont` for such a guest and ignores it.
+async fn wake(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    ask(guest, client, "system_wakeup", Value::Null).await?;
+    let deadline = Instant::now() + WAKE_LIMIT;
+    while status(guest, client).await? == "suspended" {
+        if Instant::now() > deadline {
+            let words = format!("it is suspended and did not wake up within {} s", WAKE_LIMIT.as_secs());
+            return Err(HypervisorError::Control { instance: guest.instance, words });
+        }
+        sleep(WAKE_AGAIN).await;
+    }
+    Ok(())
+}
+
+async fn add_routes(guest: &Guest) {
+    let Some(spec) = guest.spec() else { return };
+    for error in add_deferred_routes(&spec).await {
+        tracing::warn!(guest = %guest.instance, error = error_chain(&error), "cannot route a guest's address");
+    }
+}
