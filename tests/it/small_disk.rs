@@ -26,6 +26,16 @@ impl SmallDisk {
         disk
     }
 
+    /// Puts an empty directory on this file system too, until the returned value is dropped.
+    pub(crate) fn share_with(&self, path: &Path) -> SmallDisk {
+        let inside = self.0.join("shared");
+        fs::create_dir(&inside).unwrap();
+        let mut command = Command::new("mount");
+        command.arg("--bind").arg(inside).arg(path);
+        run(command).exits(0);
+        SmallDisk(path.to_owned())
+    }
+
     pub(crate) fn fill(&self) {
         let mut file = fs::File::create(self.0.join("filler")).unwrap();
         let mut size = 1 << 16;
