@@ -2234,6 +2234,419 @@ pub struct HostDisk {
     #[prost(uint64, tag = "2")]
     pub size_mib: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopGuestsRequest {
+    /// Guests that are still up after this time are forced off.
+    #[prost(uint64, tag = "1")]
+    pub timeout_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoppedGuest {
+    /// The instance's name, or its uuid if the name is not known.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// What happened to the guest, in words.
+    #[prost(string, tag = "2")]
+    pub outcome: ::prost::alloc::string::String,
+    /// The guest may still be running.
+    #[prost(bool, tag = "3")]
+    pub failed: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowGuestsRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowGuestsResponse {}
+/// Generated client implementations.
+pub mod host_shutdown_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The orderly shutdown of a host, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
+    /// require the role master, and are answered on the daemon's own socket only.
+    #[derive(Debug, Clone)]
+    pub struct HostShutdownServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl HostShutdownServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> HostShutdownServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> HostShutdownServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            HostShutdownServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Refuses starts and incoming migrations from now on, and shuts all guests down in parallel. Reports each guest when it
+        /// is done, and continues if the caller disconnects.
+        pub async fn stop_guests(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StopGuestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::StoppedGuest>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HostShutdownService/StopGuests",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HostShutdownService", "StopGuests"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Accepts guests again, and reports the node's state at once.
+        pub async fn allow_guests(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllowGuestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowGuestsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HostShutdownService/AllowGuests",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HostShutdownService", "AllowGuests"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod host_shutdown_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with HostShutdownServiceServer.
+    #[async_trait]
+    pub trait HostShutdownService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the StopGuests method.
+        type StopGuestsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::StoppedGuest, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Refuses starts and incoming migrations from now on, and shuts all guests down in parallel. Reports each guest when it
+        /// is done, and continues if the caller disconnects.
+        async fn stop_guests(
+            &self,
+            request: tonic::Request<super::StopGuestsRequest>,
+        ) -> std::result::Result<tonic::Response<Self::StopGuestsStream>, tonic::Status>;
+        /// Accepts guests again, and reports the node's state at once.
+        async fn allow_guests(
+            &self,
+            request: tonic::Request<super::AllowGuestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowGuestsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The orderly shutdown of a host, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
+    /// require the role master, and are answered on the daemon's own socket only.
+    #[derive(Debug)]
+    pub struct HostShutdownServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> HostShutdownServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for HostShutdownServiceServer<T>
+    where
+        T: HostShutdownService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.HostShutdownService/StopGuests" => {
+                    #[allow(non_camel_case_types)]
+                    struct StopGuestsSvc<T: HostShutdownService>(pub Arc<T>);
+                    impl<
+                        T: HostShutdownService,
+                    > tonic::server::ServerStreamingService<super::StopGuestsRequest>
+                    for StopGuestsSvc<T> {
+                        type Response = super::StoppedGuest;
+                        type ResponseStream = T::StopGuestsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StopGuestsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HostShutdownService>::stop_guests(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StopGuestsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HostShutdownService/AllowGuests" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllowGuestsSvc<T: HostShutdownService>(pub Arc<T>);
+                    impl<
+                        T: HostShutdownService,
+                    > tonic::server::UnaryService<super::AllowGuestsRequest>
+                    for AllowGuestsSvc<T> {
+                        type Response = super::AllowGuestsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllowGuestsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HostShutdownService>::allow_guests(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllowGuestsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for HostShutdownServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.HostShutdownService";
+    impl<T> tonic::server::NamedService for HostShutdownServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Whom a node goes by.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Trust {
@@ -9482,6 +9895,67 @@ pub mod operation_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyProgress {
+    #[prost(enumeration = "CopyKind", tag = "1")]
+    pub kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub done_bytes: u64,
+    /// 0 if unknown.
+    #[prost(uint64, tag = "3")]
+    pub total_bytes: u64,
+    /// Bytes transferred so far, if that is known and differs from done_bytes.
+    #[prost(uint64, optional, tag = "4")]
+    pub sent_bytes: ::core::option::Option<u64>,
+    /// Memory only: the pass over it, from 1, and how fast the guest changes it.
+    #[prost(uint64, tag = "5")]
+    pub pass: u64,
+    #[prost(uint64, tag = "6")]
+    pub dirty_bytes_per_second: u64,
+    /// The master's estimates, from the last seconds. Both are absent at first. The time left is also absent for a copy
+    /// that has stalled and for a migration that does not converge.
+    #[prost(uint64, optional, tag = "7")]
+    pub bytes_per_second: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "8")]
+    pub seconds_left: ::core::option::Option<u64>,
+}
+/// Says what the byte counts of a copy include, and so how its time left is to be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CopyKind {
+    /// Read as COPY_KIND_SPARSE.
+    Unspecified = 0,
+    /// Every counted byte is transferred.
+    Data = 1,
+    /// The counts include holes, which are skipped. The time left is an upper bound.
+    Sparse = 2,
+    /// A guest's memory. Pages that the guest changes are sent again, so done_bytes can fall.
+    Memory = 3,
+}
+impl CopyKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "COPY_KIND_UNSPECIFIED",
+            Self::Data => "COPY_KIND_DATA",
+            Self::Sparse => "COPY_KIND_SPARSE",
+            Self::Memory => "COPY_KIND_MEMORY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "COPY_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "COPY_KIND_DATA" => Some(Self::Data),
+            "COPY_KIND_SPARSE" => Some(Self::Sparse),
+            "COPY_KIND_MEMORY" => Some(Self::Memory),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetJobRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -9759,6 +10233,9 @@ pub struct Job {
     /// What was asked for beyond the title, in words, for example "memory 512M, vcpus 2".
     #[prost(string, tag = "36")]
     pub parameters: ::prost::alloc::string::String,
+    /// The progress of the current step, if it reports any.
+    #[prost(message, optional, tag = "37")]
+    pub progress: ::core::option::Option<StepProgress>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HooksGoing {
@@ -9827,6 +10304,9 @@ pub struct StepProgress {
     pub node: ::prost::alloc::string::String,
     #[prost(uint32, optional, tag = "3")]
     pub percent: ::core::option::Option<u32>,
+    /// Set while the step copies something.
+    #[prost(message, optional, tag = "4")]
+    pub copy: ::core::option::Option<CopyProgress>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -11592,6 +12072,33 @@ pub struct Guest {
     pub os_is_image: bool,
     #[prost(message, optional, tag = "31")]
     pub cloud_init: ::core::option::Option<GuestCloudInit>,
+    /// Unset until a node has started the guest.
+    #[prost(message, optional, tag = "32")]
+    pub layout: ::core::option::Option<GuestLayout>,
+}
+/// The numbers that a guest's devices keep while it runs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestLayout {
+    #[prost(message, repeated, tag = "1")]
+    pub devices: ::prost::alloc::vec::Vec<GuestPlacement>,
+    /// The root ports that have an I/O window.
+    #[prost(uint32, repeated, tag = "2")]
+    pub io_ports: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestPlacement {
+    /// The UUID of a disk or a NIC.
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    /// Its rank in the boot order of the devices of its kind.
+    #[prost(uint32, tag = "2")]
+    pub boot_rank: u32,
+    /// The SCSI ID or IDE position of a disk, or the number of a NIC's user-mode network.
+    #[prost(uint32, tag = "3")]
+    pub unit: u32,
+    /// Whether a NIC uses vhost-net.
+    #[prost(bool, tag = "4")]
+    pub vhost: bool,
 }
 /// The input of a guest's cloud-init seed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12099,6 +12606,9 @@ pub struct Progress {
     /// 0 to 100.
     #[prost(uint32, optional, tag = "2")]
     pub percent: ::core::option::Option<u32>,
+    /// Without the estimates.
+    #[prost(message, optional, tag = "3")]
+    pub copy: ::core::option::Option<CopyProgress>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {
@@ -13256,6 +13766,38 @@ pub mod node_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetWatcherRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetWatcherRequest {
+    /// Holds automatic restarts for this long from now, replacing an earlier pause. 0 ends the pause.
+    #[prost(uint64, tag = "1")]
+    pub pause_ms: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WatcherInfo {
+    /// The end of the pause by the master's clock, in milliseconds since 1970; unset if the watcher is not paused.
+    #[prost(uint64, optional, tag = "1")]
+    pub paused_until_ms: ::core::option::Option<u64>,
+    /// The cluster's default is on_failure=restart.
+    #[prost(bool, tag = "2")]
+    pub restarts_by_default: bool,
+    /// The instances whose guest is down and is to be restarted, by name; at most 1000.
+    #[prost(message, repeated, tag = "3")]
+    pub waiting: ::prost::alloc::vec::Vec<WaitingInstance>,
+    /// How many more there are.
+    #[prost(uint64, tag = "4")]
+    pub waiting_omitted: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitingInstance {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub primary: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub restart: ::core::option::Option<RestartInfo>,
+}
 /// The automatic restarts of one instance.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestartInfo {
@@ -13274,6 +13816,371 @@ pub struct RestartInfo {
     /// Why no attempt is scheduled for a guest that is down, or what else it waits for: for example a paused watcher.
     #[prost(string, optional, tag = "5")]
     pub waiting_for: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod watcher_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Not jobs: they work while the queue is drained.
+    #[derive(Debug, Clone)]
+    pub struct WatcherServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl WatcherServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> WatcherServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> WatcherServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            WatcherServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn get_watcher(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetWatcherRequest>,
+        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.WatcherService/GetWatcher",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.WatcherService", "GetWatcher"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn set_watcher(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetWatcherRequest>,
+        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.WatcherService/SetWatcher",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.WatcherService", "SetWatcher"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod watcher_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with WatcherServiceServer.
+    #[async_trait]
+    pub trait WatcherService: std::marker::Send + std::marker::Sync + 'static {
+        async fn get_watcher(
+            &self,
+            request: tonic::Request<super::GetWatcherRequest>,
+        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>;
+        async fn set_watcher(
+            &self,
+            request: tonic::Request<super::SetWatcherRequest>,
+        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>;
+    }
+    /// Not jobs: they work while the queue is drained.
+    #[derive(Debug)]
+    pub struct WatcherServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> WatcherServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for WatcherServiceServer<T>
+    where
+        T: WatcherService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.WatcherService/GetWatcher" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetWatcherSvc<T: WatcherService>(pub Arc<T>);
+                    impl<
+                        T: WatcherService,
+                    > tonic::server::UnaryService<super::GetWatcherRequest>
+                    for GetWatcherSvc<T> {
+                        type Response = super::WatcherInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetWatcherRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WatcherService>::get_watcher(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetWatcherSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.WatcherService/SetWatcher" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetWatcherSvc<T: WatcherService>(pub Arc<T>);
+                    impl<
+                        T: WatcherService,
+                    > tonic::server::UnaryService<super::SetWatcherRequest>
+                    for SetWatcherSvc<T> {
+                        type Response = super::WatcherInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetWatcherRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WatcherService>::set_watcher(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetWatcherSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for WatcherServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.WatcherService";
+    impl<T> tonic::server::NamedService for WatcherServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodeOsesRequest {
@@ -13418,6 +14325,9 @@ pub struct ClusterInfo {
     /// The SSH keys that every cloud-init seed gets.
     #[prost(string, repeated, tag = "68")]
     pub ssh_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time until automatic restarts continue; unset unless the watcher is paused.
+    #[prost(uint64, optional, tag = "69")]
+    pub watcher_paused_ms: ::core::option::Option<u64>,
 }
 /// The effective value of a parameter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13641,6 +14551,9 @@ pub struct InstanceInfo {
     /// Set if its guest has failed, or was restarted automatically in the last ten minutes.
     #[prost(message, optional, tag = "62")]
     pub restart: ::core::option::Option<RestartInfo>,
+    /// The state of its guest on the primary node; unspecified if that node is not reached or has no guest.
+    #[prost(enumeration = "RunState", tag = "63")]
+    pub guest_state: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -13770,6 +14683,11 @@ pub struct MirrorInfo {
     /// Of a copy that is being brought in sync: 0 to 100.
     #[prost(uint32, optional, tag = "6")]
     pub percent: ::core::option::Option<u32>,
+    /// The same in bytes; both are 0 otherwise.
+    #[prost(uint64, tag = "7")]
+    pub done_bytes: u64,
+    #[prost(uint64, tag = "8")]
+    pub total_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListExportsRequest {

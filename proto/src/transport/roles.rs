@@ -242,6 +242,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/Screen", Roles::MASTER),
     ("/muster.v1.NodeService/ReadGuestLog", Roles::MASTER),
     ("/muster.v1.NodeService/AskAgents", Roles::MASTER),
+    ("/muster.v1.HostShutdownService/StopGuests", Roles::MASTER),
+    ("/muster.v1.HostShutdownService/AllowGuests", Roles::MASTER),
     ("/muster.v1.NodeImageService/StoreImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/SendImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/CheckImage", Roles::MASTER),

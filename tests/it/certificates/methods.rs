@@ -103,6 +103,8 @@ const TABLE: [(&str, Callers); 83] = [
     ("/muster.v1.NodeService/Screen", MASTERS),
     ("/muster.v1.NodeService/ReadGuestLog", MASTERS),
     ("/muster.v1.NodeService/AskAgents", MASTERS),
+    ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
+    ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),
     ("/muster.v1.NodeImageService/StoreImage", MASTERS),
     ("/muster.v1.NodeImageService/SendImage", MASTERS),
     ("/muster.v1.NodeImageService/CheckImage", MASTERS),
@@ -171,7 +173,7 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
 
 /// Whether the method is one that a master calls on nodes.
 fn of_a_node(path: &str) -> bool {
-    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService"]
+    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService", "HostShutdownService"]
         .iter()
         .any(|service| path.contains(service))
 }
