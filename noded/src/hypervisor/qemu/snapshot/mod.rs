@@ -70,7 +70,7 @@ impl Qemu {
         }
         // All disks of an instance are in one pool.
         let Some(store) = disks.first().map(|(_, snapshot)| self.disks.of(*snapshot)) else { return Ok(()) };
-        check_space(guest, store, self.used_bytes(guest, disks)?)?;
+        check_space(guest, store, self.needed_bytes(guest, disks)?)?;
         for (node, (disk, snapshot)) in sources.iter().zip(disks) {
             self.prepare_disk(guest, &client, node, (*disk, *snapshot)).await?;
         }
@@ -89,15 +89,15 @@ impl Qemu {
         io_errors::retry(guest, &client).await
     }
 
-    /// Returns the space that the disks occupy, and that their copies need at most.
-    fn used_bytes(&self, guest: &Guest, disks: &[(Uuid, Uuid)]) -> Result<u64, HypervisorError> {
-        let used = |(disk, _): &(Uuid, Uuid)| {
-            let address = self.disks.of(*disk).address(*disk).map_err(disk_error(guest))?;
-            let metadata =
-                address.path().metadata().map_err(|error| file_error("inspect", address.path(), error))?;
-            Ok(metadata.blocks() * STAT_BLOCK_BYTES)
+    /// Returns the space that the copies need, besides what an interrupted attempt has already written to them.
+    fn needed_bytes(&self, guest: &Guest, disks: &[(Uuid, Uuid)]) -> Result<u64, HypervisorError> {
+        let used = |volume: Uuid| {
+            let address = self.disks.of(volume).address(volume).map_err(disk_error(guest))?;
+            let metadata = address.path().metadata();
+            let metadata = metadata.map_err(|error| file_error("inspect", address.path(), error))?;
+            Ok::<_, HypervisorError>(metadata.blocks() * STAT_BLOCK_BYTES)
         };
-        disks.iter().map(used).sum()
+        disks.iter().map(|(disk, snapshot)| Ok(used(*disk)?.saturating_sub(used(*snapshot)?))).sum()
     }
 
     /// Adds the nodes of one disk's snapshot, which is not taken yet.
