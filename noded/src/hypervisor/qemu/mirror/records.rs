@@ -12,6 +12,7 @@ use std::{
 };
 
 use muster_core::calls::MirrorStatus;
+use muster_host::remove_file_durably;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -118,10 +119,19 @@ impl Records {
         known: CopyRecord,
     ) -> Result<(), HypervisorError> {
         let path = self.folder.join(format!("{copy}.json"));
-        write_record(&path, &known).map_err(|source| file_error("write", &path, source))?;
+        let mut written = write_record(&path, &known).map_err(|source| file_error("write", &path, source));
+        if let Err(error) = &written {
+            if known.status != Status::Broken {
+                return written;
+            }
+            // A replica that misses writes must not stay `Ready` because the disk is full. A removal needs no space.
+            tracing::warn!(%copy, error = muster_host::error_chain(error), "removing a broken replica's record instead");
+            written = remove_file_durably(&path)
+                .map_err(|error| file_error("remove", &path, io::Error::other(error)));
+        }
         self.lock().insert(copy, known);
         (self.changed)();
-        Ok(())
+        written
     }
 
     /// Another status for a copy of which this is so; whether it is.
@@ -264,6 +274,23 @@ mod tests {
         }
         assert!(!records.replace(Uuid::nil(), Status::Ready, Status::Ready).unwrap());
         assert_eq!(records.get(Uuid::nil()), None);
+    }
+
+    #[test]
+    fn a_broken_mirror_is_reported_even_if_its_record_cannot_be_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("mirrors");
+        let records = Records::open(path.clone(), Arc::new(|| ())).unwrap();
+        let (instance, copies) = (Uuid::from_u128(1), [2, 3].map(Uuid::from_u128));
+        for copy in copies {
+            records.put(copy, known(instance, Status::Ready)).unwrap();
+        }
+        fs::remove_dir_all(&path).unwrap();
+        assert!(records.set(copies[0], Status::Clean).is_err());
+        assert_eq!(records.get(copies[0]), Some(known(instance, Status::Ready)));
+        records.break_off(instance, |_| true).unwrap();
+        let statuses: Vec<_> = records.report(instance, true).into_iter().map(|it| it.status).collect();
+        assert_eq!(statuses, [MirrorStatus::Broken; 2]);
     }
 
     /// Two tasks update a mirror's state. One that writes back an older reading must not turn a broken mirror
