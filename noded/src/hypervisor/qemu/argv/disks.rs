@@ -66,9 +66,9 @@ pub(in super::super) fn device(
     device["id"] = json!(key.device());
     device["drive"] = json!(key.node());
     device["bootindex"] = json!(boot::disk_index(hv, placement.boot_rank));
-    // A guest that sees an I/O error remounts its file system read-only, whereas a paused one can retry the request.
+    // A guest that sees a write error remounts its file system read-only, whereas a paused one can retry the request. Read
+    // errors are reported, or one bad sector would stop the guest for good.
     device["werror"] = json!("stop");
-    device["rerror"] = json!("stop");
     if !disk.serial.is_empty() {
         device["serial"] = json!(disk.serial);
     }
