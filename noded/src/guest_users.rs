@@ -40,6 +40,11 @@ const DISKS_MODE: u32 = 0o711;
 /// How long the files of a guest with small disks may get: it has logs, too.
 const FILE_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
+/// QEMU allocates a buffer for each mirrored request. By default glibc maps and unmaps each large one, and the page faults
+/// take a third of the CPU time. With this it keeps up to 32 MiB of them, twice what a sync has in flight.
+const KEEP_BUFFERS: &str =
+    "GLIBC_TUNABLES=glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=33554432";
+
 /// An error giving a guest's user the access that it needs.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -77,6 +82,8 @@ pub(crate) struct GuestProgram<'a> {
     pub(crate) groups: &'a [u32],
     /// The largest of its disks: none of its files may get longer, whatever it does.
     pub(crate) disk_bytes_max: u64,
+    /// Whether its allocator keeps freed I/O buffers for reuse.
+    pub(crate) keeps_buffers: bool,
     pub(crate) files: OpenFiles,
     pub(crate) log: &'a File,
 }
@@ -208,6 +215,8 @@ impl GuestUsers {
     fn spawn_with(&self, guest: Uuid, program: GuestProgram<'_>, limit: Limit) -> io::Result<Process> {
         let file = find_program(Path::new(program.name))?;
         let mut words = limit.words(program.disk_bytes_max.max(FILE_BYTES_MIN));
+        // After the option of `env`, and before its command.
+        words.splice(1..1, program.keeps_buffers.then(|| KEEP_BUFFERS.to_owned()));
         words.extend(self.uid(guest).into_iter().flat_map(|uid| user(uid, program.groups)));
         words.push(file.display().to_string());
         words.extend_from_slice(program.arguments);

@@ -171,9 +171,10 @@ impl<'a> QemuImg<'a> {
 
     fn spawn(&self, arguments: &[String], files: OpenFiles, log: &File) -> io::Result<Process> {
         let (name, disk_bytes_max) = ("prlimit", self.virtual_bytes);
-        self.sandbox
-            .users
-            .spawn(self.owner, GuestProgram { name, arguments, groups: &[], disk_bytes_max, files, log })
+        self.sandbox.users.spawn(
+            self.owner,
+            GuestProgram { keeps_buffers: false, name, arguments, groups: &[], disk_bytes_max, files, log },
+        )
     }
 
     async fn wait(&self, mut process: Process, log: &File, tell: ProgressFn<'_>) -> io::Result<End> {

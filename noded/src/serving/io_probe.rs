@@ -146,8 +146,15 @@ async fn read_with_io_uring(users: &GuestUsers, owner: Uuid, program: QemuProgra
     let mut arguments: Vec<String> = program.arguments.iter().map(|word| (*word).to_owned()).collect();
     arguments.extend(["--blockdev".to_owned(), node.to_string()]);
     let name = program.name;
-    let command =
-        GuestProgram { name, arguments: &arguments, groups: &[], disk_bytes_max: 0, files, log: &log };
+    let command = GuestProgram {
+        keeps_buffers: false,
+        name,
+        arguments: &arguments,
+        groups: &[],
+        disk_bytes_max: 0,
+        files,
+        log: &log,
+    };
     let limits = Limits {
         time: Some(PROBE_LIMIT),
         output: &[&log],

@@ -17,8 +17,8 @@ use std::{
 
 use muster_core::{calls::MirrorStatus, params::DiskAio};
 use muster_host::{
-    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, find_program, lock, read_text,
-    remove_dir, remove_file,
+    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
+    remove_file,
 };
 use muster_proto::transport::Fingerprint;
 use serde::{Deserialize, Serialize};
@@ -41,10 +41,6 @@ use crate::{
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
 const PROGRAM: &str = "qemu-storage-daemon";
-/// The daemon allocates a buffer for each request. By default glibc maps and unmaps each large one, and the page faults
-/// take a third of the daemon's CPU time. With this it keeps up to 32 MiB of them, twice what a sync has in flight.
-const MALLOC_SETTINGS: &str =
-    "GLIBC_TUNABLES=glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=33554432";
 /// How long it may take to serve its control socket: it has opened the file and listens by then. A connection that it does not
 /// greet is given up after 5 s, and there must be time for some more.
 const SERVE_LIMIT: Duration = Duration::from_secs(30);
@@ -263,9 +259,7 @@ impl Serving {
         write(&files.record, record)?;
         let log = program_log::create(&files.log).map_err(failed("write", &files.log))?;
         let failed_start = |source| ServingError::Start { copy, words: format!("{PROGRAM}: {source}") };
-        let file = find_program(Path::new(PROGRAM)).map_err(failed_start)?;
-        let mut arguments = vec![MALLOC_SETTINGS.to_owned(), file.display().to_string()];
-        arguments.extend(argv::arguments(&Export {
+        let arguments = argv::arguments(&Export {
             copy,
             write_back,
             direct,
@@ -276,9 +270,10 @@ impl Serving {
             certificates: &certificates,
             control: listen(&files.control, &mut open)?,
             pid: &files.pid,
-        }));
+        });
         let program = GuestProgram {
-            name: "env",
+            name: PROGRAM,
+            keeps_buffers: true,
             arguments: &arguments,
             groups: &[],
             disk_bytes_max: bytes,

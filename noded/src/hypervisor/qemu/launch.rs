@@ -119,6 +119,7 @@ impl Qemu {
             arguments: &arguments,
             groups: &groups.unwrap_or_default(),
             disk_bytes_max: sizes.into_iter().max().unwrap_or(0),
+            keeps_buffers: resources.disks.iter().any(|disk| disk.is_direct(&guest.hv)),
             files: open,
             log: &log,
         };
