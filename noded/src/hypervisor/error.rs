@@ -5,7 +5,7 @@ use std::{fmt, path::PathBuf};
 use muster_core::hypervisor::HypervisorKind;
 use uuid::Uuid;
 
-use super::hotplug_error::HotplugError;
+use super::hotplug_rules::HotplugError;
 use crate::{cancel::ENDED, guest_users::GuestUserError, network::NetworkError, storage::StorageError};
 
 /// The I/O error for which a guest is paused.

@@ -28,7 +28,7 @@ use uuid::Uuid;
 use super::{
     Consoles, GuestAgents, GuestReport, HotplugError, Hypervisor, HypervisorError, HypervisorKind,
     LiveMigration, Logs, Mirrors, RunState, Screens, StartRequest,
-    hotplug_error::{Action, disk_label, nic_label},
+    hotplug_rules::{Action, disk_label, nic_label},
 };
 use crate::{
     cancel::Cancel,

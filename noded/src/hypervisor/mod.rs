@@ -10,7 +10,7 @@ mod access;
 mod all;
 mod error;
 mod fake;
-mod hotplug_error;
+mod hotplug_rules;
 mod qemu;
 mod stats;
 
@@ -25,7 +25,7 @@ use uuid::Uuid;
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
 pub use error::{HypervisorError, IoError};
-pub use hotplug_error::HotplugError;
+pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
 pub use qemu::parse_agent_interfaces;
 pub use stats::{DiskStats, GuestStats, NicStats};

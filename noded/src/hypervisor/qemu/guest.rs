@@ -98,6 +98,8 @@ pub(crate) struct Guest {
     pub(super) io_errors: IoErrors,
     /// Held while a snapshot is made, and while the leftovers of an earlier daemon's snapshot are removed.
     pub(super) snapshot_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Held while its devices are changed, or compared with its specification.
+    pub(super) devices_turn: tokio::sync::Mutex<()>,
 }
 
 impl Guest {
@@ -129,6 +131,7 @@ impl Guest {
             mirrors: GuestMirrors::new(copies),
             io_errors: IoErrors::new(Arc::clone(&changed)),
             snapshot_turn: Arc::default(),
+            devices_turn: Default::default(),
         });
         if is_news {
             // Nobody was there when it crashed.

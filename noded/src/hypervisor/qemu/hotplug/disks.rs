@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::{
     super::{
-        super::{HotplugError, HypervisorError, hotplug_error::disk_label},
+        super::{HotplugError, HypervisorError, hotplug_rules::disk_label},
         Qemu,
         argv::{self, layout},
         graph::{self, DiskNode},

@@ -12,22 +12,19 @@ mod release;
 mod requests;
 
 use std::{
-    collections::BTreeMap,
     fs::File,
     io::{self, Write},
-    path::PathBuf,
-    sync::{Arc, Mutex, Weak},
+    sync::Arc,
 };
 
 use muster_core::{calls::HotplugChange, spec::GuestSpec};
-use muster_host::lock;
 use serde_json::{Value, json};
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
 pub(super) use self::reconcile::watch;
 use super::{
-    super::{HotplugError, HypervisorError, hotplug_error::Action},
+    super::{HotplugError, HypervisorError, hotplug_rules::Action},
     Qemu, ask, file_error,
     graph::items,
     guest::Guest,
@@ -35,27 +32,17 @@ use super::{
 };
 use crate::{cancel::Cancel, qmp::Qmp, seed};
 
-/// The locks of [`Devices`], by the guest's directory.
-static LOCKS: Mutex<BTreeMap<PathBuf, Weak<AsyncMutex<()>>>> = Mutex::new(BTreeMap::new());
-
 /// Exclusive access to a guest's devices.
 struct Devices<'a> {
     guest: &'a Guest,
     client: &'a Qmp,
-    _locked: OwnedMutexGuard<()>,
+    _locked: MutexGuard<'a, ()>,
 }
 
 impl<'a> Devices<'a> {
     /// Waits for the previous holder, all of whose waits have a timeout.
     async fn lock(guest: &'a Guest, client: &'a Qmp) -> Self {
-        let mutex = {
-            let mut locks = lock(&LOCKS);
-            locks.retain(|_, mutex| mutex.strong_count() > 0);
-            let mutex = locks.get(&guest.files.folder).and_then(Weak::upgrade).unwrap_or_default();
-            locks.insert(guest.files.folder.clone(), Arc::downgrade(&mutex));
-            mutex
-        };
-        Devices { guest, client, _locked: mutex.lock_owned().await }
+        Devices { guest, client, _locked: guest.devices_turn.lock().await }
     }
 
     async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{
     super::{
-        super::{HotplugError, HypervisorError, hotplug_error::nic_label},
+        super::{HotplugError, HypervisorError, hotplug_rules::nic_label},
         argv::{
             layout,
             nics::{self, TapFds},

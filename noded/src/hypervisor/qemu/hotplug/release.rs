@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    super::super::{HotplugError, HypervisorError, hotplug_error::RELEASE_TIMEOUT},
+    super::super::{HotplugError, HypervisorError, hotplug_rules::RELEASE_TIMEOUT},
     Devices,
 };
 use crate::{
