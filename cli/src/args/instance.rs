@@ -270,7 +270,7 @@ pub(crate) enum DiskVerb {
         /// Turn violations of the instance policy into warnings
         #[arg(long)]
         ignore_ipolicy: bool,
-        /// Do not wait for replicas to sync; growing a disk needs no sync
+        /// No effect: the replica of a running instance is always resynchronized afterwards
         #[arg(long, help_heading = ganeti::HEADING)]
         no_wait_for_sync: bool,
         #[command(flatten)]
