@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 83] = [
+const TABLE: [(&str, Callers); 85] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -145,6 +145,10 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
             // Whoever may ask must have a token to get anything.
             message.starts_with("the token is invalid")
         }
+        // Only the host's own socket may stop all of its guests. A master daemon does not have the service.
+        Expected::Passes if path.contains("HostShutdownService") => {
+            code == Code::Unimplemented || message.starts_with("only root on this host")
+        }
         // A node takes no call of a master without its context, and a master is no node.
         Expected::Passes if role == "master" && of_a_node(path) => {
             matches!(code, Code::InvalidArgument | Code::Unimplemented)
@@ -173,7 +177,7 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
 
 /// Whether the method is one that a master calls on nodes.
 fn of_a_node(path: &str) -> bool {
-    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService", "HostShutdownService"]
+    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService"]
         .iter()
         .any(|service| path.contains(service))
 }
