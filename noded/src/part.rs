@@ -47,19 +47,24 @@ impl Node {
         let (guests, problems) = self.hypervisors.states();
         let mirrors = self.hypervisors.mirrors().ok();
         let reports = |instance| mirrors.map(|mirrors| mirrors.report(instance)).unwrap_or_default();
-        state.guests.extend(guests.into_iter().map(|guest| v1::GuestState {
-            instance_uuid: guest.instance.to_string(),
-            state: run_state(guest.state).into(),
-            memory_mib: guest.memory_mib,
-            vcpus: guest.vcpus,
-            generation: guest.generation,
-            spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
-            mirrors: reports(guest.instance).into_iter().map(mirror_state).collect(),
-            vnc_address: guest.vnc_address.unwrap_or_default(),
-            io_error: guest.io_error.map(io_error),
-            stats: guest.stats.map(Into::into),
-            disk_io: guest.disk_io.unwrap_or_default(),
-        }));
+        for guest in guests {
+            // Read first: if they are ending, the guest is known to have halted.
+            let mirrors = reports(guest.instance).into_iter().map(mirror_state).collect();
+            let has_halted = guest.is_up() && self.hypervisors.has_halted_for_host(guest.instance);
+            state.guests.push(v1::GuestState {
+                instance_uuid: guest.instance.to_string(),
+                state: run_state(if has_halted { RunState::Paused } else { guest.state }).into(),
+                memory_mib: guest.memory_mib,
+                vcpus: guest.vcpus,
+                generation: guest.generation,
+                spec: guest.spec.as_deref().map(encode_spec).unwrap_or_default(),
+                mirrors,
+                vnc_address: guest.vnc_address.unwrap_or_default(),
+                io_error: guest.io_error.map(io_error),
+                stats: guest.stats.map(Into::into),
+                disk_io: guest.disk_io.unwrap_or_default(),
+            });
+        }
         problems
     }
 

@@ -98,6 +98,11 @@ impl Hypervisors {
         self.qemu.abandon_host_shutdown(instance)
     }
 
+    /// Whether a guest has halted for a host shutdown, so that its mirrors may be ending.
+    pub fn has_halted_for_host(&self, instance: Uuid) -> bool {
+        self.qemu.has_halted_for_host(instance)
+    }
+
     /// The guests of all hypervisors, by uuid; those of one that can't tell are left out, and why is told beside.
     pub fn states(&self) -> (Vec<GuestReport>, Vec<HypervisorError>) {
         let (mut guests, mut problems) = (Vec::new(), Vec::new());
