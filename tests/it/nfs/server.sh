@@ -76,7 +76,7 @@ ip -n dead link set client up
 kill $holder
 
 # A mount whose locks stay on the host.
-gnt instance remove -f web1
+gnt instance shutdown --timeout 1s web1
 muster-devcluster --dir /srv/cluster kill node1
 umount $share
 mount -t nfs -o vers=3,nolock 127.0.0.1:/srv/export $share
