@@ -50,7 +50,7 @@ impl Node {
         for guest in guests {
             // Read first: if they are ending, the guest is known to have halted.
             let mirrors = reports(guest.instance).into_iter().map(mirror_state).collect();
-            let has_halted = guest.is_up() && self.hypervisors.has_halted_for_host(guest.instance);
+            let has_halted = guest.is_up() && self.hypervisors.has_halted(guest.instance);
             state.guests.push(v1::GuestState {
                 instance_uuid: guest.instance.to_string(),
                 state: run_state(if has_halted { RunState::Paused } else { guest.state }).into(),
@@ -136,7 +136,10 @@ impl NodePart for Node {
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         // After the guests: a report that shows one as shut down for its host must not invite its restart.
         state.stopping = self.guest_calls.marker.is_set();
-        problems.extend(self.share.iter().flat_map(ShareProbe::problems));
+        if let Some(share) = self.share.as_ref().map(ShareProbe::problems) {
+            problems.extend(share.access);
+            state.warnings.extend(share.locks);
+        }
         problems.extend(self.report_disks(state).err().map(|error| error_chain(&error)));
         problems.extend(self.report_exports(state).err().map(|error| error_chain(&error)));
         problems.extend(self.oses.images.list().err().map(|error| error_chain(&error)));

@@ -98,9 +98,10 @@ impl Hypervisors {
         self.qemu.abandon_host_shutdown(instance)
     }
 
-    /// Whether a guest has halted for a host shutdown, so that its mirrors may be ending.
-    pub fn has_halted_for_host(&self, instance: Uuid) -> bool {
-        self.qemu.has_halted_for_host(instance)
+    /// Whether a guest has halted and is about to exit. Its mirrors are being ended and look broken, so it must not be
+    /// reported as running, or the master would mark its replicas stale.
+    pub fn has_halted(&self, instance: Uuid) -> bool {
+        self.qemu.has_halted(instance)
     }
 
     /// The guests of all hypervisors, by uuid; those of one that can't tell are left out, and why is told beside.

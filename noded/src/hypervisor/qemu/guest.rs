@@ -5,7 +5,10 @@
 
 use std::{
     fs, io,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -95,6 +98,8 @@ pub(crate) struct Guest {
     /// How often it started anew.
     restarts: watch::Sender<u64>,
     pub(crate) mirrors: GuestMirrors,
+    /// Set before its mirrors are ended for its exit: see [`crate::hypervisor::Hypervisors::has_halted`].
+    pub(super) has_halted: AtomicBool,
     pub(super) io_errors: IoErrors,
     /// Held while a snapshot is made, and while the leftovers of an earlier daemon's snapshot are removed.
     pub(super) snapshot_turn: Arc<tokio::sync::Mutex<()>>,
@@ -129,6 +134,7 @@ impl Guest {
             connection: watch::Sender::new(None),
             restarts: watch::Sender::new(0),
             mirrors: GuestMirrors::new(copies),
+            has_halted: AtomicBool::new(false),
             io_errors: IoErrors::new(Arc::clone(&changed)),
             snapshot_turn: Arc::default(),
             devices_turn: Default::default(),
@@ -259,6 +265,7 @@ impl Guest {
                         self.end_reboot();
                         reboot::restore_action(self, client).await?;
                     }
+                    self.has_halted.store(false, Ordering::SeqCst);
                     self.set(State::Running, changed);
                     if has_failed || self.io_errors.cause().is_some() {
                         io_errors::refresh(self, client).await?;
@@ -272,6 +279,7 @@ impl Guest {
                     self.restarts.send_modify(|restarts| *restarts += 1);
                 }
                 Some("shutdown") => {
+                    self.has_halted.store(true, Ordering::SeqCst);
                     self.mirrors.end_in_order(self, client).await;
                     // Before the end itself: a daemon that comes later finds the one or the other.
                     self.record_end(Ended::ShutDown);

@@ -2,17 +2,11 @@
 //!
 //! The guest's `host_shutdown` file is made durable before the guest is asked. However the guest then ends, and whichever
 //! daemon finds it, it is not taken for one that its user has shut down. The next start removes the file.
-//!
-//! The file is empty until the guest has halted. From then until QEMU has exited, its mirrors are being ended and look
-//! broken. The guest is reported as paused for that time, or the master would mark its replicas stale.
 
-use std::{convert::Infallible, fs, future::pending, time::Duration};
+use std::time::Duration;
 
 use muster_host::{FileError, MODE_PRIVATE, error_chain, remove_file_durably, write_atomic};
-use tokio::{
-    sync::broadcast::error::RecvError,
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
 use super::{
@@ -41,12 +35,6 @@ impl Qemu {
         guest.map_or(Ok(()), |guest| remove_file_durably(&guest.files.host_shutdown))
     }
 
-    /// Whether a guest has halted for a host shutdown.
-    pub(in crate::hypervisor) fn has_halted_for_host(&self, instance: Uuid) -> bool {
-        let marker = self.guest(instance).and_then(|guest| fs::metadata(&guest.files.host_shutdown).ok());
-        marker.is_some_and(|marker| marker.len() > 0)
-    }
-
     /// Returns whether the guest has shut down, rather than being forced off.
     pub(super) async fn shut_down_for_host(
         &self,
@@ -57,13 +45,10 @@ impl Qemu {
         mark(guest);
         guest.end_reboot();
         tokio::select! {
-            biased;
-            never = watch_for_halt(guest) => match never {},
             _timed_out = timeout_at(deadline, shutdown::shut_down(guest, limit)) => {}
             () = stays_paused(guest) => {}
         }
         if !guest.has_ended() {
-            mark_halted(guest);
             let _stale_if_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(guest)).await;
         }
         Self::force(guest).await?;
@@ -79,29 +64,6 @@ fn mark(guest: &Guest) {
         let error = error_chain(&error);
         tracing::warn!(guest = %guest.instance, error, "the guest may have to be started by hand after the boot");
     }
-}
-
-/// Sets the length instead of writing, which works on a full disk too.
-fn mark_halted(guest: &Guest) {
-    let marker = fs::File::options().write(true).open(&guest.files.host_shutdown);
-    if let Err(error) = marker.and_then(|marker| marker.set_len(1)) {
-        tracing::warn!(guest = %guest.instance, %error, "the guest's replicas may be copied again after the boot");
-    }
-}
-
-/// Marks the guest as halted when it powers off.
-async fn watch_for_halt(guest: &Guest) -> Infallible {
-    if let Some(client) = guest.qmp().await {
-        let mut events = client.events();
-        loop {
-            match events.recv().await {
-                Ok(event) if event.name == "SHUTDOWN" => mark_halted(guest),
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => break,
-            }
-        }
-    }
-    pending().await
 }
 
 async fn stays_paused(guest: &Guest) {

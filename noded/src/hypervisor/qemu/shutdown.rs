@@ -1,10 +1,11 @@
 //! Stops a guest. A clean shutdown is requested through its agent if one answers, and with the ACPI power button. A guest
 //! that does not follow in time, or stays paused by an I/O error, is forced off.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use super::{
     super::{HypervisorError, IoError},
@@ -105,8 +106,13 @@ impl Qemu {
             && client.execute("stop", Value::Null).await.is_ok()
             && matches!(io_errors::refresh(guest, &client).await, Ok(None))
         {
+            guest.has_halted.store(true, Ordering::SeqCst);
             guest.mirrors.end_in_order(guest, &client).await;
         }
+    }
+
+    pub(in crate::hypervisor) fn has_halted(&self, instance: Uuid) -> bool {
+        self.guest(instance).is_some_and(|guest| guest.has_halted.load(Ordering::SeqCst))
     }
 
     /// Ends QEMU, whatever the guest does.
