@@ -12,6 +12,7 @@ use muster_node::{
     call_status, forward,
 };
 use muster_proto::{
+    progress::DATA_BYTES_HEADER,
     transport::Peer,
     v1::{self, execute_event, image_ref, node_service_server::NodeService, write_image_request::Part},
 };
@@ -35,7 +36,7 @@ use crate::{
     image::{ImageError, ImageWriter, Target, Written, read_data},
     node::Node,
     os::OsReport,
-    progress::Progress,
+    progress::{Progress, data_bytes},
     storage::{ImageName, StorageError},
     transfers::Transfer,
 };
@@ -278,12 +279,19 @@ impl NodeService for NodeGrpc {
         drop(turn);
         self.image_fault(faults::READ_IMAGE, &transfer).await?;
         let node = Arc::clone(&self.node);
-        let opened = spawn_blocking(move || image.open_read(&node).map_err(|error| storage_status(&error)));
-        let (file, length) = opened.await.map_err(|error| task_status(&error))??;
+        let opened = spawn_blocking(move || {
+            let (file, length) = image.open_read(&node).map_err(|error| storage_status(&error))?;
+            Ok::<_, Status>((data_bytes(&file, length), file, length))
+        });
+        let (data_bytes, file, length) = opened.await.map_err(|error| task_status(&error))??;
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let agent = Arc::clone(&self.agent);
         spawn_blocking(move || send_image(&agent, &context, transfer, &file, length, &sender));
-        Ok(Response::new(ReceiverStream::new(receiver)))
+        let mut response = Response::new(ReceiverStream::new(receiver));
+        if let Some(bytes) = data_bytes {
+            response.metadata_mut().insert(DATA_BYTES_HEADER, bytes.into());
+        }
+        Ok(response)
     }
 
     async fn write_image(

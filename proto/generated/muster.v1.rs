@@ -3005,6 +3005,9 @@ pub struct NodeState {
     /// The host is shutting down, and the node starts no guests.
     #[prost(bool, tag = "33")]
     pub stopping: bool,
+    /// Settings of its storage that work, but are risky.
+    #[prost(string, repeated, tag = "34")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The first message says what is to be fenced. Each one that follows is empty: the caller is still the master.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -24,6 +24,9 @@ use crate::{
     nodes::{OnHookUpdate, OnProgress, RunHooks},
 };
 
+/// The longest text of a node that is shown with a step.
+const PROGRESS_CHARS_MAX: usize = 200;
+
 /// How long the end of a killed call is waited for; a job whose call did not end by then is blocked.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 
@@ -188,12 +191,20 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
     let progress: OnProgress = {
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
         let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
+        // A start reports progress only while it waits, and then says for what.
+        let shows_text = matches!(call, Call::Node(_, NodeCall::GuestStart { .. }));
         Arc::new(move |progress| {
+            let step = match shows_text {
+                true => {
+                    format!("{text}: {}", progress.text.chars().take(PROGRESS_CHARS_MAX).collect::<String>())
+                }
+                false => text.clone(),
+            };
             let percent = progress.percent;
             let copy = progress.copy.map(|copy| lock(&estimator).estimate(started.elapsed(), copy));
             view.progress(
                 job,
-                Progress { step: text.clone(), node: node.clone(), percent, copy, reported: Instant::now() },
+                Progress { step, node: node.clone(), percent, copy, reported: Instant::now() },
             );
         })
     };

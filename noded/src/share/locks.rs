@@ -10,6 +10,8 @@ use std::{
 use muster_core::{devices::PoolName, spec::GuestSpec};
 use rustix::process::{Flock, FlockOffsetType, FlockType, fcntl_getlk};
 
+use muster_proto::progress::percent;
+
 use crate::{
     cancel::{Cancel, ENDED},
     progress::{Progress, ProgressFn},
@@ -40,10 +42,12 @@ pub(crate) fn wait_for_locks(
             return Err(still_locked(guest, &path, limit));
         }
         if !limit.is_zero() && waited >= next_report {
-            let left = limit.saturating_sub(next_report).as_secs();
-            let text = format!("waiting up to {left} s for the previous primary's disk locks to expire");
-            tracing::info!(guest = %guest.name, disk = %path.display(), "{text}");
-            tell(Progress { text, percent: None, copy: None });
+            let seconds = limit.as_secs();
+            let text = format!("waiting up to {seconds} s for the previous primary's disk locks to expire");
+            if next_report.is_zero() {
+                tracing::info!(guest = %guest.name, disk = %path.display(), "{text}");
+            }
+            tell(Progress { text, percent: Some(percent(waited.as_secs(), seconds)), copy: None });
             next_report += REPORT_PERIOD;
         }
         cancel.wait(POLL_PERIOD).map_err(|_| format!("{ENDED}: {} was not started", guest.name))?;

@@ -31,10 +31,11 @@ const DEFAULT_UID: u32 = 61_184;
 
 /// The result of a probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Problems {
+pub(crate) struct Problems {
     /// The reason why no guest can start.
-    access: Option<String>,
-    locks: Option<String>,
+    pub(crate) access: Option<String>,
+    /// The reason why a failover is blocked or unsafe.
+    pub(crate) locks: Option<String>,
 }
 
 #[derive(Default)]
@@ -74,17 +75,17 @@ impl ShareProbe {
     }
 
     /// Returns the known problems without waiting, and starts a probe if one is due.
-    pub(crate) fn problems(self: &Arc<Self>) -> Vec<String> {
+    pub(crate) fn problems(self: &Arc<Self>) -> Problems {
         let mut state = lock(&self.state);
         if state.running_since.is_some_and(|since| since.elapsed() > HANG_LIMIT) {
-            return vec![self.describe("does not respond: check the file server and the network to it")];
+            let access = Some(self.describe("does not respond: check the file server and the network to it"));
+            return Problems { access, locks: None };
         }
         let period = if state.problems == Problems::default() { HEALTHY_PERIOD } else { FAULTY_PERIOD };
         if state.finished.is_none_or(|finished| finished.elapsed() > period) {
             self.refresh(&mut state);
         }
-        let Problems { access, locks } = state.problems.clone();
-        access.into_iter().chain(locks).collect()
+        state.problems.clone()
     }
 
     /// Probes again, and returns the reason why guests cannot use the directory. Blocks for a few seconds at most.

@@ -14,6 +14,7 @@ mod guest_input;
 mod images;
 mod journal;
 mod master;
+mod mounts;
 mod node_requests;
 mod parameters;
 mod qmp;
@@ -47,7 +48,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -56,6 +57,7 @@ pub const TARGETS: [Target; 17] = [
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
     Target { name: "images", read: images::read, seeds: images::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
+    Target { name: "mounts", read: mounts::read, seeds: mounts::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
     Target { name: "qmp", read: qmp::read, seeds: qmp::seeds },

@@ -48,6 +48,9 @@ fn fail_over(cluster: &Cluster) -> u64 {
     let before = waits();
     let job = cluster.submit("instance failover -f --fenced -n node1 web1");
     wait_for("the job waits for the locks", || waits() > before);
+    wait_for("the job says so", || {
+        cluster.ok(&format!("job info --json {job}")).stdout.contains("start web1: waiting up to 180 s")
+    });
     job
 }
 

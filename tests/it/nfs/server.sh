@@ -82,5 +82,6 @@ umount $share
 mount -t nfs -o vers=3,nolock 127.0.0.1:/srv/export $share
 muster-devcluster --dir /srv/cluster start node1
 wait_for verify_says 'node1.*is mounted with nolock'
+gnt cluster verify 2>&1 | grep -i 'warning.*is mounted with nolock'
 muster-devcluster --dir /srv/cluster down
 umount $share

@@ -67,6 +67,9 @@ pub(super) fn node_findings(
     for problem in &state.problems {
         findings.error("node", name, "ENODESTORAGE", problem.clone());
     }
+    for warning in &state.warnings {
+        findings.warning("node", name, "ENODESTORAGE", warning.clone());
+    }
 }
 
 fn clock_findings(node: &NodeName, skew_ms: i64, findings: &mut Findings) {
