@@ -134,17 +134,13 @@ pub(crate) fn perform(
         NodeCall::OsRename { guest, old_name, context } => {
             is_down(on, guest)?;
             mark_copies_stale(on, guest.uuid)?;
-            on.oses
-                .rename(guest, context, old_name, on.disks, cancel)
-                .map(warned)
-                .map_err(|error| error_chain(&error))
+            let renamed = on.oses.rename(guest, context, old_name, on.disks, cancel);
+            renamed.map(warned).map_err(|error| error_chain(&error))
         }
-        NodeCall::OsVerify { os, params, context } => on
-            .oses
-            .definitions
-            .verify(os, params, context, cancel)
-            .map(warned)
-            .map_err(|error| error_chain(&error)),
+        NodeCall::OsVerify { os, params, context } => {
+            let verified = on.oses.definitions.verify(os, params, context, cancel);
+            verified.map(warned).map_err(|error| error_chain(&error))
+        }
         NodeCall::ImagePublish { upload, image } => done(on.oses.images.publish(*upload, image, cancel)),
         NodeCall::ImageRemove { image } => done(on.oses.images.remove(*image)),
         NodeCall::DiskAbsent { disk } => done(on.disks.of(*disk).absent(*disk)),

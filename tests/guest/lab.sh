@@ -11,7 +11,7 @@ set -eu
 umask 022
 top=$(cd "$(dirname "$0")/../.." && pwd)
 cache=$top/tests/.cache/lab
-stamp=$(sha256sum <"$0")
+stamp=$(cat "$0" "$top/tests/guest/xstate.c" | sha256sum)
 
 unpack() (
     echo "Fetching user-mode Linux and an NFS server (a download of 30 MB) ..."
@@ -31,6 +31,7 @@ unpack() (
         rm -rf "root/${dir:?}"
     done
     rm -rf root/usr/lib/systemd root/etc/init.d
+    cc -O2 -shared -fPIC -Wl,-z,now -o xstate.so "$top/tests/guest/xstate.c"
     echo "$stamp" >stamp
     rm -rf "$cache"
     mv "$work" "$cache"
@@ -99,8 +100,9 @@ chmod +x "$stage/init"
 (cd "$stage" && find . | bin/busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.cpio"
 
 # When the kernel exits, it signals its whole process group.
-TMPDIR=/dev/shm setsid -w timeout "${MUSTER_LAB_LIMIT:-900}" "$cache/root/usr/bin/linux.uml" mem=1536M \
-    "initrd=$dir/initrd.cpio" "uml_dir=$dir" con=null ssl=null con0=null,fd:1 </dev/null 2>&1 | cat >"$dir/console"
+TMPDIR=/dev/shm setsid -w timeout "${MUSTER_LAB_LIMIT:-900}" env "LD_PRELOAD=$cache/xstate.so" \
+    "$cache/root/usr/bin/linux.uml" mem=1536M "initrd=$dir/initrd.cpio" "uml_dir=$dir" \
+    con=null ssl=null con0=null,fd:1 </dev/null 2>&1 | cat >"$dir/console"
 [ ! -e "$dir/output" ] || cat "$dir/output"
 status=$(cat "$dir/status" 2>/dev/null || echo 125)
 [ "$status" = 0 ] || tail -n 40 "$dir/console" "$dir/journal" >&2 || true

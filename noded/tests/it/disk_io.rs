@@ -1,6 +1,8 @@
 //! The I/O modes of disks and replicas, and the space that they take. The guests stay paused: requests enter at their
 //! devices' block backends, through the monitor.
 
+#![expect(clippy::unwrap_used, reason = "helpers outside of test functions are test code too")]
+
 use std::{
     fs::{self, File},
     os::unix::fs::{FileExt, MetadataExt},

@@ -1,5 +1,7 @@
 //! Guests that are paused: by a failing disk, by an operator, or for a migration.
 
+#![expect(clippy::unwrap_used, reason = "helpers outside of test functions are test code too")]
+
 use std::{
     fs,
     os::unix::{fs::MetadataExt, process::CommandExt},

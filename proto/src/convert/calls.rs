@@ -25,6 +25,10 @@ fn write_open(instance: Uuid, name: InstanceName, disk: DiskSpec) -> v1::DiskOpe
     v1::DiskOpen { instance_uuid: instance.to_string(), name: name.into(), disk: Some(disk.into()) }
 }
 
+fn write_stop(instance: Uuid, name: InstanceName, timeout_ms: u64) -> v1::GuestStop {
+    v1::GuestStop { instance_uuid: instance.to_string(), name: name.into(), timeout_ms }
+}
+
 fn write_snapshot(instance: Uuid, name: InstanceName, disks: Vec<(Uuid, Uuid)>) -> v1::DisksSnapshot {
     let disk = |(disk, snapshot): (Uuid, Uuid)| v1::DiskSnapshot {
         disk_uuid: disk.to_string(),
@@ -75,11 +79,9 @@ impl From<NodeCall> for v1::NodeCall {
             NodeCall::GuestResume { instance, name } => {
                 Wire::GuestResume(v1::GuestResume { instance_uuid: instance.to_string(), name: name.into() })
             }
-            NodeCall::GuestStop { instance, name, timeout_ms } => Wire::GuestStop(v1::GuestStop {
-                instance_uuid: instance.to_string(),
-                name: name.into(),
-                timeout_ms,
-            }),
+            NodeCall::GuestStop { instance, name, timeout_ms } => {
+                Wire::GuestStop(write_stop(instance, name, timeout_ms))
+            }
             NodeCall::GuestReboot { instance, name, timeout_ms } => Wire::GuestReboot(v1::GuestReboot {
                 instance_uuid: instance.to_string(),
                 name: name.into(),

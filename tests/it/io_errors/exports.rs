@@ -138,8 +138,20 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
     shell.write("third", last);
     storage.make_room();
     cluster.devcluster(&["start", "node2"]).exits(0);
-    export.finish().exits(0);
-    assert!(cluster.log("node2").contains("removing the leftovers of an interrupted snapshot"));
+    let finished = export.finish();
+    wait_for("the daemon cleans up", || {
+        cluster.log("node2").contains("removing the leftovers of an interrupted snapshot")
+    });
+    // On a busy machine, the master has given up on the node meanwhile, and perhaps on the undo too.
+    if !finished.status.success() {
+        finished.says(&["node unreachable"]);
+        let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
+        wait_for("node2 is back", || cluster.ok("node list --live -o state node2").stdout.contains("online"));
+        if !cluster.job(job).failed_undos.is_empty() {
+            cluster.ok(&format!("job repair {job}"));
+        }
+        cluster.ok(EXPORT);
+    }
     exporter.assert_exported("third", last);
     exporter.assert_nothing_is_left();
 

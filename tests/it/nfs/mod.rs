@@ -49,7 +49,7 @@ fn fail_over(cluster: &Cluster) -> u64 {
     let job = cluster.submit("instance failover -f --fenced -n node1 web1");
     wait_for("the job waits for the locks", || waits() > before);
     wait_for("the job says so", || {
-        cluster.ok(&format!("job info --json {job}")).stdout.contains("start web1: waiting up to 180 s")
+        cluster.job(job).progress.is_some_and(|it| it.step.starts_with("start web1: waiting up to 180 s"))
     });
     job
 }

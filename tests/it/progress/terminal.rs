@@ -66,7 +66,6 @@ impl OnTerminal {
         };
         wait_until(BOOT_LIMIT, || self.reader.is_finished() || find().is_some());
         let bars = find().unwrap_or_else(|| panic!("no frame has {count} bars: {:?}", self.output()));
-        println!("{}", bars.join("\n"));
         assert!(bars.iter().all(|bar| bar.len() < COLUMNS.into()), "{bars:?}");
         bars
     }
@@ -79,7 +78,6 @@ impl OnTerminal {
         }
         assert_eq!(self.child.wait().unwrap().code(), Some(code), "{:?}", self.output());
         let (output, screen) = (self.output(), screen(&self.output()));
-        println!("{screen}");
         assert!(!screen.contains("[#") && !screen.contains("[ "), "a bar is left on the screen: {output:?}");
         output
     }
@@ -110,6 +108,5 @@ fn screen(output: &str) -> String {
 #[track_caller]
 pub(super) fn assert_plain(output: &str) {
     let output = output.replace("\r\n", "\n");
-    println!("{output}");
     assert!(output.contains(" %") && !output.contains(|c: char| c.is_control() && c != '\n'), "{output:?}");
 }
