@@ -86,7 +86,7 @@ pub enum HypervisorError {
     )]
     SocketPath {
         path: PathBuf,
-        /// What an address has room for.
+        /// The capacity of a socket address.
         bytes_max: usize,
     },
     /// Its copies do not follow, or are not known to be the same.

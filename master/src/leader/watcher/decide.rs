@@ -33,7 +33,7 @@ pub(super) struct Observed<'a> {
     pub(super) busy: &'a BusyInstances,
     /// The number of unfinished restart jobs on each node.
     pub(super) starting: BTreeMap<NodeName, usize>,
-    /// What holds all restarts.
+    /// The reason why all restarts are held, if they are.
     pub(super) hold: Option<Wait>,
     pub(super) now: Instant,
 }

@@ -30,7 +30,7 @@ pub(super) async fn renew_object(guest: &Guest, client: &Qmp, object: Value) -> 
     ask(guest, client, "object-add", object).await.map(drop)
 }
 
-/// What both sides must agree on: a stop before the last part, and the receiver's word at the end.
+/// Sets the capabilities that both sides need: a pause before the switchover, and the receiver's confirmation.
 pub(super) async fn set_capabilities(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     let on = |name: &str| json!({ "capability": name, "state": true });
     let capabilities = [on("events"), on("pause-before-switchover"), on("return-path")];
