@@ -147,8 +147,8 @@ if [ "$hypervisor" = fake ]; then
 fi
 run gnt-cluster init --hypervisor "$hypervisor" dev
 for node in node2 node3; do
-    printf '\033[36m$ %s\033[0m\n' "gnt-node token create | muster-noded join --config $dir/$node/noded.toml --token-file -"
-    gnt-node token create | muster-noded join --config "$dir/$node/noded.toml" --token-file -
+    printf '\033[36m$ %s\033[0m\n' "gnt-node token create | muster-noded join --config $dir/$node/noded.toml"
+    gnt-node token create 2>/dev/null | muster-noded join --config "$dir/$node/noded.toml"
     run gnt-node add "$node"
 done
 run gnt-node list
@@ -249,8 +249,9 @@ say "The web console shows the same, with live output from the scripts."
 address=$(gnt-node list --no-headers -o pip node1):5080
 password=$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
 mkdir -p "$dir/web"
-echo "admin $password admin" >"$dir/web/users"
+rm -f "$dir/web/users"
 printf 'listen = "%s"\nusers = "%s"\nstate_dir = "%s"\n' "$address" "$dir/web/users" "$dir/web" >"$dir/web/web.toml"
+echo "$password" | gnt-web user add --config "$dir/web/web.toml" --rights admin admin >/dev/null
 # By this variable it is known as a part of the cluster, and ends with it.
 MUSTER_DEVCLUSTER=$dir setsid muster-web --config "$dir/web/web.toml" >"$dir/web/log" 2>&1 </dev/null &
 wait_for "the console" grep -qs serving "$dir/web/log"

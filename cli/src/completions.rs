@@ -32,15 +32,20 @@ pub(crate) fn answer(argv: &[OsString]) -> Result<bool, clap::Error> {
         .try_complete(argv.iter().cloned(), directory.as_deref())
 }
 
-/// The script that makes a shell ask, for `gnt` and all its links.
-pub(crate) fn script(shell: ShellValue) -> Result<String, Failure> {
+/// The script that makes a shell ask, for `gnt` and all its links, or for `only` one of them.
+pub(crate) fn script(shell: ShellValue, only: Option<&str>) -> Result<String, Failure> {
     let shell = SHELLS.completer(shell.word()).expect("each value is a shell that is known");
     let mut script = Vec::new();
-    for program in args::programs() {
+    for program in args::programs().filter(|program| only.is_none_or(|only| only == program.get_name())) {
         let name = program.get_name();
         shell
             .write_registration(VARIABLE, name, name, name, &mut script)
             .map_err(|error| Failure::Refused(error.to_string()))?;
+    }
+    if let Some(unknown) = only.filter(|_| script.is_empty()) {
+        return Err(Failure::Usage(format!(
+            "unknown command {unknown:?}; expected gnt or one of the gnt-* commands"
+        )));
     }
     Ok(String::from_utf8_lossy(&script).into_owned())
 }

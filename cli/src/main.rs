@@ -9,6 +9,7 @@ mod exit;
 mod follow;
 mod manual;
 mod output;
+mod systemd_files;
 mod terminal;
 
 use std::process::ExitCode;

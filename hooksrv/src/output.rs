@@ -53,7 +53,7 @@ impl Default for Retention {
 #[derive(Debug)]
 pub(crate) struct OutputStore {
     root: PathBuf,
-    retention: Retention,
+    retention: Mutex<Retention>,
     state: Mutex<StoreState>,
     /// Held by the one run that prunes at its end.
     pruning: Mutex<()>,
@@ -70,7 +70,21 @@ struct StoreState {
 
 impl OutputStore {
     pub(crate) fn new(root: PathBuf, retention: Retention) -> Arc<Self> {
-        Arc::new(OutputStore { root, retention, state: Mutex::default(), pruning: Mutex::default() })
+        Arc::new(OutputStore {
+            root,
+            retention: Mutex::new(retention),
+            state: Mutex::default(),
+            pruning: Mutex::default(),
+        })
+    }
+
+    fn retention(&self) -> Retention {
+        *lock(&self.retention)
+    }
+
+    pub(crate) fn set_retention(&self, retention: Retention) {
+        *lock(&self.retention) = retention;
+        self.lock().pruned = None;
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -125,11 +139,11 @@ impl OutputStore {
         kept.sort_by_key(|directory| directory.changed);
         let mut bytes: u64 = kept.iter().map(|directory| directory.bytes).sum();
         // Well below the bound, or all files would be looked over again after the next run.
-        let bound = self.retention.bytes_max;
+        let bound = self.retention().bytes_max;
         let goal = if bytes > bound { bound - bound / 10 } else { bound };
         for directory in kept {
             let age = now.duration_since(directory.changed).unwrap_or_default();
-            if age <= self.retention.age_max && bytes <= goal {
+            if age <= self.retention().age_max && bytes <= goal {
                 continue;
             }
             // Held while deleting, so that no call takes this directory meanwhile.
@@ -149,7 +163,8 @@ impl OutputStore {
     /// Whether enough ended since the last look for another one.
     fn is_prune_due(&self) -> bool {
         let state = self.lock();
-        state.bytes > self.retention.bytes_max || state.pruned.is_none_or(|at| at.elapsed() >= PRUNE_INTERVAL)
+        state.bytes > self.retention().bytes_max
+            || state.pruned.is_none_or(|at| at.elapsed() >= PRUNE_INTERVAL)
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, StoreState> {
@@ -221,7 +236,7 @@ impl CallOutput {
     /// Ends the call's part and prunes where that is due. Blocks.
     pub(crate) fn close(self) {
         let store = Arc::clone(&self.store);
-        if store.retention == Retention::ALL {
+        if store.retention() == Retention::ALL {
             return;
         }
         let bytes = measured(&self.path).ok().flatten().map_or(0, |directory| directory.bytes);

@@ -64,6 +64,12 @@ impl NodePart for HookPart {
         }))
     }
 
+    fn reload(&self, config: &Config) {
+        self.supervisors
+            .runner()
+            .set_retention(Retention::new(config.hook_output_days, config.hook_output_mib));
+    }
+
     fn calls(&self) -> Vec<Arc<dyn JobCalls>> {
         vec![Arc::new(self.calls.clone())]
     }

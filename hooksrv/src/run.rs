@@ -266,6 +266,11 @@ impl HookRunner {
         &self.hooks_dir
     }
 
+    /// Changes how much output is kept, from the end of the next run on.
+    pub(crate) fn set_retention(&self, retention: Retention) {
+        self.output.set_retention(retention);
+    }
+
     /// What a runner of another process needs to run a plan of this one; it deletes no output, which is this one's part.
     pub(crate) fn config_for_supervisor(&self) -> RunnerConfig {
         RunnerConfig {

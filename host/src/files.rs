@@ -4,7 +4,7 @@
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
     io::{self, Write},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, fchown},
     path::{Path, PathBuf},
 };
 
@@ -37,6 +37,19 @@ pub fn failed<E: Into<io::Error>>(doing: &'static str, path: &Path) -> impl Fn(E
 /// Replaces `path` by `content` with the given mode: durable, and whole or not at all.
 pub fn write_atomic(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
     replace(path, content, mode, |file| file.sync_all()).map_err(failed("write", path))?;
+    sync_dir(folder_of(path))
+}
+
+/// Like [`write_atomic`], and sets the owner and the group, if given, before the file gets its name.
+pub(crate) fn write_owned(
+    path: &Path,
+    content: &[u8],
+    mode: u32,
+    owner: Option<u32>,
+    group: Option<u32>,
+) -> Result<(), FileError> {
+    let keep = |file: &File| fchown(file, owner, group).and_then(|()| file.sync_all());
+    replace(path, content, mode, keep).map_err(failed("write", path))?;
     sync_dir(folder_of(path))
 }
 
@@ -109,14 +122,19 @@ fn there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
+pub(crate) fn folder_of(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         Some(_) | None => Path::new("."),
     }
 }
 
-fn replace(path: &Path, content: &[u8], mode: u32, keep: fn(&File) -> io::Result<()>) -> io::Result<()> {
+fn replace(
+    path: &Path,
+    content: &[u8],
+    mode: u32,
+    keep: impl FnOnce(&File) -> io::Result<()>,
+) -> io::Result<()> {
     let folder = folder_of(path);
     let mut name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_owned();
     name.push(".new");

@@ -1,8 +1,10 @@
-//! Linux facilities that all daemons share: files and locks, one-line errors, the configuration file, logging, and starting
-//! and killing programs. This crate contains no cluster logic.
+//! Linux facilities that all daemons share: files and locks, one-line errors, configuration files and their reload,
+//! logging, notifying systemd, and starting and killing programs. This crate contains no cluster logic.
 
+pub mod addresses;
 mod clock;
 mod config;
+mod config_changes;
 mod error_chain;
 mod files;
 mod hex;
@@ -17,11 +19,14 @@ mod pace;
 mod processes;
 mod program;
 mod refusals;
+pub mod reload;
 mod spawn;
+pub mod systemd;
 mod unexecutable;
 mod user_file;
 mod version;
 mod versioned;
+pub mod web;
 
 pub use self::{
     clock::{boot_clock, wall_clock_ms},
@@ -34,7 +39,7 @@ pub use self::{
     hex::{hex_bytes, hex_of},
     hook_store::{HookStore, HookStoreError, digest_of, set_digest},
     lock::{FileLock, lock, lock_read, lock_write, take_lock},
-    logging::{LogFormat, LoggingError, init_logging},
+    logging::{Log, LogFormat, LoggingError, init_logging},
     memory::return_memory_regularly,
     old_state::{keep_old_state, remove_old_state},
     pace::Pace,

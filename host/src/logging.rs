@@ -2,17 +2,17 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, IsTerminal},
+    io::{self, IsTerminal, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
-    sync::Arc,
+    sync::{Arc, RwLock},
 };
 
 use clap::ValueEnum;
 use tracing::Subscriber;
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter};
 
-use crate::{FileError, failed};
+use crate::{FileError, failed, lock_read, lock_write};
 
 /// What is written without `RUST_LOG`.
 const DEFAULT_FILTER: &str = "info,openraft=error";
@@ -48,23 +48,48 @@ pub enum LoggingError {
     Twice(#[from] tracing::subscriber::SetGlobalDefaultError),
 }
 
+/// The destination of the log: a file, or standard error.
+#[derive(Debug, Default)]
+pub struct Log(RwLock<Option<File>>);
+
+impl Log {
+    /// Continues in this file, or on standard error. After the file was renamed, this creates a new one.
+    ///
+    /// # Errors
+    /// When the file can't be opened; the log then stays where it is.
+    pub fn reopen(&self, file: Option<&Path>) -> Result<(), FileError> {
+        let opened = file.map(|path| open(path).map_err(failed("open the log file", path))).transpose()?;
+        *lock_write(&self.0) = opened;
+        Ok(())
+    }
+}
+
+impl Write for &Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match lock_read(&self.0).as_ref() {
+            Some(mut file) => file.write(bytes),
+            None => io::stderr().write_all(bytes).map(|()| bytes.len()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Sets up logging for the whole process; to standard error where no file is named.
 ///
 /// # Errors
 /// When the file can't be opened or `RUST_LOG` can't be read: a daemon that logs nothing should not run.
-pub fn init_logging(format: LogFormat, file: Option<&Path>) -> Result<(), LoggingError> {
+pub fn init_logging(format: LogFormat, file: Option<&Path>) -> Result<Arc<Log>, LoggingError> {
     let wanted = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
     let filter = filter(wanted.as_deref().unwrap_or(DEFAULT_FILTER))?;
-    match file {
-        Some(path) => {
-            let log = open(path).map_err(failed("open the log file", path))?;
-            install(format, filter, Arc::new(log), Colours::Never)
-        }
-        None => {
-            let colours = if io::stderr().is_terminal() { Colours::OnTerminal } else { Colours::Never };
-            install(format, filter, io::stderr, colours)
-        }
-    }
+    let log = Arc::new(Log::default());
+    log.reopen(file)?;
+    let is_terminal = file.is_none() && io::stderr().is_terminal();
+    let colours = if is_terminal { Colours::OnTerminal } else { Colours::Never };
+    tracing::subscriber::set_global_default(subscriber(format, filter, log.clone(), colours))?;
+    Ok(log)
 }
 
 /// Appends, so that a log that is truncated from outside starts again at its beginning.
@@ -81,13 +106,6 @@ fn filter(text: &str) -> Result<EnvFilter, LoggingError> {
 enum Colours {
     OnTerminal,
     Never,
-}
-
-fn install<W>(format: LogFormat, filter: EnvFilter, writer: W, colours: Colours) -> Result<(), LoggingError>
-where
-    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
-{
-    Ok(tracing::subscriber::set_global_default(subscriber(format, filter, writer, colours))?)
 }
 
 fn subscriber<W>(

@@ -4,17 +4,23 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
     time::Duration,
 };
 
 use clap::Parser;
 use listenfd::ListenFd;
-use muster_host::{Config, Daemon, LogFormat, error_chain, init_logging, return_memory_regularly};
+use muster_host::{
+    Config, Daemon, Log, LogFormat, error_chain, init_logging,
+    reload::{self, Reloads},
+    return_memory_regularly,
+};
 use muster_master::{
     candidate::Candidate,
-    daemon::{local_socket::LocalSocket, restore},
+    daemon::{HookSource, local_socket::LocalSocket, restore},
     driver::failpoint::{self, Failpoints},
 };
+use tokio::{runtime::Runtime, sync::watch};
 
 /// Tasks that don't end by themselves are left behind after this time.
 const SHUTDOWN_LIMIT: Duration = Duration::from_millis(200);
@@ -29,6 +35,9 @@ struct Arguments {
     /// Log format
     #[arg(long, value_name = "text|json", default_value = "text")]
     log_format: LogFormat,
+    /// Make the running daemon with this process ID reload its configuration, then exit
+    #[arg(long, value_name = "PID", exclusive = true)]
+    reload: Option<u32>,
     /// Make the next start use this host's configuration even if the nodes have seen a newer one, then exit; no
     /// master may be running on any host
     #[arg(long)]
@@ -52,6 +61,9 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if let Some(pid) = arguments.reload {
+        return reload::request("muster-masterd", pid);
+    }
     if arguments.failpoints {
         use std::io::Write;
         let mut out = std::io::stdout().lock();
@@ -74,7 +86,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let config = Config::load(Daemon::Master, arguments.config.as_deref())?;
-    init_logging(arguments.log_format, config.log.as_deref())?;
+    let log = init_logging(arguments.log_format, config.log.as_deref())?;
     if let Some(file) = &arguments.restore {
         let told = restore::run(&config, file, arguments.keys.as_deref())?;
         use std::io::Write;
@@ -93,13 +105,30 @@ fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let program = std::env::current_exe()?;
     return_memory_regularly()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let left = runtime.block_on(muster_master::daemon::serve::run(config, socket, failpoints));
+    let hook_source = follow_reloads(&runtime, config.clone(), log)?;
+    let left = runtime.block_on(muster_master::daemon::serve::run(config, hook_source, socket, failpoints));
     // What still runs was the master's, or waits for it.
     runtime.shutdown_timeout(SHUTDOWN_LIMIT);
     match left? {
         None => Ok(()),
         Some(socket) => Err(begin_anew(&program, &socket).into()),
     }
+}
+
+/// Serves reload requests. Returns the settings that they can change.
+fn follow_reloads(
+    runtime: &Runtime,
+    mut config: Config,
+    log: Arc<Log>,
+) -> std::io::Result<watch::Receiver<HookSource>> {
+    let _context = runtime.enter();
+    let (sender, hook_source) = watch::channel(HookSource::from(&config));
+    runtime.spawn(Reloads::listen()?.serve(move || {
+        let changes = config.reload(Daemon::Master, &log)?;
+        sender.send_replace(HookSource::from(&config));
+        Ok(changes)
+    }));
+    Ok(hook_source)
 }
 
 /// Replaces this process by a new one, which starts as every daemon does; gives why that failed. A place to die at was for this one

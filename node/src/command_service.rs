@@ -142,7 +142,7 @@ impl NodeCommandService for CommandGrpc {
         let _turn = self.agent.admit(&peer, context, Access::Write).await?;
         let path = file.path.clone();
         let agent = Arc::clone(&self.agent);
-        let written = tokio::task::spawn_blocking(move || put(&Protected::of(agent.config()), &file)).await;
+        let written = tokio::task::spawn_blocking(move || put(&Protected::of(&agent.config()), &file)).await;
         match written.map_err(|error| Status::internal(error.to_string()))? {
             Ok(()) => {
                 tracing::info!(user, %path, size, %peer, "a file was copied to this node");

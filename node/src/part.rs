@@ -31,6 +31,9 @@ pub trait NodePart: Send + Sync + 'static {
     /// Adds its services. Called once.
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes;
 
+    /// Applies the keys that a reload may change.
+    fn reload(&self, config: &Config);
+
     /// The calls of its services.
     fn calls(&self) -> Vec<Arc<dyn JobCalls>>;
 

@@ -2,7 +2,7 @@
 
 use std::{
     error::Error,
-    io::{self, Write},
+    io::{self, IsTerminal, Write},
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -10,10 +10,11 @@ use std::{
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use muster_host::{
-    CONFIG_BYTES_MAX, Config, Daemon, LogFormat, PreparedProcess, UserFile, error_chain, init_logging,
+    CONFIG_BYTES_MAX, Config, Daemon, Log, LogFormat, PreparedProcess, UserFile, error_chain, init_logging,
+    reload::{self, Reloads},
     take_lock,
 };
-use muster_proto::transport::Fingerprint;
+use muster_proto::transport::{Fingerprint, connect_unix};
 use tokio::{
     runtime::Runtime,
     signal::unix::{SignalKind, signal},
@@ -40,6 +41,9 @@ struct Arguments<C: Subcommand> {
     /// The log format.
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
+    /// Make the running daemon with this process ID reload its configuration, then exit.
+    #[arg(long, value_name = "PID", exclusive = true)]
+    reload: Option<u32>,
     #[command(subcommand)]
     form: Option<Form<C>>,
 }
@@ -48,8 +52,8 @@ struct Arguments<C: Subcommand> {
 enum Form<C: Subcommand> {
     /// Request to join a cluster as a node.
     Join {
-        /// The file with the token that `gnt-node token create` printed; `-` reads standard input.
-        #[arg(long, value_name = "FILE")]
+        /// The file with the token that `gnt-node token create` printed; `-` reads standard input, and prompts on a terminal.
+        #[arg(long, value_name = "FILE", default_value = "-")]
         token_file: PathBuf,
     },
     /// Leave the cluster that this host is a node of.
@@ -103,6 +107,9 @@ pub fn main<C: Subcommands>(
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
+    if let Some(pid) = arguments.reload {
+        return reload::request(name, pid);
+    }
     let ended = match arguments.form {
         None => daemon(process, arguments.config.as_deref(), arguments.log_format, parts),
         Some(Form::Join { token_file }) => {
@@ -130,9 +137,9 @@ fn daemon(
     parts: &[PartOpener],
 ) -> Result<(), Failure> {
     let config = Config::load(Daemon::Node, config)?;
-    init_logging(log_format, config.log.as_deref())?;
+    let log = init_logging(log_format, config.log.as_deref())?;
     let runtime = Runtime::new()?;
-    let ended = runtime.block_on(run(process, config, parts));
+    let ended = runtime.block_on(run(process, config, log, parts));
     // Scripts go on under their supervisors, which the next daemon finds.
     runtime.shutdown_background();
     if let Err(error) = &ended {
@@ -141,11 +148,19 @@ fn daemon(
     ended
 }
 
-async fn run(process: PreparedProcess, config: Config, parts: &[PartOpener]) -> Result<(), Failure> {
+async fn run(
+    process: PreparedProcess,
+    config: Config,
+    log: Arc<Log>,
+    parts: &[PartOpener],
+) -> Result<(), Failure> {
     let stopping = stop_at_signals()?;
+    let reloads = Reloads::listen()?;
     let lock = take_lock(|| NodeLock::acquire(&config), |error| matches!(error, AgentError::InUse(_)))?;
-    let agent = Agent::open(process, lock, config, parts, stopping).await?;
-    serve(Arc::new(agent)).await?;
+    let agent = Arc::new(Agent::open(process, lock, config, parts, stopping).await?);
+    let reloaded = Arc::clone(&agent);
+    tokio::spawn(reloads.serve(move || reloaded.reload(&log)));
+    serve(agent).await?;
     tracing::info!("stopped");
     Ok(())
 }
@@ -170,7 +185,15 @@ fn stop_at_signals() -> io::Result<CancellationToken> {
 fn join_form(config: Option<&Path>, token_file: &Path, runs_guests: bool) -> Result<(), Failure> {
     let config = Config::load(Daemon::Node, config)?;
     let token = read_token(token_file)?;
-    let joined = Runtime::new()?.block_on(join(&config, &token, runs_guests))?;
+    let runtime = Runtime::new()?;
+    let joined = runtime.block_on(join(&config, &token, runs_guests))?;
+    if runtime.block_on(connect_unix(&config.node_socket())).is_err() {
+        let unit = if runs_guests { "muster-noded" } else { "muster-hooksrv" };
+        writeln!(
+            io::stderr(),
+            "note: the node daemon is not running; start it with: systemctl enable --now {unit}"
+        )?;
+    }
     let (name, cluster) = (&joined.name, &joined.cluster_name);
     let key = joined.key();
     writeln!(
@@ -209,6 +232,12 @@ fn extra_form(
 }
 
 fn read_token(path: &Path) -> Result<Token, Failure> {
+    if path == Path::new("-") && io::stdin().is_terminal() {
+        write!(io::stderr(), "Paste the token from `gnt-node token create`: ")?;
+        let mut line = String::new();
+        io::stdin().read_line(&mut line)?;
+        return Ok(line.trim().parse()?);
+    }
     let file = UserFile::read_or_stdin(path, CONFIG_BYTES_MAX)?;
     let mut lines = file.lines();
     let line = lines.next().ok_or_else(|| format!("there is no token in {}", path.display()))?;

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use muster_host::{FileError, make_dir};
+use muster_host::{FileError, make_dir, systemd::notify_ready};
 use muster_proto::{
     transport::{
         ServeError as TransportError, SocketError, SocketPolicy, TlsState, bind_unix, common_services,
@@ -58,6 +58,7 @@ pub async fn serve(agent: Arc<Agent>) -> Result<(), ServeError> {
     make_dir(run_dir, RUN_DIR_MODE)?;
     let listener = bind_unix(&agent.config().node_socket(), SOCKET_MODE)?;
     tracing::info!(socket = %agent.config().node_socket().display(), "serving");
+    notify_ready();
     let (connections, stopping) = (agent.connections().clone(), agent.stopping().clone());
     let unix = serve_unix_among(listener, SocketPolicy::Node, routes.clone(), connections, stopping);
     let port = serve_port(&agent, routes);

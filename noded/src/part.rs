@@ -19,6 +19,7 @@ use uuid::Uuid;
 use crate::{
     hypervisor::{HypervisorError, IoError, MirrorReport, RunState},
     images::{self, ImageGrpc},
+    network::configure_site_script,
     node::Node,
     service::{HostShutdownGrpc, NodeGrpc},
     share::ShareProbe,
@@ -126,6 +127,11 @@ fn mirror_state(mirror: MirrorReport) -> v1::MirrorState {
 }
 
 impl NodePart for Node {
+    fn reload(&self, config: &muster_host::Config) {
+        configure_site_script(&config.tap_script);
+        self.oses.definitions.set_folders(config);
+    }
+
     fn report(&self, state: &mut v1::NodeState) {
         let has_pool = |template: &DiskTemplate| {
             *template != DiskTemplate::Diskless && self.disks.of_pool(&PoolName::of(*template)).is_ok()

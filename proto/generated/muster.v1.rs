@@ -8783,6 +8783,9 @@ pub struct ClusterInit {
     /// As in ClusterModify.
     #[prost(string, repeated, tag = "8")]
     pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The IP address at which other hosts reach this one. Default: the master daemon's configured or detected address.
+    #[prost(string, optional, tag = "9")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -6,11 +6,12 @@ use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::body::Bytes;
 use muster_client::Error;
+use muster_host::web::REALM;
 use muster_proto::transport::is_not_the_master;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
-use crate::users::{REALM, UsersError};
+use crate::users::UsersError;
 
 /// An HTTP error: its status and its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -35,7 +35,7 @@ pub(crate) enum CertificateError {
     #[error("{} is not a valid PEM file", .path.display())]
     Pem { path: PathBuf, source: rustls::pki_types::pem::Error },
     #[error(
-        "neither {CERTIFICATE} nor {KEY} in {} contains {what}; add it, or move both files away to get a self-signed certificate",
+        "neither {CERTIFICATE} nor {KEY} in {} contains {what}; add it, or move both files away and restart to get a self-signed certificate",
         .directory.display()
     )]
     Missing { directory: PathBuf, what: &'static str },
@@ -47,13 +47,25 @@ pub(crate) enum CertificateError {
     Tls(#[from] rustls::Error),
 }
 
-/// Loads the certificate and its key. Either file may hold both, and they are created only if neither file exists.
-pub(crate) fn load(directory: &Path) -> Result<Arc<ServerConfig>, CertificateError> {
+/// A certificate chain, and the TLS configuration that serves it.
+pub(crate) struct Certificate {
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+    pub(crate) tls: Arc<ServerConfig>,
+}
+
+/// Loads the certificate and its key, which are created only if neither file exists.
+pub(crate) fn load(directory: &Path) -> Result<Certificate, CertificateError> {
     let paths = [directory.join(CERTIFICATE), directory.join(KEY)];
     if !exists(&paths[0])? && !exists(&paths[1])? {
         make_private_dir(directory)?;
         create(&paths[0], &paths[1])?;
     }
+    read(directory)
+}
+
+/// Reads the certificate and its key. Either file may hold both.
+pub(crate) fn read(directory: &Path) -> Result<Certificate, CertificateError> {
+    let paths = [directory.join(CERTIFICATE), directory.join(KEY)];
     let (mut chain, mut keys) = (Vec::new(), Vec::new());
     for path in &paths {
         if !exists(path)? {
@@ -77,7 +89,7 @@ pub(crate) fn load(directory: &Path) -> Result<Arc<ServerConfig>, CertificateErr
     }
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let resolver = Arc::new(SingleCertAndKey::from(certified?));
-    Ok(Arc::new(builder.with_no_client_auth().with_cert_resolver(resolver)))
+    Ok(Certificate { chain, tls: Arc::new(builder.with_no_client_auth().with_cert_resolver(resolver)) })
 }
 
 /// Whether anything has this name, even a link whose target is missing.

@@ -12,16 +12,16 @@ use http::StatusCode;
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use muster_host::{lock, log_refusal};
-use rustls::ServerConfig;
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{Semaphore, watch},
     time::{sleep, timeout},
 };
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
     answer::{Refusal, refused},
+    settings::Settings,
     site::Site,
 };
 
@@ -74,9 +74,12 @@ impl Drop for ConnectionSlot {
     }
 }
 
+/// The request handler, or the reply to every request while there is none.
+pub(crate) type Handler = Result<Arc<Site>, Refusal>;
+
 /// Serves for ever.
-pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: Site) {
-    let (acceptor, site, addresses) = (TlsAcceptor::from(tls), Arc::new(site), Addresses::default());
+pub(crate) async fn serve(listener: TcpListener, settings: Settings, handler: watch::Receiver<Handler>) {
+    let addresses = Addresses::default();
     let (room, told) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Arc::new(Semaphore::new(TOLD_MAX)));
     while let Ok(mut permit) = room.clone().acquire_owned().await {
         let (stream, address) = match listener.accept().await {
@@ -94,10 +97,13 @@ pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: S
             permit = other;
         }
         let (limit, site) = match &place {
-            Some(_) => (CONNECTION_LIMIT, Some(site.clone())),
-            None => (HEAD_LIMIT, None),
+            Some(_) => (CONNECTION_LIMIT, handler.borrow().clone()),
+            None => {
+                let why = format!("too many connections: {} already has {ADDRESS_MAX}", address.ip());
+                (HEAD_LIMIT, Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)))
+            }
         };
-        let acceptor = acceptor.clone();
+        let acceptor = TlsAcceptor::from(settings.borrow().certificate.tls.clone());
         tokio::spawn(async move {
             if timeout(limit, serve_one(stream, address, &acceptor, site)).await.is_err() {
                 log_refusal(|| tracing::info!(%address, ?limit, "connection timed out"));
@@ -107,8 +113,8 @@ pub(crate) async fn serve(listener: TcpListener, tls: Arc<ServerConfig>, site: S
     }
 }
 
-/// Answers one request; without a site, that its address has too many connections.
-async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAcceptor, site: Option<Arc<Site>>) {
+/// Answers one request.
+async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAcceptor, site: Handler) {
     let Ok(Ok(stream)) = timeout(HEAD_LIMIT, acceptor.accept(stream)).await else {
         tracing::debug!(%address, "TLS handshake failed or timed out");
         return;
@@ -117,11 +123,8 @@ async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAccepto
         let site = site.clone();
         async move {
             Ok::<_, Infallible>(match site {
-                Some(site) => site.answer(request, address).await,
-                None => refused(&Refusal::new(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    format!("too many connections: {} already has {ADDRESS_MAX}", address.ip()),
-                )),
+                Ok(site) => site.answer(request, address).await,
+                Err(refusal) => refused(&refusal),
             })
         }
     });

@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    hash::{BuildHasher, RandomState},
     net::IpAddr,
     sync::{Arc, Mutex},
     time::Duration,
@@ -10,22 +11,35 @@ use std::{
 use http::StatusCode;
 use muster_host::lock;
 use muster_proto::transport::Role;
-use tokio::time::sleep;
+use tokio::{
+    sync::Semaphore,
+    task::spawn_blocking,
+    time::{Instant, sleep_until},
+};
 
 use crate::{
     answer::Refusal,
-    users::{Stamp, Users},
+    users::{Account, Stamp, Users},
 };
 
 /// Who guesses waits so long for each answer,
 const GUESS_PAUSE: Duration = Duration::from_secs(1);
 /// and so many guesses of one address wait at a time.
 const GUESSES_MAX: usize = 16;
+/// Concurrent Argon2 computations; each takes a processor and 19 MiB or more.
+const HASHES_MAX: usize = 2;
+/// The number of locks over which client addresses are spread.
+const TURNS: usize = 64;
 
 /// The password checker, which limits failed attempts per address.
 pub(crate) struct Logins {
-    users: Users,
+    /// A reload replaces it.
+    users: Mutex<Arc<Users>>,
     guesses: Guesses,
+    /// One check at a time for each address, so that a burst of right passwords does not use up its guesses.
+    turns: [Arc<tokio::sync::Mutex<()>>; TURNS],
+    hasher: RandomState,
+    hashes: Arc<Semaphore>,
 }
 
 /// Passwords that are looked at, or were wrong a moment ago, by the address that they came from.
@@ -63,7 +77,22 @@ impl Drop for Guess {
 
 impl Logins {
     pub(crate) fn new(users: Users) -> Self {
-        Self { users, guesses: Guesses::default() }
+        Self {
+            users: Mutex::new(Arc::new(users)),
+            guesses: Guesses::default(),
+            turns: std::array::from_fn(|_| Arc::default()),
+            hasher: RandomState::new(),
+            hashes: Arc::new(Semaphore::new(HASHES_MAX)),
+        }
+    }
+
+    pub(crate) fn set_users(&self, users: Users) {
+        *lock(&self.users) = Arc::new(users);
+    }
+
+    fn find(&self, name: &str) -> Result<Option<Arc<Account>>, Refusal> {
+        let users = lock(&self.users).clone();
+        Ok(users.find(name)?)
     }
 
     /// What a user may do.
@@ -73,32 +102,65 @@ impl Logins {
         name: &str,
         password: &str,
     ) -> Result<(Role, Stamp), Refusal> {
+        let [byte, ..] = self.hasher.hash_one(from).to_le_bytes();
+        let turn = self.turns[usize::from(byte) % TURNS].clone().lock_owned().await;
         // A right one has to wait for its turn, too: it would be known by its answer.
         let Some(guess) = self.guesses.begin(from) else {
             let why = format!("too many failed logins from {from}; try again later");
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
         };
-        if let Some(known) = self.users.login(name, password)? {
-            return Ok(known);
-        }
-        // Whether the client waits for the answer or not.
-        let pause = tokio::spawn(async move {
-            sleep(GUESS_PAUSE).await;
+        let (account, password, hashes) = (self.find(name)?, password.to_owned(), self.hashes.clone());
+        // A task, so that a guess counts whether the client waits for the answer or not.
+        let checking = tokio::spawn(async move {
+            // Measured from here, the pause hides whether there was a hash to compute, and so whether the user exists.
+            let until = Instant::now() + GUESS_PAUSE;
+            let accepted = verify(account, password, &hashes).await;
+            if accepted.is_none() {
+                drop(turn);
+                sleep_until(until).await;
+            }
             drop(guess);
+            accepted
         });
-        pause.await.ok();
-        Err(Refusal::new(StatusCode::UNAUTHORIZED, "wrong username or password"))
+        let account = checking.await.ok().flatten();
+        let account =
+            account.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "wrong username or password"))?;
+        Ok((account.role(), account.stamp()))
     }
 
     /// What a user may do who has logged in; `None` if he has left or has another password since.
     pub(crate) fn role_since(&self, name: &str, stamp: Stamp) -> Result<Option<Role>, Refusal> {
-        Ok(self.users.role_since(name, stamp)?)
+        Ok(self.find(name)?.filter(|account| account.stamp() == stamp).map(|account| account.role()))
     }
+}
+
+/// Returns the account if this is its password.
+async fn verify(account: Option<Arc<Account>>, password: String, hashes: &Semaphore) -> Option<Arc<Account>> {
+    let account = account?;
+    if !account.is_slow_to_verify(&password) {
+        return account.verify(&password).then_some(account);
+    }
+    let _permit = hashes.acquire().await.ok()?;
+    spawn_blocking(move || account.verify(&password).then_some(account)).await.ok()?
 }
 
 #[cfg(test)]
 mod tests {
+    use muster_host::web::Password;
+    use tokio::time::sleep;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_burst_of_right_passwords_is_not_taken_for_guessing() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("users");
+        std::fs::write(&file, format!("alice {{ARGON2}}{}", Password::hash("right").unwrap().text()))
+            .unwrap();
+        let logins = Logins::new(Users::new(file));
+        let burst = (0..3 * GUESSES_MAX).map(|_| logins.login([192, 0, 2, 1].into(), "alice", "right"));
+        assert!(futures::future::join_all(burst).await.iter().all(Result::is_ok));
+    }
 
     /// While others waited for their answers, a wrong password was refused at once, and a right one was not.
     #[tokio::test]

@@ -2,27 +2,35 @@
 
 mod answer;
 mod certificate;
-mod config;
 mod console;
 mod listener;
 mod login;
 mod metrics;
 mod rapi;
+mod settings;
 mod site;
 mod users;
 
-use std::{io::Write, path::PathBuf, process::ExitCode, time::Duration};
+use std::{io::Write, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use clap::Parser;
+use http::StatusCode;
 use muster_client::{Connection, Error, Master};
-use muster_host::{LogFormat, error_chain, init_logging, return_memory_regularly};
+use muster_host::{
+    LogFormat, error_chain, init_logging,
+    reload::{self, Reloads},
+    return_memory_regularly,
+    systemd::{notify_ready, notify_status},
+    web::WebConfig,
+};
 use tokio::{
     net::TcpListener,
     signal::unix::{SignalKind, signal},
+    sync::watch,
     time::sleep,
 };
 
-use crate::{config::Config, login::Logins, site::Site, users::Users};
+use crate::{answer::Refusal, listener::Handler, settings::Reloader, site::Site};
 
 /// Between two looks for a master.
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
@@ -37,10 +45,17 @@ struct Arguments {
     /// Log format
     #[arg(long, value_name = "text|json", default_value = "text")]
     log_format: LogFormat,
+    /// Make the running daemon with this process ID reload its configuration and certificate, then exit
+    #[arg(long, value_name = "PID", exclusive = true)]
+    reload: Option<u32>,
 }
 
 fn main() -> ExitCode {
-    match run(&Arguments::parse()) {
+    let arguments = Arguments::parse();
+    if let Some(pid) = arguments.reload {
+        return reload::request("muster-web", pid);
+    }
+    match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             writeln!(std::io::stderr(), "muster-web: {}", error_chain(&*error)).ok();
@@ -51,46 +66,58 @@ fn main() -> ExitCode {
 
 #[tokio::main]
 async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
-    let config = Config::load(arguments.config.as_deref())?;
-    init_logging(arguments.log_format, config.log.as_deref())?;
+    let config = WebConfig::load(arguments.config.as_deref())?;
+    let log = init_logging(arguments.log_format, config.log.as_deref())?;
     return_memory_regularly()?;
-    let tls = certificate::load(&config.state_dir)?;
-    let connection = Connection {
-        master: config.master.clone(),
-        cert: config.cert.clone(),
-        key: config.key.clone(),
-        ca: config.ca.clone(),
+    let mut reloader = Reloader::open(arguments.config.clone(), config.clone(), log)?;
+    let (logins, settings) = (reloader.logins.clone(), reloader.current.subscribe());
+    tokio::spawn(Reloads::listen()?.serve(move || reloader.reload()));
+    let connection = Connection { master: config.master, cert: config.cert, key: config.key, ca: config.ca };
+    let connect = async || {
+        let master = Master::connect(connection.clone()).await?;
+        Ok(Arc::new(Site::new(master, logins.clone(), settings.clone())))
     };
-    let users = Users::new(config.users.clone());
-    users.check()?;
-    let site = Site::new(connect(connection).await?, Logins::new(users), config.open_reads);
+    let handler = watch::Sender::new(handler_from(connect().await)?);
     let listener = TcpListener::bind(config.listen)
         .await
         .map_err(|source| ListenError { address: config.listen.to_string(), source })?;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     tracing::info!(address = %listener.local_addr()?, "serving");
+    notify_ready();
     tokio::select! {
-        () = listener::serve(listener, tls, site) => {}
+        () = listener::serve(listener, settings.clone(), handler.subscribe()) => {}
+        Err(error) = await_master(&handler, connect) => return Err(error.into()),
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
     Ok(())
 }
 
-/// Waits for a master, as after a start of the whole site.
-async fn connect(connection: Connection) -> Result<Master, Error> {
-    let mut is_told = false;
-    loop {
-        match Master::connect(connection.clone()).await {
-            Err(error @ Error::Unreachable(_)) if !is_told => {
-                tracing::warn!(%error, "waiting for the master");
-                is_told = true;
-            }
-            Err(Error::Unreachable(_)) => {}
-            found => return found,
+/// An unreachable master is waited for, as after a start of the whole site. Other errors end the daemon.
+fn handler_from(connected: Result<Arc<Site>, Error>) -> Result<Handler, Error> {
+    match connected {
+        Err(Error::Unreachable(why)) => {
+            Ok(Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("waiting for the master: {why}"))))
         }
-        sleep(CONNECT_PAUSE).await;
+        connected => connected.map(Ok),
     }
+}
+
+/// Connects until there is a handler. Meanwhile the log, systemd and clients get the cause.
+async fn await_master(
+    handler: &watch::Sender<Handler>,
+    connect: impl AsyncFn() -> Result<Arc<Site>, Error>,
+) -> Result<(), Error> {
+    let Err(refusal) = handler.borrow().clone() else { return Ok(()) };
+    tracing::warn!("{}", refusal.explain);
+    notify_status(&refusal.explain);
+    while handler.borrow().is_err() {
+        sleep(CONNECT_PAUSE).await;
+        drop(handler.send_replace(handler_from(connect().await)?));
+    }
+    tracing::info!("connected to the master");
+    notify_status("connected to the master");
+    Ok(())
 }
 
 #[derive(Debug, thiserror::Error)]

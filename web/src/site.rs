@@ -25,6 +25,7 @@ use crate::{
     login::Logins,
     metrics,
     rapi::{self, ApiRequest},
+    settings::Settings,
 };
 
 /// The largest body; one that makes instances has some kilobytes.
@@ -53,7 +54,7 @@ pub(crate) struct Site {
     master: Master,
     logins: Arc<Logins>,
     console: Arc<Console>,
-    open_reads: bool,
+    settings: Settings,
     requests: Semaphore,
     waits: Semaphore,
     answers: Arc<Semaphore>,
@@ -72,13 +73,12 @@ impl AsRef<[u8]> for Sending {
 }
 
 impl Site {
-    pub(crate) fn new(master: Master, logins: Logins, open_reads: bool) -> Self {
-        let logins = Arc::new(logins);
+    pub(crate) fn new(master: Master, logins: Arc<Logins>, settings: Settings) -> Self {
         Self {
             console: Console::new(master.clone(), logins.clone()),
             master,
             logins,
-            open_reads,
+            settings,
             requests: Semaphore::new(REQUESTS_MAX),
             waits: Semaphore::new(WAITS_MAX),
             answers: Arc::new(Semaphore::new(usize::try_from(ANSWERS_KIB_MAX).unwrap_or(usize::MAX))),
@@ -166,7 +166,7 @@ impl Site {
                 let (role, _) = self.logins.login(from, &name, &password).await?;
                 (name, role)
             }
-            None if is_read && self.open_reads && !rapi::needs_login(&path) => {
+            None if is_read && self.settings.borrow().open_reads && !rapi::needs_login(&path) => {
                 ("anybody".to_owned(), Role::Reader)
             }
             None => return Err(Refusal::new(StatusCode::UNAUTHORIZED, "username and password are required")),

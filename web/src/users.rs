@@ -1,21 +1,18 @@
-//! The users file, in Ganeti's format: one line per user, with a password and rights.
+//! The accounts of the users file, which follow every change to the file.
 
 use std::{
     collections::HashMap,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
-use md5::Md5;
-use muster_host::{Line, UserFile, UserFileError, error_chain, hex_of, lock};
+use muster_host::{
+    UserFile, UserFileError, error_chain, lock,
+    web::{Password, Rights, USERS_BYTES_MAX, User, parse_users},
+};
 use muster_proto::transport::Role;
 use sha2::{Digest, Sha256};
 
-/// What clients are asked for; it is part of a hashed password.
-pub(crate) const REALM: &str = "Ganeti Remote API";
-
-/// Room for over 10,000 users. The file is read for each login.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// At most this many bad lines are logged at each change.
 const LOGGED_MAX: usize = 100;
 
@@ -24,31 +21,54 @@ const LOGGED_MAX: usize = 100;
 #[error("{}", error_chain(.0))]
 pub(crate) struct UsersError(UserFileError);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Password {
-    Plain(String),
-    /// MD5 of name, realm and password, as `{HA1}` stands for.
-    Hashed(String),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct User {
-    password: Password,
-    role: Role,
-}
-
 /// A digest of the password that a user logged in with; it changes with the password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp([u8; 32]);
 
-impl User {
-    fn stamp(&self) -> Stamp {
-        let (Password::Plain(text) | Password::Hashed(text)) = &self.password;
-        Stamp(Sha256::digest(text).into())
+/// A user who can log in.
+pub(crate) struct Account {
+    name: String,
+    user: User,
+    /// A salted digest of the password that was accepted. API clients send it with every request, and Argon2 is slow.
+    accepted: OnceLock<[u8; 32]>,
+}
+
+impl Account {
+    pub(crate) fn role(&self) -> Role {
+        match self.user.rights {
+            Rights::Read => Role::Reader,
+            Rights::Write => Role::Operator,
+            Rights::Admin => Role::Admin,
+        }
+    }
+
+    pub(crate) fn stamp(&self) -> Stamp {
+        Stamp(Sha256::digest(self.user.password.text()).into())
+    }
+
+    /// Whether [`Account::verify`] would compute Argon2.
+    pub(crate) fn is_slow_to_verify(&self, password: &str) -> bool {
+        matches!(self.user.password, Password::Argon2(_)) && !self.was_accepted(password)
+    }
+
+    pub(crate) fn verify(&self, password: &str) -> bool {
+        let is_right = self.was_accepted(password) || self.user.password.verify(&self.name, password);
+        if is_right {
+            self.accepted.get_or_init(|| self.digest(password));
+        }
+        is_right
+    }
+
+    fn was_accepted(&self, password: &str) -> bool {
+        self.accepted.get() == Some(&self.digest(password))
+    }
+
+    fn digest(&self, password: &str) -> [u8; 32] {
+        Sha256::new().chain_update(self.stamp().0).chain_update(password).finalize().into()
     }
 }
 
-type Known = Arc<HashMap<String, User>>;
+type Known = Arc<HashMap<String, Arc<Account>>>;
 
 /// The users file. Its content is compared at each use, because a copy can keep the old size and modification time.
 pub(crate) struct Users {
@@ -66,8 +86,12 @@ impl Users {
         self.known().map(drop)
     }
 
+    pub(crate) fn find(&self, name: &str) -> Result<Option<Arc<Account>>, UsersError> {
+        Ok(self.known()?.get(name).cloned())
+    }
+
     fn known(&self) -> Result<Known, UsersError> {
-        let file = match UserFile::read(&self.path, FILE_BYTES_MAX) {
+        let file = match UserFile::read(&self.path, USERS_BYTES_MAX) {
             Err(error) if error.is_missing() => return Ok(Known::default()),
             file => file.map_err(UsersError)?,
         };
@@ -77,96 +101,16 @@ impl Users {
         {
             return Ok(known.clone());
         }
-        let (users, errors) = parse(&file);
+        let (users, errors) = parse_users(&file);
         for error in errors.iter().take(LOGGED_MAX) {
             tracing::warn!("skipped a user: {error}");
         }
-        let known = Arc::new(users);
+        let account = |(name, user): (String, User)| {
+            (name.clone(), Arc::new(Account { name, user, accepted: OnceLock::new() }))
+        };
+        let known = Known::new(users.into_iter().map(account).collect());
         *last = Some((file, known.clone()));
         Ok(known)
-    }
-
-    /// What this user may do; `None` for a wrong name or password.
-    pub(crate) fn login(&self, name: &str, password: &str) -> Result<Option<(Role, Stamp)>, UsersError> {
-        let known = self.known()?;
-        let Some(user) = known.get(name) else { return Ok(None) };
-        let is_right = match &user.password {
-            Password::Plain(right) => are_equal(right, password),
-            Password::Hashed(right) => {
-                let digest = Md5::digest(format!("{name}:{REALM}:{password}"));
-                are_equal(&right.to_ascii_lowercase(), &hex_of(&digest))
-            }
-        };
-        Ok(is_right.then(|| (user.role, user.stamp())))
-    }
-
-    /// What a user may do who logged in with this; `None` if he has left, or has another password now.
-    pub(crate) fn role_since(&self, name: &str, stamp: Stamp) -> Result<Option<Role>, UsersError> {
-        let known = self.known()?;
-        Ok(known.get(name).filter(|user| user.stamp() == stamp).map(|user| user.role))
-    }
-}
-
-/// Takes the same time wherever they differ.
-fn are_equal(one: &str, other: &str) -> bool {
-    Sha256::digest(one) == Sha256::digest(other)
-}
-
-/// Returns the users, and an error for each line that was skipped. A user's last line counts.
-fn parse(file: &UserFile) -> (HashMap<String, User>, Vec<UserFileError>) {
-    let (mut users, mut errors) = (HashMap::new(), Vec::new());
-    for line in file.lines() {
-        match user_of(line) {
-            Ok(Some(user)) => drop(users.insert(line.first_word().to_owned(), user)),
-            Ok(None) => errors.push(line.error("it has no password; the format is: name password rights")),
-            Err(error) => {
-                // It may have been meant to take rights away, so no earlier line counts in its place.
-                users.remove(line.first_word());
-                errors.push(error);
-            }
-        }
-    }
-    (users, errors)
-}
-
-/// Parses a line; `None` for one with a single word, which Ganeti skips.
-fn user_of(line: Line<'_>) -> Result<Option<User>, UserFileError> {
-    let mut words = line.content_after(2)?.split_whitespace().skip(1);
-    let Some(password) = words.next() else { return Ok(None) };
-    let rights: Vec<&str> = words.collect();
-    let is_rights = |word: &str| matches!(role_of(&[word]), Ok(Some(_)));
-    // `carol write` and `carol read, write` lack the password, and anyone could guess the word in its place.
-    if is_rights(password) && (rights.is_empty() || password.ends_with(',')) {
-        return Err(line.error("it has rights but no password; the format is: name password rights"));
-    }
-    let role = role_of(&rights).map_err(|why| line.error(why))?.unwrap_or(Role::Reader);
-    Ok(Some(User { password: password_of(password).map_err(|why| line.error(why))?, role }))
-}
-
-/// Returns the highest of the rights, which are separated by commas or blanks.
-fn role_of(words: &[&str]) -> Result<Option<Role>, &'static str> {
-    let rights = words.iter().flat_map(|word| word.split(',')).filter(|right| !right.is_empty());
-    let roles = rights.map(|right| match right.to_ascii_lowercase().as_str() {
-        "read" => Ok(Role::Reader),
-        "write" => Ok(Role::Operator),
-        "admin" => Ok(Role::Admin),
-        // The word is not repeated: it may be the second half of a password.
-        _ => Err("the rights after the password must be read, write or admin"),
-    });
-    Ok(roles.collect::<Result<Vec<_>, _>>()?.into_iter().max())
-}
-
-fn password_of(text: &str) -> Result<Password, String> {
-    let Some((scheme, rest)) = text.strip_prefix('{').and_then(|text| text.split_once('}')) else {
-        return Ok(Password::Plain(text.to_owned()));
-    };
-    match scheme.to_ascii_uppercase().as_str() {
-        "CLEARTEXT" => Ok(Password::Plain(rest.to_owned())),
-        "HA1" if rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
-            Ok(Password::Hashed(rest.to_owned()))
-        }
-        "HA1" => Err("{HA1} must be followed by 32 hexadecimal digits".to_owned()),
-        _ => Err(format!("unknown password scheme {{{scheme}}}; use {{CLEARTEXT}} or {{HA1}}")),
     }
 }
 
@@ -200,12 +144,12 @@ mod tests {
             ("dave", "secret", Some(Role::Operator)),
             ("dave", hash, None),
         ] {
-            assert_eq!(users.login(name, password).unwrap().map(|(role, _)| role), role, "{name} {password}");
+            assert_eq!(self::role(&users, name, password), role, "{name} {password}");
         }
     }
 
     fn role(users: &Users, name: &str, password: &str) -> Option<Role> {
-        users.login(name, password).unwrap().map(|(role, _)| role)
+        users.find(name).unwrap().filter(|account| account.verify(password)).map(|account| account.role())
     }
 
     #[test]
@@ -221,26 +165,6 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_is_named_and_affects_only_its_user() {
-        for (lines, why) in [
-            (&b"\nalice"[..], "it has no password"),
-            (b"\nalice write", "rights but no password"),
-            (b"\nalice read, write", "rights but no password"),
-            (b"alice one admin\nalice one rite", "must be read, write or admin"),
-            (b"\nalice {sha}one", "unknown password scheme {sha}"),
-            (b"\nalice {HA1}one", "32 hexadecimal digits"),
-            (b"\nalice m\xfcller write", "invalid UTF-8"),
-        ] {
-            let file = UserFile::decode("users".as_ref(), [lines, b"\nbob two write"].concat()).unwrap();
-            let (users, errors) = parse(&file);
-            assert_eq!(users.keys().collect::<Vec<_>>(), ["bob"]);
-            let [error] = &errors[..] else { panic!("{errors:?}") };
-            let error = error.to_string();
-            assert!(error.starts_with("users, line 2: ") && error.contains(why), "{error}");
-        }
-    }
-
-    #[test]
     fn a_change_counts_although_size_and_modification_time_are_the_same() {
         let (folder, users) = users("alice one write\n");
         assert_eq!(role(&users, "alice", "one"), Some(Role::Operator));
@@ -252,6 +176,18 @@ mod tests {
             (role(&users, "alice", "one"), role(&users, "carol", "two")),
             (None, Some(Role::Operator))
         );
+    }
+
+    #[test]
+    fn only_the_right_password_is_remembered_and_only_until_it_changes() {
+        let line = |password| format!("alice {{ARGON2}}{} write", Password::hash(password).unwrap().text());
+        let (folder, users) = users(&line("one"));
+        let is_slow = |password| users.find("alice").unwrap().unwrap().is_slow_to_verify(password);
+        assert!(role(&users, "alice", "two").is_none() && is_slow("one") && is_slow("two"));
+        assert!(role(&users, "alice", "one").is_some() && !is_slow("one"));
+        assert!(role(&users, "alice", "two").is_none());
+        std::fs::write(folder.path().join("users"), line("two")).unwrap();
+        assert!(role(&users, "alice", "one").is_none() && role(&users, "alice", "two").is_some());
     }
 
     #[test]

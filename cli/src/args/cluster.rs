@@ -178,6 +178,9 @@ pub(crate) struct NewCluster {
     /// Use Ganeti's reboot types, default list columns and exit code for an unknown field [default: no]
     #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
     pub(crate) ganeti_compat: Option<bool>,
+    /// IP address at which other hosts reach this one [default: its only address, or the one that its name resolves to]
+    #[arg(long, value_name = "IP", value_parser = values::ip)]
+    pub(crate) address: Option<std::net::IpAddr>,
     /// Network interface for the master IP address; it must exist on every master candidate
     #[arg(long, value_name = "DEV", requires = "master_ip", value_parser = values::netdev)]
     pub(crate) master_netdev: Option<String>,

@@ -35,6 +35,7 @@ mod site;
 mod tags;
 mod values;
 mod watcher;
+mod web;
 
 use std::{ffi::OsString, path::Path};
 
@@ -77,6 +78,7 @@ pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
 pub(crate) use tags::{ClusterTagsVerb, TagArgs, TagsVerb};
 pub(crate) use values::{NicParameters, RebootType};
 pub(crate) use watcher::WatcherVerb;
+pub(crate) use web::{UserVerb, WebFlags, WebVerb};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -133,6 +135,9 @@ pub(crate) enum Group {
     /// Hook scripts: list, explain, check and distribute them
     #[command(subcommand)]
     Hooks(HooksVerb),
+    /// The web console on this host: add, list and remove its users
+    #[command(subcommand)]
+    Web(WebVerb),
     #[command(flatten)]
     Program(ProgramVerb),
 }
@@ -161,7 +166,7 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 9] = [
+const LINKS: [Link; 10] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
@@ -171,6 +176,7 @@ const LINKS: [Link; 9] = [
     ("gnt-network", Linked::<NetworkVerb>::command, |matches| linked(matches, Group::Network)),
     ("gnt-os", Linked::<OsVerb>::command, |matches| linked(matches, Group::Os)),
     ("gnt-hooks", Linked::<HooksVerb>::command, |matches| linked(matches, Group::Hooks)),
+    ("gnt-web", Linked::<WebVerb>::command, |matches| linked(matches, Group::Web)),
 ];
 
 fn linked<V: Subcommand>(mut matches: ArgMatches, group: fn(V) -> Group) -> Result<CommandLine, clap::Error> {

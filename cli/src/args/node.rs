@@ -38,11 +38,14 @@ pub(crate) enum NodeVerb {
 /// Verbs of `gnt-node` that submit an operation.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum NodeOperation {
-    /// Add a host that is waiting to join
+    /// Add hosts that are waiting to join
     Add {
-        /// The pending host's name
-        #[arg(value_parser = values::node)]
-        name: NodeName,
+        /// The pending hosts' names
+        #[arg(required = true, value_name = "NAME", value_parser = values::node)]
+        names: Vec<NodeName>,
+        /// Also make them master candidates, each in a second job; they receive the cluster's keys [default: no]
+        #[arg(short = 'C', long, value_name = "yes|no", value_parser = values::yes_no)]
+        master_candidate: Option<bool>,
         /// Address for disk replication [default: the primary address]
         #[arg(short = 's', long, value_name = "IP", value_parser = values::ip)]
         secondary_ip: Option<IpAddr>,

@@ -1,4 +1,4 @@
-//! Arguments of `gnt completions` and `gnt man`, whose output is generated from the same types as the parser.
+//! Arguments of the verbs that produce files for an installation: `gnt completions`, `gnt man` and `gnt systemd`.
 
 use std::path::PathBuf;
 
@@ -17,11 +17,20 @@ For all users, with Debian's package bash-completion:
         /// The shell
         #[arg(value_enum)]
         shell: ShellValue,
+        /// Complete only this command, such as gnt on a host where the gnt-* commands are Ganeti's
+        #[arg(long, value_name = "NAME")]
+        command: Option<String>,
     },
     /// Write the manual pages for gnt and the gnt-* commands to a directory, which is created if needed
     #[command(after_help = "Example: gnt man /usr/local/share/man/man8")]
     Man {
         /// The directory
+        dir: PathBuf,
+    },
+    /// Write the systemd units and the definitions of users and directories below a directory, replacing earlier ones
+    #[command(after_help = "Example: gnt systemd /etc")]
+    Systemd {
+        /// The parent of systemd/system, sysusers.d and tmpfiles.d
         dir: PathBuf,
     },
 }

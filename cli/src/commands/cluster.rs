@@ -13,8 +13,12 @@ use muster_core::{
     },
     params::{NicMode, NicParams, Overrides, ParamValue, resolve},
 };
-use muster_proto::v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, SetQueueRequest};
+use muster_proto::{
+    transport::is_not_a_candidate,
+    v1::{ClusterInfo, GetClusterRequest, GetQueueRequest, SetQueueRequest},
+};
 use serde_json::json;
+use tonic::Response;
 
 use super::{
     backup_store, client_cert, cloud_init, master_failover, node_command,
@@ -179,6 +183,7 @@ fn init(new: NewCluster) -> Result<ClusterInit, Failure> {
         defaults,
         ganeti_compat: new.ganeti_compat.unwrap_or(false),
         allow_paths: new.allow_path,
+        address: new.address,
     })
 }
 
@@ -212,8 +217,18 @@ pub(super) async fn get(master: &Master) -> Result<ClusterInfo, Failure> {
 /// Asks the master, and where this host has none, the facts that its node daemon keeps.
 async fn master_name(connection: &ConnectionFlags) -> Result<String, Failure> {
     match Master::connect(connection).await.map_err(Failure::from) {
-        // A daemon that knows of no master knows better than the facts.
-        Ok(master) => Ok(get(&master).await?.master),
+        Ok(master) => {
+            let ask = async {
+                match master.queries().get_cluster(GetClusterRequest {}).await {
+                    // A candidate that knows of no master knows better than the facts; an idle daemon does not.
+                    Err(status) if is_not_a_candidate(&status) => {
+                        master_by_facts(connection).map(Response::new).ok_or(status)
+                    }
+                    asked => asked.map(|response| response.map(|cluster| cluster.master)),
+                }
+            };
+            Ok(answer(ask).await?)
+        }
         Err(Failure::Unreachable(why)) => master_by_facts(connection).ok_or(Failure::Unreachable(why)),
         Err(failure) => Err(failure),
     }

@@ -111,7 +111,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
         Group::Os(verb) => os::asked(verb)?,
-        Group::Job(_) | Group::Hooks(_) | Group::Program(_) => None,
+        Group::Job(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
     };
     let asked = asked.ok_or_else(|| {
         Failure::Usage(format!(

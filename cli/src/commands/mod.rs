@@ -34,13 +34,16 @@ mod tag_files;
 mod tags;
 mod verify;
 mod watcher;
+mod web_start;
+mod web_users;
 
 use crate::{
-    args::{CommandLine, ConnectionFlags, Group, NoConflictsCheck, ProgramVerb},
+    args::{CommandLine, ConnectionFlags, Group, NoConflictsCheck, ProgramVerb, WebVerb},
     completions,
     exit::Failure,
     manual,
     output::{note, print},
+    systemd_files,
 };
 use muster_client::master_by_facts;
 use muster_core::params::ParamError;
@@ -65,7 +68,11 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Network(verb) => network::run(&connection, verb).await,
         Group::Os(verb) => os::run(&connection, verb).await,
         Group::Hooks(verb) => hooks::run(&connection, verb).await,
-        Group::Program(ProgramVerb::Completions { shell }) => print(&completions::script(shell)?),
+        Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,
+        Group::Program(ProgramVerb::Completions { shell, command }) => {
+            print(&completions::script(shell, command.as_deref())?)
+        }
+        Group::Program(ProgramVerb::Systemd { dir }) => systemd_files::write(&dir),
         Group::Program(ProgramVerb::Man { dir }) => manual::write(&dir),
     };
     done.map_err(|failure| naming_the_master(failure, &connection))

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     args::{ConnectionFlags, EvacuateFlags, NodeOperation, NodeRole, NodeVerb, Selection, TokenVerb},
     exit::Failure,
-    output::{fields::select, nodes as render, print, print_json, text::rfc3339},
+    output::{fields::select, nodes as render, note, print, print_json, text::rfc3339},
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<(), Failure> {
@@ -41,6 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: NodeVerb) -> Result<
         NodeVerb::Query(query) => show::nodes(connection, query).await,
         NodeVerb::Tags(verb) => tags::run(connection, "node", verb).await,
         NodeVerb::Operation(verb) => {
+            check_add(&verb)?;
             if let NodeOperation::Migrate { name, .. } = &verb {
                 return migrate(connection, name.clone(), operation(verb)).await;
             }
@@ -87,9 +88,23 @@ pub(super) fn asked(verb: NodeVerb) -> Option<OperationBatch> {
 
 fn operation(verb: NodeOperation) -> OperationBatch {
     match verb {
-        NodeOperation::Add { name, secondary_ip, address, readd, node_group, operation, .. } => {
-            let add = NodeAdd { name, primary_ip: address, secondary_ip, readd, group: node_group };
-            OperationBatch::one(add, operation)
+        NodeOperation::Add {
+            names,
+            master_candidate,
+            secondary_ip,
+            address,
+            readd,
+            node_group,
+            operation,
+            ..
+        } => {
+            // In a dry run there is no node to promote.
+            let promoted =
+                if master_candidate == Some(true) && !operation.dry_run { names.clone() } else { Vec::new() };
+            let add =
+                |name| NodeAdd { name, primary_ip: address, secondary_ip, readd, group: node_group.clone() };
+            OperationBatch::all(names.into_iter().map(add), operation)
+                .followed_by(promoted.into_iter().map(promotion))
         }
         NodeOperation::Remove { name, operation } => OperationBatch::one(NodeRemove { name }, operation),
         NodeOperation::Migrate { name, force, ignore_unmovable, ignore_cpu_mismatch, operation, .. } => {
@@ -118,6 +133,33 @@ fn operation(verb: NodeOperation) -> OperationBatch {
                 NodeModify { name, offline, drained, master_candidate, primary_ip: address, secondary_ip };
             OperationBatch::one(change, operation)
         }
+    }
+}
+
+fn promotion(name: NodeName) -> NodeModify {
+    NodeModify {
+        name,
+        master_candidate: Some(true),
+        offline: None,
+        drained: None,
+        primary_ip: None,
+        secondary_ip: None,
+    }
+}
+
+/// Refuses arguments of `add` that cannot apply to all of its hosts.
+fn check_add(verb: &NodeOperation) -> Result<(), Failure> {
+    let NodeOperation::Add { names, address, secondary_ip, .. } = verb else { return Ok(()) };
+    if let Some(twice) =
+        names.iter().enumerate().find_map(|(at, name)| names[..at].contains(name).then_some(name))
+    {
+        return Err(Failure::Usage(format!("{twice} is named twice")));
+    }
+    match address.or(*secondary_ip).filter(|_| names.len() > 1) {
+        Some(ip) => {
+            Err(Failure::Usage(format!("several hosts cannot share the address {ip}; add them one by one")))
+        }
+        None => Ok(()),
     }
 }
 
@@ -162,9 +204,14 @@ async fn create_token(
     let master = Master::connect(connection).await?;
     let request = CreateTokenRequest { node_name: node_name.map(Into::into), lifetime_s: Some(lifetime_s) };
     let made = answer(master.tokens().create_token(request)).await?;
+    let expires = rfc3339(made.expires_ms);
     if as_json {
-        print_json(&json!({ "token": made.token, "expires": rfc3339(made.expires_ms) }))
-    } else {
-        print(&made.token)
+        return print_json(&json!({ "token": made.token, "expires": expires }));
     }
+    print(&made.token)?;
+    note(&format!(
+        "This token is valid for one host, until {expires}. On that host, run as root:\n  muster-noded join\n\
+         and paste the token, or add --token-file FILE. Then add the host here with gnt-node add."
+    ));
+    Ok(())
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use muster_client::{Master, answer, parent_job};
 use muster_core::{
+    engine::{Dependency, Ending},
     names::{InstanceName, NodeName},
     ops::Op,
 };
@@ -32,6 +33,8 @@ use crate::{
 pub(super) struct OperationBatch {
     /// One for each object that was named.
     pub(super) operations: Vec<Operation>,
+    /// Further operations, each of which depends on the one at the same index.
+    followers: Vec<Operation>,
     pub(super) flags: OperationFlags,
     /// What the operator must confirm before, and whether that was done by a flag.
     question: Option<(String, bool)>,
@@ -55,6 +58,7 @@ impl OperationBatch {
         let operations = operations.into_iter().map(|operation| operation.into().into()).collect();
         OperationBatch {
             operations,
+            followers: Vec::new(),
             flags,
             question: None,
             subjects: Vec::new(),
@@ -72,6 +76,7 @@ impl OperationBatch {
         let operations = vec![Operation { operation: Some(message) }];
         OperationBatch {
             operations,
+            followers: Vec::new(),
             flags,
             question: None,
             subjects: Vec::new(),
@@ -83,6 +88,14 @@ impl OperationBatch {
     /// Creates a batch whose operations depend on the cluster's state.
     pub(super) fn deferred(deferred: Deferred, flags: OperationFlags) -> Self {
         OperationBatch { deferred: Some(deferred), ..OperationBatch::all(Vec::<Op>::new(), flags) }
+    }
+
+    /// Adds one operation for each existing one, which runs only if that succeeds.
+    pub(super) fn followed_by(self, followers: impl IntoIterator<Item = impl Into<Op>>) -> Self {
+        OperationBatch {
+            followers: followers.into_iter().map(|follower| follower.into().into()).collect(),
+            ..self
+        }
     }
 
     /// Requires confirmation of the selected instances, unless `flag` is given.
@@ -130,7 +143,7 @@ pub(super) async fn carry_out(
         confirm_unless(flag, &question, false, &asked.flags)?;
     }
     old_master::fill_defaults(&master, &mut asked.operations).await?;
-    run_all(&master, asked.operations, &asked.flags).await
+    run_all(&master, asked.operations, asked.followers, &asked.flags).await
 }
 
 /// The question with the name that the master knows in the place of the one that was typed.
@@ -158,17 +171,29 @@ pub(super) async fn run(
     operation: impl Into<Op>,
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
-    run_all(master, vec![operation.into().into()], flags).await
+    run_all(master, vec![operation.into().into()], Vec::new(), flags).await
 }
 
 /// The same for several operations, which the master may run side by side; one that fails stops no other.
-async fn run_all(master: &Master, operations: Vec<Operation>, flags: &OperationFlags) -> Result<(), Failure> {
-    let several = operations.len() > 1;
+async fn run_all(
+    master: &Master,
+    operations: Vec<Operation>,
+    followers: Vec<Operation>,
+    flags: &OperationFlags,
+) -> Result<(), Failure> {
+    let several = operations.len() + followers.len() > 1;
     let mut failure = None;
     let (mut ids, mut rejections) = (Vec::new(), Vec::new());
-    for operation in operations {
-        match submit(master, operation, flags).await {
-            Ok(id) => ids.push(id),
+    let mut followers = followers.into_iter();
+    let mut waiting: VecDeque<_> =
+        operations.into_iter().map(|first| (first, followers.next(), flags.clone())).collect();
+    while let Some((operation, follower, flags)) = waiting.pop_front() {
+        match submit(master, operation, &flags).await {
+            Ok(id) => {
+                ids.push(id);
+                let depend = vec![Dependency { job: id, endings: [Ending::Success].into() }];
+                waiting.extend(follower.map(|follower| (follower, None, OperationFlags { depend, ..flags })));
+            }
             Err(error) => rejections.extend(keep(&mut failure, error, several)),
         }
     }

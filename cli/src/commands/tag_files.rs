@@ -51,6 +51,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Network(_)
         | Group::Os(_)
         | Group::Hooks(_)
+        | Group::Web(_)
         | Group::Program(_) => None,
     }
 }

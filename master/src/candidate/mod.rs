@@ -35,7 +35,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::names::NodeName;
+use muster_core::{model::Node, names::NodeName};
 use muster_host::{
     Config, FileError, MEMBER_FILE, VERSION, lock, remove_file_durably, remove_old_state, wall_clock_ms,
 };
@@ -58,8 +58,8 @@ pub(crate) use self::{
 use crate::{
     pki::cluster_keys::KeyError,
     store::{
-        DirectoryLock, ReplicatedStore, Store, StoreError, StoreFactory, StoreMachine, remove_database,
-        remove_leftovers, remove_store,
+        Batch, DirectoryLock, Reader, ReplicatedStore, Store, StoreError, StoreFactory, StoreMachine, decode,
+        keys, remove_database, remove_leftovers, remove_store,
     },
 };
 
@@ -113,8 +113,8 @@ struct OnDisk {
 /// This host as a master candidate.
 pub struct Candidate {
     name: NodeName,
-    /// Where others reach this daemon, if that is known.
-    address: Option<SocketAddr>,
+    /// The address that the configuration file sets, which takes precedence over the node's.
+    advertised_ip: Option<IpAddr>,
     port: u16,
     state_dir: PathBuf,
     pub(crate) own: OwnKey,
@@ -151,10 +151,9 @@ impl Candidate {
         let directory = config.state_dir.join("master");
         let lock = DirectoryLock::take(&directory)?;
         let own = OwnKey::load(&directory, wall_clock_ms())?;
-        let ip = config.advertised_ip();
         Ok(Self {
             name: config.name.clone(),
-            address: ip.map(|ip| SocketAddr::new(ip, config.listen.port())),
+            advertised_ip: config.advertised_ip(),
             port: config.listen.port(),
             state_dir: config.state_dir.clone(),
             connections: wire::Connections::new(&own.tls),
@@ -204,9 +203,14 @@ impl Candidate {
         self.state_dir.join("master")
     }
 
-    /// Where others reach this daemon, if that is known.
-    pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.address
+    /// Returns the address at which others reach this daemon: the configured one, or that of its node in the store.
+    fn ip(&self) -> Result<Option<IpAddr>, StoreError> {
+        self.ip_in(Reader::open(&self.store())?.record(&keys::node(&self.name))?.as_deref())
+    }
+
+    fn ip_in(&self, node_record: Option<&str>) -> Result<Option<IpAddr>, StoreError> {
+        let node = node_record.map(|text| decode::<Node>(&keys::node(&self.name), text)).transpose()?;
+        Ok(self.advertised_ip.or(node.map(|node| node.primary_ip)))
     }
 
     /// The node on this host.
@@ -284,10 +288,12 @@ impl Candidate {
     /// Makes a group of this host alone, for a cluster that comes to be here.
     ///
     /// # Errors
-    /// When this host's address is not known, or the disk fails.
-    pub(crate) async fn found(&self) -> Result<ReplicatedStore, StoreError> {
+    /// When the disk fails.
+    pub(crate) async fn found(&self, first: &Batch) -> Result<ReplicatedStore, StoreError> {
+        let key = keys::node(&self.name);
+        let ip = self.ip_in(first.puts.iter().find(|(put, _)| *put == key).map(|(_, text)| text.as_str()))?;
         let replica = self.open_replica().await?;
-        replica.found(self.contact()).await?;
+        replica.found(self.contact(ip)).await?;
         self.open_store(self.elected().await)
     }
 
@@ -305,10 +311,10 @@ impl Candidate {
         Box::new(GroupFounder { candidate: self.clone(), runtime: Handle::current() })
     }
 
-    fn contact(&self) -> Contact {
+    fn contact(&self, ip: Option<IpAddr>) -> Contact {
         Contact {
             node: self.name.to_string(),
-            address: self.address.map(|address| address.to_string()).unwrap_or_default(),
+            address: ip.map(|ip| SocketAddr::new(ip, self.port).to_string()).unwrap_or_default(),
             key: self.own.fingerprint.to_string(),
         }
     }
@@ -415,8 +421,8 @@ struct GroupFounder {
 }
 
 impl StoreFactory for GroupFounder {
-    fn found(&mut self) -> Result<Box<dyn Store + Send>, StoreError> {
-        Ok(Box::new(self.runtime.block_on(self.candidate.found())?))
+    fn found(&mut self, first: &Batch) -> Result<Box<dyn Store + Send>, StoreError> {
+        Ok(Box::new(self.runtime.block_on(self.candidate.found(first))?))
     }
 
     fn end(&mut self) -> Result<(), StoreError> {

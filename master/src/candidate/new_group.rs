@@ -94,7 +94,7 @@ impl Candidate {
     pub(super) async fn make_group(&self) -> Result<(), CandidateError> {
         self.own.save(&self.directory())?;
         let machine = Box::new(StoreMachine::open(&self.store())?);
-        let made = muster_replica::recover(&self.directory(), machine, self.contact()).await;
+        let made = muster_replica::recover(&self.directory(), machine, self.contact(self.ip()?)).await;
         made.map_err(StoreError::from)?;
         Ok(())
     }

@@ -113,8 +113,7 @@ fn certify(candidate: &Candidate, port: &TcpPort, shown: &mut Option<String>) ->
     let keys = ClusterKeys::read(&text).map_err(KeyError::from)?;
     let held = LoadedKeys::read(keys).map_err(KeyError::from)?;
     let identity = Identity::master(held.keys.cluster, candidate.node());
-    let ip = candidate.address().map(|address| address.ip());
-    candidate.own.certify(&port.tls, held.masters_ca(), &identity, ip, wall_clock_ms())?;
+    candidate.own.certify(&port.tls, held.masters_ca(), &identity, candidate.ip()?, wall_clock_ms())?;
     *shown = Some(text);
     Ok(())
 }

@@ -44,9 +44,7 @@ pub(crate) fn start(master: &Master) {
     let restarts = term.watcher.clone();
     until_stopped(handle, mirrors::keep(handle.clone(), Box::new(move |name| restarts.holds_resync(name))));
     until_stopped(handle, hookset::keep(hook_sets.clone()));
-    if master.config.hooks_on_change {
-        until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
-    }
+    until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
     let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
     until_stopped(handle, facts);
     until_stopped(handle, events::keep(events.clone(), handle.clone()));

@@ -17,3 +17,5 @@ pub mod restore;
 pub mod serve;
 pub(crate) mod start_error;
 pub(crate) mod upgrade;
+
+pub use crate::leader::hookset::HookSource;

@@ -1,7 +1,6 @@
 //! Promotion to master: builds all of the master's state at once from the store.
 
 use std::{
-    net::SocketAddr,
     panic::resume_unwind,
     sync::{Arc, Mutex, atomic::AtomicU64},
     thread,
@@ -10,7 +9,10 @@ use std::{
 use muster_core::model::Cluster;
 use muster_host::{Config, wall_clock_ms};
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::task::{block_in_place, spawn_blocking};
+use tokio::{
+    sync::watch,
+    task::{block_in_place, spawn_blocking},
+};
 use uuid::Uuid;
 
 use super::{
@@ -26,7 +28,7 @@ use crate::{
         driver_thread::{self, RandomIds, SystemClock},
         election_job,
         enrol::Enrolment,
-        hookset::{self, HookSets},
+        hookset::{self, HookSets, HookSource},
         host_facts::HostFactsStore,
         master::Master,
         master_address::AddressManager,
@@ -51,6 +53,7 @@ pub(crate) const ALIVE_PERIOD_MS: u64 = 60_000;
 /// The inputs from which a master is built.
 pub(crate) struct Promotion<'a> {
     pub(crate) config: &'a Config,
+    pub(crate) hook_source: &'a watch::Receiver<HookSource>,
     pub(crate) candidate: &'a Arc<Candidate>,
     pub(crate) doors: &'a Listeners,
     pub(crate) stop: &'a tokio_util::sync::CancellationToken,
@@ -136,19 +139,17 @@ impl Promotion<'_> {
         let accepted = Arc::new(AcceptedCertificates::new(self.doors.connections.clone()));
         let authority = Arc::new(KeyManager::new(Arc::new(commands.clone())));
         authority.load(records)?;
-        let own =
-            cluster.and_then(|cluster| cluster.nodes.get(&self.config.name)).map(|node| node.primary_ip);
-        let Config { listen, advertise, .. } = self.config;
         let enrolment = Enrolment::new(
             authority.clone(),
             accepted.clone(),
             Arc::new(commands),
             handle.clone(),
-            SocketAddr::new(advertise.or(own).unwrap_or(listen.ip()), listen.port()),
+            self.config.advertise,
+            self.config.listen.port(),
             Arc::new(wall_clock_ms),
         );
-        let (source, state_dir) = (self.config.hooks_source.clone(), &self.config.state_dir);
-        let hook_sets = Arc::new(HookSets::new(handle.clone(), source, state_dir));
+        let hook_sets =
+            Arc::new(HookSets::new(handle.clone(), self.hook_source.clone(), &self.config.state_dir));
         hook_sets.load(records)?;
         handle.nodes.set_before_hooks(hookset::before_hooks(Arc::downgrade(&hook_sets)));
         Ok(LeaderState {

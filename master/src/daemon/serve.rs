@@ -8,8 +8,8 @@
 
 use std::{os::unix::net::UnixListener, sync::Arc, time::Duration};
 
-use muster_host::{Config, error_chain, lock, make_dir};
-use tokio::{signal::unix, task::block_in_place};
+use muster_host::{Config, error_chain, lock, make_dir, systemd::notify_ready};
+use tokio::{signal::unix, sync::watch, task::block_in_place};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -23,7 +23,7 @@ use super::{
 use crate::{
     candidate::{Candidate, PARTING_LIMIT, node_membership, standby},
     driver::failpoint::Failpoints,
-    leader::{master::Master, state::LeaderState},
+    leader::{hookset::HookSource, master::Master, state::LeaderState},
     nodes::stale_master::{StaleStore, is_refused},
     services,
     store::{MasterStore, Store, keys},
@@ -41,12 +41,16 @@ enum End {
 /// How often a host without a cluster looks whether it has joined one.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
 
+/// A standby reports to systemd that it is ready when it knows the master, or after this time.
+const ELECTION_LIMIT: Duration = Duration::from_secs(5);
+
 /// Serves until a signal or an error ends it, or it has to begin anew. `left` is the local socket of the daemon before. Gives the socket if a new process has to take this one's place.
 ///
 /// # Errors
 /// When it can't begin to serve, or can't go on.
 pub async fn run(
     config: Config,
+    hook_source: watch::Receiver<HookSource>,
     left: Option<UnixListener>,
     failpoints: Failpoints,
 ) -> Result<Option<LocalSocket>, StartError> {
@@ -59,7 +63,14 @@ pub async fn run(
     let socket = LocalSocket::open(&config, left)?;
     let doors = Listeners::open(&config, &socket, &candidate, &stop).await?;
     tokio::spawn(stop_at(end_signal()?, stop.clone()));
-    let daemon = Daemon { config: &config, candidate: &candidate, doors: &doors, stop: &stop, failpoints };
+    let daemon = Daemon {
+        config: &config,
+        hook_source,
+        candidate: &candidate,
+        doors: &doors,
+        stop: &stop,
+        failpoints,
+    };
     let end = tokio::select! {
         biased;
         why = candidate.failed() => Err(StartError::Fatal(why)),
@@ -88,6 +99,7 @@ async fn stop_at(signal: impl Future<Output = ()>, stop: CancellationToken) {
 
 struct Daemon<'a> {
     config: &'a Config,
+    hook_source: watch::Receiver<HookSource>,
     candidate: &'a Arc<Candidate>,
     doors: &'a Listeners,
     stop: &'a CancellationToken,
@@ -116,6 +128,7 @@ impl Daemon<'_> {
         };
         let begin = Promotion {
             config: self.config,
+            hook_source: &self.hook_source,
             candidate: self.candidate,
             doors: self.doors,
             stop: self.stop,
@@ -147,6 +160,7 @@ impl Daemon<'_> {
         let trouble = master.term.handle.no_majority.clone();
         self.doors.become_master(&master.term.accepted, services::routes(&master), trouble);
         self.doors.ready().await;
+        notify_ready();
         tracing::info!(version = muster_host::VERSION, node = %self.config.name, epoch = master.term.epoch(), "this is the master");
         let end = tokio::select! {
             () = self.stop.cancelled() => End::Stopped,
@@ -177,6 +191,9 @@ impl Daemon<'_> {
                 give_way(self.candidate).await;
             } => {}
             () = async {
+                // Without a quorum there is no election, and the host must still finish booting.
+                drop(tokio::time::timeout(ELECTION_LIMIT, standby::settled(self.candidate)).await);
+                notify_ready();
                 standby::settled(self.candidate).await;
                 self.doors.ready().await;
                 std::future::pending::<()>().await;

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{events::Events, state::LeaderState};
+use super::{events::Events, first_address, state::LeaderState};
 use crate::{
     driver::job_log::JobLog,
     nodes::{Leadership, epoch::EPOCH_FIRST},
@@ -57,14 +57,15 @@ impl Master {
     }
 
     /// The cluster that an init would make, with this host as its first node.
-    pub(crate) fn new_cluster(&self, op: &Op) -> Result<Option<Box<Cluster>>, Status> {
+    pub(crate) async fn new_cluster(&self, op: &Op) -> Result<Option<Box<Cluster>>, Status> {
         let Op::ClusterInit(init) = op else { return Ok(None) };
-        let ip = self.config.advertise.unwrap_or(self.config.listen.ip());
-        if ip.is_unspecified() {
-            return Err(Status::failed_precondition(
-                "this host's address is not known: set `advertise` in masterd.toml to the address by which other hosts reach it",
-            ));
-        }
+        let ip = match self.term.handle.view.cluster() {
+            // The job will be refused, and that is the error to show.
+            Some(_) => self.config.listen.ip(),
+            None => first_address::choose(&self.config, init.address)
+                .await
+                .map_err(Status::failed_precondition)?,
+        };
         if !self.term.handle.has_cluster() {
             // The local node is asked in the name of the cluster that is to be.
             let office =

@@ -20,6 +20,7 @@ pub(crate) mod effects;
 pub(crate) mod election_job;
 pub mod enrol;
 pub(crate) mod events;
+mod first_address;
 pub(crate) mod hookset;
 pub mod host_facts;
 pub(crate) mod images;

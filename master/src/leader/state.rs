@@ -42,7 +42,7 @@ pub(crate) struct LeaderState {
     pub(crate) port: Arc<TcpPort>,
     /// The address that the master has beside its host's own.
     pub(crate) address: AddressManager,
-    /// The address by which other hosts reach this one, where it is known.
+    /// The address that the configuration file sets, which takes precedence over the node's.
     pub(crate) advertised_ip: Option<IpAddr>,
     /// Held while own certificates are made: of two at once the later one has the newest keys.
     pub(crate) renewing: Mutex<()>,
@@ -78,7 +78,8 @@ impl LeaderState {
         let identity = Identity::master(cluster.uuid, uuid);
         let held = self.authority.held()?;
         let own = &self.candidate.own;
-        own.certify(&self.port.tls, held.masters_ca(), &identity, self.advertised_ip, now_ms)?;
+        let ip = self.advertised_ip.or(node.map(|node| node.primary_ip));
+        own.certify(&self.port.tls, held.masters_ca(), &identity, ip, now_ms)?;
         self.handle.nodes.set_trust(self.authority.callers(uuid, now_ms)?, self.authority.trust()?);
         Ok(())
     }

@@ -57,7 +57,7 @@ pub(super) async fn explain(
         path: SCRIPT_PATH.to_owned(),
         ..v1::ExplainResponse::default()
     };
-    let new_cluster = master.new_cluster(&op)?;
+    let new_cluster = master.new_cluster(&op).await?;
     let version = committed.as_deref().or(new_cluster.as_deref()).map(|cluster| cluster.hooks.version);
     let version = version.unwrap_or_default();
     answer.hooks_version = version_to_wire(version);

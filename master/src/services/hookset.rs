@@ -55,7 +55,7 @@ impl HookSetService for HookSetsGrpc {
             digest: digest.map_err(|error| Status::invalid_argument(error.to_string()))?,
             user,
         };
-        let dir = sets.source.clone().ok_or_else(|| Status::from(SyncFailure::NoSource))?;
+        let dir = sets.source_dir().ok_or_else(|| Status::from(SyncFailure::NoSource))?;
         let (events, receiver) = mpsc::channel(EVENTS_WAITING_MAX);
         tokio::spawn(async move {
             if request.on_change {

@@ -44,7 +44,7 @@ async fn hand_to_driver(master: &Master, peer: &Peer, submit: Submit) -> Result<
     let request = driver::Request {
         pending: master.term.pending(&op),
         node_facts: master.term.facts_for(&op),
-        new_cluster: master.new_cluster(&op)?,
+        new_cluster: master.new_cluster(&op).await?,
         op,
         user: caller::user(peer, &master.term.handle.view),
         reason: submit.reason,

@@ -14,11 +14,11 @@ use super::{
 
 /// A factory that creates the store of a new cluster, and removes it.
 pub trait StoreFactory: Send {
-    /// An empty store, which keeps what is committed.
+    /// Creates an empty store, whose first commit will be `first`.
     ///
     /// # Errors
     /// When there can be none here.
-    fn found(&mut self) -> Result<Box<dyn Store + Send>, StoreError>;
+    fn found(&mut self, first: &Batch) -> Result<Box<dyn Store + Send>, StoreError>;
 
     /// Removes it.
     ///
@@ -51,8 +51,9 @@ impl MasterStore {
     fn commit_making(&mut self, batch: &Batch) -> Result<(), StoreError> {
         let mut memory = std::mem::take(&mut self.memory);
         memory.commit(batch)?;
-        let mut kept = self.founder.found()?;
-        kept.commit(&memory.into_batch())?;
+        let first = memory.into_batch();
+        let mut kept = self.founder.found(&first)?;
+        kept.commit(&first)?;
         self.kept = Some(kept);
         Ok(())
     }

@@ -274,7 +274,7 @@ fn each_copy_is_made_of_the_same_entries_and_stands_where_it_says() {
 struct Alone(PathBuf);
 
 impl StoreFactory for Alone {
-    fn found(&mut self) -> Result<Box<dyn Store + Send>, StoreError> {
+    fn found(&mut self, _first: &Batch) -> Result<Box<dyn Store + Send>, StoreError> {
         Ok(Box::new(SqliteStore::create(&self.0, &Records::new())?))
     }
 

@@ -57,7 +57,7 @@ impl Agent {
         for calls in &self.calls {
             calls.clear().await?;
         }
-        let path = self.config.node_dir().join(CALLS_CLUSTER);
+        let path = self.config().node_dir().join(CALLS_CLUSTER);
         blocking(move || write_atomic(&path, cluster.to_string().as_bytes(), MODE_PRIVATE)).await?;
         *calls_cluster = Some(cluster);
         Ok(())

@@ -21,7 +21,7 @@ impl Agent {
             agent.credentials.clear()?;
             agent.facts.clear()?;
             forget_cluster(&agent.parts)?;
-            remove_file_durably(&agent.config.node_dir().join(CALLS_CLUSTER))?;
+            remove_file_durably(&agent.config().node_dir().join(CALLS_CLUSTER))?;
             Ok::<_, AgentError>(())
         })
         .await?;

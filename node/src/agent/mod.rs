@@ -20,7 +20,7 @@ use std::{
 };
 
 use muster_core::names::NodeName;
-use muster_host::{Config, FileError, PreparedProcess, lock};
+use muster_host::{Config, Daemon, FileError, Log, PreparedProcess, lock, reload::ReloadResult};
 use muster_proto::transport::Connections;
 use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
@@ -37,7 +37,7 @@ const CALLS_CLUSTER: &str = "calls/cluster";
 
 /// The state of a node daemon.
 pub struct Agent {
-    config: Config,
+    config: Mutex<Arc<Config>>,
     members: Memberships,
     credentials: Credentials,
     facts: FactStore,
@@ -117,7 +117,7 @@ impl Agent {
             fs::read_to_string(folder.join(CALLS_CLUSTER)).ok().and_then(|text| text.parse().ok());
         let host = HostWatch::new(config.host_root.clone(), runs_guests);
         Ok(Agent {
-            config,
+            config: Mutex::new(Arc::new(config)),
             members,
             credentials,
             facts,
@@ -138,9 +138,18 @@ impl Agent {
         })
     }
 
-    /// The daemon's configuration.
-    pub fn config(&self) -> &Config {
-        &self.config
+    /// The daemon's current configuration.
+    pub fn config(&self) -> Arc<Config> {
+        lock(&self.config).clone()
+    }
+
+    /// Reads the configuration file again, and applies what can change while the daemon runs.
+    pub(crate) fn reload(&self, log: &Log) -> ReloadResult {
+        let mut config = Config::clone(&self.config());
+        let changes = config.reload(Daemon::Node, log)?;
+        self.parts.iter().for_each(|part| part.reload(&config));
+        *lock(&self.config) = Arc::new(config);
+        Ok(changes)
     }
 
     /// The node's place in its cluster, if it has one.
@@ -205,17 +214,17 @@ impl Agent {
 
     /// Outputs of commands that run.
     pub(crate) fn commands_dir(&self) -> PathBuf {
-        self.config.node_dir().join("commands")
+        self.config().node_dir().join("commands")
     }
 
     pub(crate) fn enrolment_path(&self) -> PathBuf {
-        self.config.node_dir().join("enrolment.json")
+        self.config().node_dir().join("enrolment.json")
     }
 
     /// The name by which the cluster knows this node; before there is a cluster, the one in the configuration.
     pub fn node_name(&self) -> NodeName {
         let member = self.membership().map(|member| member.name);
-        member.or_else(|| lock(&self.name_told).clone()).unwrap_or_else(|| self.config.name.clone())
+        member.or_else(|| lock(&self.name_told).clone()).unwrap_or_else(|| self.config().name.clone())
     }
 
     /// Replaces the facts and closes the connections of clients that are not accepted any more.

@@ -137,7 +137,7 @@ async fn attach(
     match (nic.params.mode, site_script::find()) {
         (NicMode::User | NicMode::None, _) => return Err(Cause::NoTap),
         (NicMode::Bridged | NicMode::Routed, Some(script)) => {
-            site_script::run(script, guest, index, nic, device.name()).await?;
+            site_script::run(&script, guest, index, nic, device.name()).await?;
         }
         (NicMode::Bridged, None) => bridged::attach(device, &nic.params).await?,
         (NicMode::Routed, None) => routed::attach(device.clone(), nic, routing).await?,

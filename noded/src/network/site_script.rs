@@ -3,27 +3,28 @@
 use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    sync::OnceLock,
+    sync::Mutex,
 };
 
 use muster_core::{
     params::{NicMode, ParamValue},
     spec::{GuestSpec, NicSpec},
 };
+use muster_host::lock;
 
 use super::program::{self, ProgramError};
 
 /// The configured path. It belongs to the process, like the network namespace that the script configures.
-static PATH: OnceLock<PathBuf> = OnceLock::new();
+static PATH: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// Sets the script's path when the daemon starts.
+/// Sets the script's path when the daemon starts or reloads.
 pub(crate) fn configure_site_script(path: &Path) {
-    PATH.get_or_init(|| path.to_owned());
+    *lock(&PATH) = Some(path.to_owned());
 }
 
 /// Returns the script, if it is an executable file now.
-pub(super) fn find() -> Option<&'static Path> {
-    let path = PATH.get()?;
+pub(super) fn find() -> Option<PathBuf> {
+    let path = lock(&PATH).clone()?;
     let metadata = path.metadata().ok()?;
     (metadata.is_file() && metadata.permissions().mode() & 0o111 != 0).then_some(path)
 }

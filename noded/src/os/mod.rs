@@ -26,7 +26,7 @@ use muster_core::{
     names::{OsName, nearest},
     params::ParamError,
 };
-use muster_host::{Config, FileError, SurvivedKill, end_writing_scripts, error_chain, failed};
+use muster_host::{Config, FileError, SurvivedKill, end_writing_scripts, error_chain, failed, lock};
 use tokio::runtime::Handle;
 
 use self::{definition::Definition, interface::Declared, problem::Problem};
@@ -44,7 +44,7 @@ const KNOWN_MAX: usize = 20;
 /// The OS definitions of this node.
 pub(crate) struct Oses {
     /// The directories that hold definitions. The first with a name has the definition of that name.
-    folders: Vec<PathBuf>,
+    folders: Mutex<Vec<PathBuf>>,
     /// Holds the output of scripts, in a directory for each run.
     work: PathBuf,
     /// Takes the place of `work` for scripts whose output may contain secrets.
@@ -152,7 +152,7 @@ impl Oses {
             }
         }
         Ok(Oses {
-            folders: config.os_dirs().map(Path::to_owned).collect(),
+            folders: Mutex::new(config.os_dirs().map(Path::to_owned).collect()),
             work,
             secret_work,
             kernel_mode: if GuestUsers::open(config)?.are_others() { 0o004 } else { 0 },
@@ -214,10 +214,19 @@ impl Oses {
         Definition::read(&self.path(os)?).map_err(OsError::broken(os))
     }
 
+    /// Takes over the directories of a reloaded configuration.
+    pub(crate) fn set_folders(&self, config: &Config) {
+        *lock(&self.folders) = config.os_dirs().map(Path::to_owned).collect();
+    }
+
+    fn folders(&self) -> Vec<PathBuf> {
+        lock(&self.folders).clone()
+    }
+
     /// Finds the directory of a definition.
     fn path(&self, os: &OsName) -> Result<PathBuf, OsError> {
         let name = os.base();
-        match self.folders.iter().map(|folder| folder.join(name.as_str())).find(|path| path.is_dir()) {
+        match self.folders().iter().map(|folder| folder.join(name.as_str())).find(|path| path.is_dir()) {
             Some(path) => Ok(path),
             None => Err(OsError::Unknown { hint: self.hint(&name)?, name }),
         }
@@ -232,7 +241,8 @@ impl Oses {
         let shown = known.iter().take(KNOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
         Ok(match known.len() {
             0 => {
-                let folders: Vec<_> = self.folders.iter().map(|folder| folder.to_string_lossy()).collect();
+                let folders: Vec<_> =
+                    self.folders().iter().map(|folder| folder.display().to_string()).collect();
                 format!("there are none in {}", folders.join(", "))
             }
             count if count > KNOWN_MAX => format!("available: {shown} and {} more", count - KNOWN_MAX),
@@ -243,7 +253,7 @@ impl Oses {
     /// Finds the directories of all definitions by name; hidden ones are left out.
     fn paths(&self) -> Result<BTreeMap<String, PathBuf>, OsError> {
         let mut paths = BTreeMap::new();
-        for (index, folder) in self.folders.iter().enumerate() {
+        for (index, folder) in self.folders().iter().enumerate() {
             let names = match names(folder) {
                 Ok(names) => names,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,

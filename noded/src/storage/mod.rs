@@ -55,7 +55,9 @@ pub enum StorageError {
     #[error("disk {disk} contains data beyond {size_mib} MiB")]
     HoldsData { disk: Uuid, size_mib: u64 },
     /// This node does not have the pool.
-    #[error("this node has no storage pool {0}: set shared_storage_dir in its configuration file")]
+    #[error(
+        "this node has no storage pool {0}: set shared_storage_dir in its configuration file, and restart muster-noded"
+    )]
     NoStore(PoolName),
     /// No disk of this uuid is here.
     #[error("disk {0} is not on this node")]

@@ -109,7 +109,7 @@ macro_rules! new_fields {
 
 new_fields! {
     BackupExport { shutdown_timeout_s }
-    ClusterInit { defaults, ganeti_compat, allow_paths }
+    ClusterInit { defaults, ganeti_compat, allow_paths, address }
     ClusterModify { defaults, ganeti_compat, allow_paths, disallow_paths }
     DiskGrow { absolute, ignore_ipolicy }
     GroupAdd { ipolicy }

@@ -58,8 +58,8 @@ pub use self::{
     lease::{ADDRESS_TAKEOVER_LIMIT, FENCE_LIMIT, LEASE_LIMIT, LEASE_RENEWAL_INTERVAL},
     list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
-        ELECTION_LIMIT, WARNING, is_not_the_master, names_another_master, no_cluster, no_master,
-        not_a_candidate, not_the_master, release_without_cluster,
+        ELECTION_LIMIT, WARNING, is_not_a_candidate, is_not_the_master, names_another_master, no_cluster,
+        no_master, not_a_candidate, not_the_master, release_without_cluster,
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
@@ -78,5 +78,5 @@ pub use self::{
         connect_unix_once,
     },
     tls::{TlsError, TlsState},
-    unix_socket::{SocketError, SocketPathTooLong, SocketPolicy, bind_unix},
+    unix_socket::{SocketError, SocketPathTooLong, SocketPolicy, bind_unix, group_id},
 };

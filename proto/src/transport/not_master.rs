@@ -39,10 +39,15 @@ pub fn no_master(since: Duration) -> Status {
 
 /// Refuses a call on a host without the cluster's configuration.
 pub fn not_a_candidate() -> Status {
-    let text = "this host is not a master candidate (to make it one, run on the master: gnt-node modify \
-     --master-candidate yes NODE; if no host still has the configuration, restore a backup: muster-masterd \
-     --restore FILE)";
+    let text = "this host is not a master candidate, so run the command on one (to make it one, run on the master: \
+     gnt-node modify --master-candidate yes NODE; if no host still has the configuration, restore a backup: \
+     muster-masterd --restore FILE)";
     with_master(Status::failed_precondition(text), "")
+}
+
+/// Whether a refusal is that of [`not_a_candidate`].
+pub fn is_not_a_candidate(status: &Status) -> bool {
+    is_not_the_master(status) && status.message() == not_a_candidate().message()
 }
 
 /// Refuses a call on a master daemon that has no cluster yet.

@@ -198,8 +198,11 @@ fn peer_groups(socket: RawFd) -> io::Result<Vec<u32>> {
     }
 }
 
-/// The number of a group; `None` if there is no such group.
-fn group_id(name: &CStr) -> io::Result<Option<u32>> {
+/// Looks up a group's ID; `None` if there is no such group.
+///
+/// # Errors
+/// When the group database cannot be read.
+pub fn group_id(name: &CStr) -> io::Result<Option<u32>> {
     let name = CString::from(name);
     let mut buffer: Vec<c_char> = vec![0; 4096];
     loop {

@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 10] = [
+const GNT_NAMES: [&str; 11] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -20,6 +20,7 @@ const GNT_NAMES: [&str; 10] = [
     "gnt-hooks",
     "gnt-group",
     "gnt-network",
+    "gnt-web",
 ];
 const OTHER_PROGRAMS: [&str; 5] =
     ["muster-devcluster", "muster-masterd", "muster-noded", "muster-hooksrv", "muster-web"];

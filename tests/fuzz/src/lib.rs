@@ -26,6 +26,7 @@ mod scripts;
 mod submit;
 mod upgrade;
 mod user_input;
+mod web_users;
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -48,7 +49,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -67,6 +68,7 @@ pub const TARGETS: [Target; 18] = [
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
     Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
     Target { name: "user-input", read: user_input::read, seeds: user_input::seeds },
+    Target { name: "web-users", read: web_users::read, seeds: web_users::seeds },
 ];
 
 /// An example of an operation, with its cluster.

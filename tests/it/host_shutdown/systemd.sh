@@ -14,7 +14,7 @@ for program in muster-noded muster-masterd muster-hooksrv muster-web; do
     ln -sf "$(command -v $program)" /usr/sbin/
 done
 install -m 644 -t /etc/systemd/system "$MUSTER_LAB_SOURCE"/deploy/systemd/*.service
-systemd-analyze verify /etc/systemd/system/muster-*.service >verified 2>&1
+systemd-analyze verify --man=no /etc/systemd/system/muster-*.service >verified 2>&1
 if grep muster verified; then exit 1; fi
 
 # It stands for the network: it saves the guest's state at the moment when it is stopped.
@@ -30,7 +30,6 @@ WorkingDirectory=$PWD
 ExecStop=/bin/sh -c 'pgrep -c qemu-system >guest-processes; cat /var/lib/muster/node/qemu/*/console.log >guest-console'
 ExecStop=/bin/sh -c 'journalctl --sync; journalctl -u muster-guests >guests-journal'
 END
-echo 'advertise = "127.0.0.1"' | tee /etc/muster/noded.toml >/etc/muster/masterd.toml
 mkdir -p /srv/muster/os
 ln -s "$MUSTER_LAB_SOURCE/tests/.cache/guest" /srv/muster/os/tiny
 systemctl start witness
@@ -38,8 +37,7 @@ systemctl enable --now muster-noded muster-masterd
 systemctl is-enabled muster-guests
 wait_for systemctl is-active muster-guests
 
-wait_for test -S /run/muster/master.sock -a -S /run/muster/node.sock
-gnt cluster init lab
+gnt cluster init --address 127.0.0.1 lab
 gnt cluster modify --accel tcg
 gnt instance add -t diskless -n lab -m 96M -o tiny web1
 wait_for has_booted

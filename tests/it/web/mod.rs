@@ -10,8 +10,10 @@ mod ganeti;
 mod masters;
 mod metrics;
 mod parameters;
+mod reload;
 mod requests;
 mod site_files;
+mod users;
 mod windows;
 
 use std::fs;

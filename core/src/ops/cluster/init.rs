@@ -1,5 +1,7 @@
 //! OP_INIT_CLUSTER: creates the cluster, with the local node as its master.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use super::defaults::{self, DefaultsChange};
@@ -37,6 +39,9 @@ pub struct ClusterInit {
     /// The allowed directories for paths in hypervisor parameters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow_paths: Vec<FilePath>,
+    /// The first node's address; by default the master daemon's configured or detected one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
 }
 
 /// The result of the check: the cluster that was generated at submission, and its only node.
@@ -151,6 +156,7 @@ impl Operation for ClusterInit {
             defaults: DefaultsChange::default(),
             ganeti_compat: false,
             allow_paths: Vec::new(),
+            address: None,
         };
         let with_address = ClusterInit { master_address: Some(examples::master_address()), ..op.clone() };
         [op, with_address].map(|op| (cluster.clone(), context.clone(), op)).into()

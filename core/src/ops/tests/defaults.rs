@@ -81,6 +81,7 @@ fn a_directory_stays_allowed_while_an_instance_uses_it() {
 fn init_applies_defaults_paths_and_the_compatibility_switch() {
     let (new, _, op) = ClusterInit::examples().remove(0);
     let op = ClusterInit {
+        address: None,
         defaults: defaults("kernel_path=/boot/vmlinuz,kvm_path=/opt/kvm", "vcpus=2", "link=br0"),
         allow_paths: vec!["/boot".parse().unwrap()],
         ganeti_compat: true,

@@ -91,8 +91,9 @@ pub struct Enrolment {
     accepted: Arc<AcceptedCertificates>,
     writer: Arc<dyn RecordWriter>,
     handle: ClusterHandle,
-    /// Where hosts reach this master.
-    address: SocketAddr,
+    /// The address for tokens, if it is not that of the master's node.
+    advertise: Option<IpAddr>,
+    port: u16,
     wall: WallClock,
     state: Mutex<State>,
     /// Held during a change: from looking at the state to having it as the records are.
@@ -109,7 +110,8 @@ impl Enrolment {
         accepted: Arc<AcceptedCertificates>,
         writer: Arc<dyn RecordWriter>,
         handle: ClusterHandle,
-        address: SocketAddr,
+        advertise: Option<IpAddr>,
+        port: u16,
         wall: WallClock,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -117,7 +119,8 @@ impl Enrolment {
             accepted,
             writer,
             handle,
-            address,
+            advertise,
+            port,
             wall,
             state: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
@@ -197,7 +200,10 @@ impl Enrolment {
             )));
         }
         self.change(move |this| async move {
-            this.cluster().map_err(EnrolError::Office)?;
+            let cluster = this.cluster().map_err(EnrolError::Office)?;
+            let ip = this.advertise.or(cluster.nodes.get(&cluster.master).map(|node| node.primary_ip));
+            let ip = ip
+                .ok_or_else(|| EnrolError::Request(format!("the master {} is not a node", cluster.master)))?;
             let ca = this.ca.digest()?;
             let now_ms = this.now_ms();
             let mut batch = Batch::default();
@@ -216,7 +222,7 @@ impl Enrolment {
             let mut state = this.state();
             state.tokens.retain(|hash, _| !expired.contains(hash));
             state.tokens.insert(secret.hash(), token);
-            Ok((secret.text(this.address, &ca), expires_ms))
+            Ok((secret.text(SocketAddr::new(ip, this.port), &ca), expires_ms))
         })
         .await
     }

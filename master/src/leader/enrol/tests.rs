@@ -150,7 +150,8 @@ fn start(
             accepted,
             writer.clone(),
             handle.clone(),
-            "192.0.2.1:1810".parse().unwrap(),
+            "192.0.2.1".parse().ok(),
+            1810,
             wall,
         ),
     )

@@ -11,9 +11,9 @@ use muster_core::{
     model::{Cluster, Node},
     names::NodeName,
 };
-use muster_host::{HookStore, HookStoreError, error_chain, lock, sync_all_below};
+use muster_host::{Config, HookStore, HookStoreError, error_chain, lock, sync_all_below};
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
 use crate::{
@@ -35,6 +35,19 @@ pub(crate) struct HookSetRecord {
     /// The host whose `hooks_source` is the cluster's set; another master's may be older.
     #[serde(default)]
     source_host: Option<NodeName>,
+}
+
+/// The settings `hooks_source` and `hooks_on_change`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HookSource {
+    pub(super) dir: Option<PathBuf>,
+    pub(super) on_change: bool,
+}
+
+impl From<&Config> for HookSource {
+    fn from(config: &Config) -> Self {
+        Self { dir: config.hooks_source.clone(), on_change: config.hooks_on_change }
+    }
 }
 
 impl HookSetRecord {
@@ -86,8 +99,8 @@ impl HookSetRecord {
 /// The manager that stores the cluster's hook set and distributes it to the nodes.
 pub(crate) struct HookSets {
     pub(crate) handle: ClusterHandle,
-    /// The directory that is distributed, where the configuration file names one.
-    pub(crate) source: Option<PathBuf>,
+    /// A reload changes it.
+    pub(super) source: watch::Receiver<HookSource>,
     store: HookStore,
     /// The store of the node daemon on this host, which has the same form.
     node_store: HookStore,
@@ -104,7 +117,7 @@ pub(crate) struct HookSets {
 
 impl HookSets {
     /// Sets are kept below a master's state directory.
-    pub(crate) fn new(handle: ClusterHandle, source: Option<PathBuf>, state_dir: &Path) -> Self {
+    pub(crate) fn new(handle: ClusterHandle, source: watch::Receiver<HookSource>, state_dir: &Path) -> Self {
         let below = |daemon: &str| -> PathBuf { state_dir.join(daemon).join("hooks") };
         HookSets {
             handle,
@@ -150,6 +163,11 @@ impl HookSets {
     /// Which set each node is to have.
     pub(crate) fn record(&self) -> HookSetRecord {
         lock(&self.record).clone()
+    }
+
+    /// Returns the current `hooks_source`.
+    pub(crate) fn source_dir(&self) -> Option<PathBuf> {
+        self.source.borrow().dir.clone()
     }
 
     /// Whether `hooks_source` on this host has become the cluster's set, and can only be newer.
@@ -240,7 +258,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_sync_is_seen_once_it_brings_something_to_nodes() {
-        let sets = HookSets::new(ClusterHandle::example(), None, Path::new("/nonexistent"));
+        let sets = HookSets::new(
+            ClusterHandle::example(),
+            watch::Sender::default().subscribe(),
+            Path::new("/nonexistent"),
+        );
         let turn = Arc::clone(&sets.turn).try_lock_owned().unwrap();
         assert!(!sets.is_spreading(), "it reads");
         let spreading = sets.spread();
@@ -252,7 +274,8 @@ mod tests {
     #[tokio::test]
     async fn m11_a_new_master_takes_the_recorded_set_from_its_own_hosts_node() {
         let folder = tempfile::tempdir().unwrap();
-        let sets = HookSets::new(ClusterHandle::example(), None, folder.path());
+        let sets =
+            HookSets::new(ClusterHandle::example(), watch::Sender::default().subscribe(), folder.path());
         let content = sets.node_store.insert(b"#!/bin/sh\n").unwrap();
         let entry = SetEntry::File { digest: content, mode: 0o755, size: 10 };
         let set = HookSet::try_from(vec![("a-pre.d/10-x".to_owned(), entry)]).unwrap();

@@ -26,6 +26,7 @@ mod source;
 mod sync;
 mod watch;
 
+pub use assignments::HookSource;
 pub(crate) use assignments::{HookSetRecord, HookSets};
 pub(crate) use diff::{SetComparison, compare, diff};
 pub(crate) use reconciler::{before_hooks, keep};

@@ -48,7 +48,9 @@ pub(crate) struct SyncRequest {
 #[non_exhaustive]
 pub(crate) enum SyncFailure {
     /// This master has none.
-    #[error("hooks_source is not set in masterd.toml on this host: set it to the directory to distribute")]
+    #[error(
+        "hooks_source is not set in masterd.toml on this host: set it to the directory to distribute, and run systemctl reload muster-masterd"
+    )]
     NoSource,
     /// Another one goes on.
     #[error("another hook sync is running: try again when it has finished")]
@@ -168,7 +170,7 @@ async fn sync_in_turn(
         return Ok(v1::HookSetDone::default());
     }
     if wish.digest.is_some_and(|digest| digest != offer.digest) {
-        let dir = sets.source.as_ref().map(|dir| dir.display().to_string());
+        let dir = sets.source_dir().map(|dir| dir.display().to_string());
         return Err(SyncFailure::Changed(dir.unwrap_or_default()));
     }
     let read = v1::HookSetRead {
@@ -256,7 +258,7 @@ async fn read(
     turn: &Turn,
     version: HooksVersion,
 ) -> Result<(SetOffer, Vec<String>), SyncFailure> {
-    let dir = sets.source.clone().ok_or(SyncFailure::NoSource)?;
+    let dir = sets.source_dir().ok_or(SyncFailure::NoSource)?;
     let shown = dir.display().to_string();
     let reading = {
         let (sets, turn) = (sets.clone(), turn.clone());

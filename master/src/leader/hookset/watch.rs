@@ -96,22 +96,38 @@ fn describe(dir: &Path, text: &mut String, left: &mut usize) -> bool {
     true
 }
 
-/// Syncs `hooks_source` after each change.
+/// Syncs `hooks_source` after each change, for as long as `hooks_on_change` is set.
 pub(crate) async fn keep_on_change(sets: Arc<HookSets>) {
-    let Some(dir) = sets.source.clone() else { return };
+    let mut source = sets.source.clone();
+    loop {
+        let current = source.borrow_and_update().clone();
+        let watching = async {
+            match current.dir.clone().filter(|_| current.on_change) {
+                Some(dir) => sync_changes(&sets, dir).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = watching => {}
+            true = async { source.wait_for(|new| *new != current).await.is_ok() } => {}
+        }
+    }
+}
+
+async fn sync_changes(sets: &Arc<HookSets>, dir: PathBuf) {
     // What was edited while the master on this host did not run counts. What lay there before this host had the master does not:
     // it may be older than the cluster's set.
     let mut changes = match sets.handle.has_cluster() && sets.has_source() {
         true => Changes::unsynced(dir.clone()),
         false => {
-            has_cluster(&sets).await;
+            has_cluster(sets).await;
             Changes::of(dir.clone()).await
         }
     };
     loop {
         changes.wait().await;
-        has_cluster(&sets).await;
-        if let Err(error) = synced(&sets).await {
+        has_cluster(sets).await;
+        if let Err(error) = synced(sets).await {
             changes.failed(&error);
             let error = error_chain(&error);
             tracing::error!(error, "hooks_source has changed and was not synced");

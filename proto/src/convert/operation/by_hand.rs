@@ -73,11 +73,13 @@ impl Message for ClusterInit {
             defaults: Field::read("defaults", wire.defaults)?,
             ganeti_compat: wire.ganeti_compat,
             allow_paths: fields::all_parsed("allow_paths", &wire.allow_paths)?,
+            address: Field::read("address", wire.address)?,
         })
     }
     fn write(self) -> v1::ClusterInit {
         let op = self;
         v1::ClusterInit {
+            address: op.address.map(|ip| ip.to_string()),
             name: op.name.into(),
             hypervisor: op.hypervisor.as_str().to_owned(),
             hooks_version: Some(version_to_wire(op.hooks_version)),

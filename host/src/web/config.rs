@@ -5,33 +5,35 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_host::{UserFile, UserFileError};
 use serde::Deserialize;
 
-const FILE: &str = "/etc/muster/web.toml";
+use crate::{UserFile, UserFileError};
+
+/// The file that is read when no other is named.
+pub const CONFIG_FILE: &str = "/etc/muster/web.toml";
 /// The port at which tools look for Ganeti's remote API.
 const PORT: u16 = 5080;
 
 /// The settings in `web.toml`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Config {
-    pub(crate) listen: SocketAddr,
+pub struct WebConfig {
+    pub listen: SocketAddr,
     /// Names, passwords and what each may do.
-    pub(crate) users: PathBuf,
+    pub users: PathBuf,
     /// Where the certificate is that clients are shown.
-    pub(crate) state_dir: PathBuf,
+    pub state_dir: PathBuf,
     /// Whether anybody may read without a password, as Ganeti lets them.
-    pub(crate) open_reads: bool,
-    pub(crate) log: Option<PathBuf>,
+    pub open_reads: bool,
+    pub log: Option<PathBuf>,
     /// Where the master is, and what it knows this program by, when it is not on this host.
-    pub(crate) master: Option<String>,
-    pub(crate) cert: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
-    pub(crate) ca: Option<PathBuf>,
+    pub master: Option<String>,
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
 }
 
-impl Default for Config {
+impl Default for WebConfig {
     fn default() -> Self {
         Self {
             listen: (Ipv4Addr::LOCALHOST, PORT).into(),
@@ -47,9 +49,9 @@ impl Default for Config {
     }
 }
 
-impl Config {
+impl WebConfig {
     /// Reads the file that was named, which must exist, or the usual one, which need not.
-    pub(crate) fn load(named: Option<&Path>) -> Result<Self, UserFileError> {
-        UserFile::read_config(named, Path::new(FILE))?.toml()
+    pub fn load(named: Option<&Path>) -> Result<Self, UserFileError> {
+        UserFile::read_config(named, Path::new(CONFIG_FILE))?.toml()
     }
 }
