@@ -2,6 +2,7 @@
 # Installs what a Debian machine with Rust still lacks, and changes nothing where all is there. It asks for root at most once.
 #
 #   deploy/prepare.sh          a C compiler, for the build
+#   deploy/prepare.sh package  and Debian's packaging tools
 #   deploy/prepare.sh qemu     and what real guests need
 #   deploy/prepare.sh tests    and what the tests need, real guests included
 #   deploy/prepare.sh labs     and what the labs need; for root, also a full Debian guest
@@ -37,12 +38,13 @@ if [ "$purpose" = install ]; then
     exit 0
 fi
 
-labs=
+labs='' packaging=''
 case $purpose in
 '' | qemu | tests) ;;
-labs) purpose=tests labs=1 ;;
+package) purpose='' packaging=1 ;;
+labs) purpose=tests labs=1 packaging=1 ;;
 *)
-    echo "usage: deploy/prepare.sh [qemu|tests|labs]" >&2
+    echo "usage: deploy/prepare.sh [package|qemu|tests|labs]" >&2
     exit 2
     ;;
 esac
@@ -83,12 +85,18 @@ if [ "$purpose" = tests ]; then
     set -- /usr/lib/*/libcurl-gnutls.so.4
     [ -e "$1" ] || missing="$missing libcurl3-gnutls"
 fi
+need() {
+    for package; do
+        dpkg-query -W -f '${Status}\n' "$package" 2>/dev/null | grep -q ' installed$' || missing="$missing $package"
+    done
+}
+if [ -n "$packaging" ]; then need build-essential debhelper help2man; fi
 if [ -n "$labs" ]; then
     # For tests/guest/debian.sh, and for the scripts of ganeti-instance-debootstrap, which is unpacked with udevadm.
     # The host of tests/guest/lab.sh boots this machine's systemd.
-    for package in mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd; do
-        dpkg-query -W -f '${Status}\n' "$package" 2>/dev/null | grep -q ' installed$' || missing="$missing $package"
-    done
+    need mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd
+    # For the tests of the packages.
+    need lintian systemd-container
 fi
 if [ -n "$purpose" ] && [ ! -e /usr/share/OVMF/OVMF_CODE_4M.fd ]; then missing="$missing ovmf"; fi
 if [ -n "$purpose" ] && lacks ssh; then missing="$missing openssh-client"; fi
@@ -147,6 +155,7 @@ if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
         tests/guest/debootstrap.sh
     }
     tests/guest/debian.sh
+    tests/guest/hosts.sh
 fi
 if [ -n "$labs" ]; then
     tests/guest/lab.sh || {

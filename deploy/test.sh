@@ -3,7 +3,8 @@
 #
 #   deploy/test.sh          the lints, and every feature at least once
 #   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists, and a full Debian guest
-#   deploy/test.sh --long   both, with full counts where a test repeats something, upgrades from builds of the releases, and QEMU 10
+#   deploy/test.sh --long   both, with full counts where a test repeats something, upgrades from builds of the releases, QEMU 10,
+#                           and an installation with Cargo
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -69,7 +70,7 @@ fi
 labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
 case "${1-}" in
 '') selection=$(echo "$labs" | sed 's/^/--skip /') ;;
---labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10" ;;
+--labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install" ;;
 --long) selection= ;;
 esac
 

@@ -8,5 +8,5 @@ scripts() {
         cut -c 3- | grep -vxFf tests/lint-exempt.txt
 }
 
-scripts '*.sh' | xargs -r shellcheck
+scripts '*.sh' | xargs -r shellcheck deploy/debian/*.post*
 scripts '*.py' | xargs -r tests/.cache/venv/bin/ruff check --quiet --no-cache
