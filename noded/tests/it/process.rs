@@ -61,7 +61,8 @@ async fn wrong_usage_and_wrong_configuration_are_told() {
     let program = Program::start().await;
     let run = |arguments: &[&str]| program.command(arguments).output().unwrap();
     assert_eq!(run(&["--nonsense"]).status.code(), Some(2));
-    assert_eq!(run(&["join"]).status.code(), Some(2));
+    assert_eq!(run(&["join", "muster1:TOKEN"]).status.code(), Some(2));
+    assert_eq!(run(&["join"]).status.code(), Some(1), "standard input has no token");
     let missing = run(&["join", "--token-file", "/nonexistent/token"]);
     assert_eq!(missing.status.code(), Some(1));
     let left = run(&["leave"]);
