@@ -124,6 +124,11 @@ impl UserFile {
         Ok(file)
     }
 
+    /// Returns the name by which errors refer to the file.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Returns the whole text, with U+FFFD in place of invalid bytes. For PEM and JSON, which programs generate.
     pub fn text(&self) -> &str {
         &self.text

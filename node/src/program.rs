@@ -240,7 +240,7 @@ fn read_token(path: &Path) -> Result<Token, Failure> {
     }
     let file = UserFile::read_or_stdin(path, CONFIG_BYTES_MAX)?;
     let mut lines = file.lines();
-    let line = lines.next().ok_or_else(|| format!("there is no token in {}", path.display()))?;
+    let line = lines.next().ok_or_else(|| format!("there is no token in {}", file.name()))?;
     let token = line.content()?.parse().map_err(|why| line.error(error_chain(&why)))?;
     match lines.next() {
         Some(second) => Err(second.error("a token file must contain exactly one token, on one line").into()),

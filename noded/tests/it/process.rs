@@ -62,7 +62,7 @@ async fn wrong_usage_and_wrong_configuration_are_told() {
     let run = |arguments: &[&str]| program.command(arguments).output().unwrap();
     assert_eq!(run(&["--nonsense"]).status.code(), Some(2));
     assert_eq!(run(&["join", "muster1:TOKEN"]).status.code(), Some(2));
-    assert_eq!(run(&["join"]).status.code(), Some(1), "standard input has no token");
+    assert_eq!(run(&["join"]).stderr, b"muster-noded: there is no token in standard input\n");
     let missing = run(&["join", "--token-file", "/nonexistent/token"]);
     assert_eq!(missing.status.code(), Some(1));
     let left = run(&["leave"]);
