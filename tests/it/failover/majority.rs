@@ -54,6 +54,8 @@ fn m7_without_a_majority_nothing_is_done_and_nothing_is_lost() {
     // One of them is enough.
     group.daemon("start", others[0]);
     let next = group.master(&[master, others[0]]);
+    // The candidate can know the master before the master has its reply.
+    wait_for("the master knows that it has a majority", || !is_known());
     group.gnt("instance modify -m 128M web1").exits(0);
     let socket = &group.sockets()[usize::try_from(next).unwrap() - 1];
     let of =
