@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::users::{USERS_BYTES_MAX, User};
+use super::users::{USERS_BYTES_MAX, User, parse_users};
 use crate::{
     FileError, FileLock, MODE_PRIVATE, UserFile, UserFileError, failed,
     files::{folder_of, write_owned},
@@ -71,10 +71,18 @@ impl UsersEditor {
     /// Sets or removes a user. A new file is readable by its owner and by `group`.
     ///
     /// # Errors
-    /// When the file would become too large or cannot be written; it is unchanged then.
+    /// When the file would become too large or invalid, or cannot be written; it is unchanged then.
     pub fn save(self, name: &str, user: Option<&User>, group: Option<u32>) -> Result<(), UserFileError> {
         let content = replace_user(self.bytes.as_deref().unwrap_or_default(), name, user);
         check_size(&self.path, &content)?;
+        // Binary data that has moved to the start of the file would change how all of it is decoded.
+        let (mut expected, after) =
+            (parse_users(&self.file()?).0, UserFile::decode(&self.path, content.clone())?);
+        expected.remove(name);
+        expected.extend(user.map(|user| (name.to_owned(), user.clone())));
+        if parse_users(&after).0 != expected {
+            return Err(after.error_at_key("", "it mixes encodings; save the file as UTF-8"));
+        }
         Ok(self.write(&content, group)?)
     }
 
@@ -147,6 +155,18 @@ mod tests {
             let after = replace_user(before, "al", Some(&user()));
             assert_eq!(after, [kept, b"al {CLEARTEXT}new write\n"].concat(), "{}", before.escape_ascii());
             assert_eq!(replace_user(&after, "al", None), kept);
+        }
+    }
+
+    #[test]
+    fn a_change_that_would_lock_out_other_users_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("users");
+        for before in [&b"al x\n\0\0\nbo y\n"[..], b"al x\n\xff\xfe# \nbo y\n"] {
+            fs::write(&file, before).unwrap();
+            let error = UsersEditor::open(&file).unwrap().save("al", None, None).unwrap_err();
+            assert!(error.to_string().ends_with("save the file as UTF-8"), "{error}");
+            assert_eq!(fs::read(&file).unwrap(), before);
         }
     }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use muster_host::{
     UserFile,
-    web::{parse_users, replace_user},
+    web::{check_user_name, parse_users, replace_user},
 };
 
 pub(crate) fn read(data: &[u8]) {
@@ -12,14 +12,17 @@ pub(crate) fn read(data: &[u8]) {
         |bytes: &[u8]| UserFile::decode(Path::new("users"), bytes.to_vec()).map(|file| parse_users(&file).0);
     let Ok(mut users) = users_in(data) else { return };
     let Some((name, user)) = users.pop_first() else { return };
-    // Binary junk that a removal moves to the start of the file can make it invalid.
-    if data.contains(&0) && !data.starts_with(b"\xff\xfe")
-        || data.windows(2).skip(1).any(|pair| matches!(pair, [0xff, 0xfe] | [0xfe, 0xff]))
-    {
+    let has_nul =
+        UserFile::decode(Path::new("users"), data.to_vec()).is_ok_and(|file| file.text().contains('\0'));
+    // The editor refuses a change that moves these to the start of the file.
+    if has_nul || data.windows(2).skip(1).any(|pair| matches!(pair, [0xff, 0xfe] | [0xfe, 0xff])) {
         return;
     }
-    let Ok(left) = users_in(&replace_user(data, &name, None)) else { return };
-    assert_eq!(left, users, "a removal affects no other user");
+    let left = users_in(&replace_user(data, &name, None));
+    assert_eq!(left.ok().as_ref(), Some(&users), "a removal affects no other user");
+    if check_user_name(&name).is_err() {
+        return;
+    }
     users.insert(name.clone(), user.clone());
     let rewritten = users_in(&replace_user(data, &name, Some(&user)));
     assert_eq!(rewritten.ok(), Some(users), "a line reads back as it was written");
