@@ -89,7 +89,9 @@ pub fn remove_dir(path: &Path) -> Result<(), FileError> {
 /// Makes a directory and those above it, with a mode that the umask does not narrow. The mode of one that is there is the
 /// operator's choice and stays.
 pub fn make_dir(path: &Path, mode: u32) -> Result<(), FileError> {
-    let missing: Vec<&Path> = path.ancestors().take_while(|folder| !folder.is_dir()).collect();
+    // The last ancestor of a relative path is empty.
+    let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.is_dir();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
     for folder in missing.into_iter().rev() {
         let made = DirBuilder::new().recursive(true).mode(mode).create(folder);
         made.and_then(|()| fs::set_permissions(folder, fs::Permissions::from_mode(mode)))

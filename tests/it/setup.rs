@@ -1,4 +1,4 @@
-//! Setting a cluster up without configured addresses, and adding several hosts at once.
+//! Setting a cluster up: units, detected addresses, and adding several hosts at once.
 
 use std::{fs, process::Command};
 
@@ -86,4 +86,13 @@ fn one_command_adds_several_hosts_as_candidates() {
     let nodes = cluster.ok("node list --no-headers --separator=, -o name,master_candidate");
     assert_eq!(nodes.stdout, "node1,Y\nnode2,Y\nnode4,Y\n");
     cluster.ok("node pending").says(&["node3"]);
+}
+
+#[test]
+fn units_are_written_below_a_new_relative_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(devcluster_program().with_file_name("gnt"));
+    command.args(["systemd", "etc"]).current_dir(dir.path());
+    run(command).exits(0);
+    assert!(dir.path().join("etc/systemd/system/muster-noded.service").is_file());
 }
