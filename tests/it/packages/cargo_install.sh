@@ -7,10 +7,15 @@ cd "$1"
 dir=$PWD
 
 git clone --quiet "$top" clone
-command=$(grep '^cargo install ' "$top/docs/install.md" | sed "s|URL|file://$dir/clone|; s|/tmp/|$dir/|g")
+command=$(grep '^cargo install ' "$top/docs/install.md" | sed "s|URL|file://$dir/clone|")
+# Cargo's own checkout goes into a home that is deleted afterwards.
+mkdir home
+for shared in registry config.toml config; do
+    [ ! -e "${CARGO_HOME:-$HOME/.cargo}/$shared" ] || ln -s "${CARGO_HOME:-$HOME/.cargo}/$shared" home/
+done
 # A debug build finds its files as a release build does, in a third of the time.
-$command --debug --quiet
-rm -rf clone muster-build
+CARGO_HOME=$dir/home $command --debug --quiet
+rm -rf clone home muster-build
 mkdir -p hooks/instance-add-pre.d
 cat >hooks/instance-add-pre.d/deny <<'END'
 #!/bin/sh
@@ -22,7 +27,7 @@ for key in state run storage os export hooks; do echo "${key}_dir = '$dir/$key'"
 printf "users = '%s/users'\nstate_dir = '%s/web'\n" "$dir" "$dir" >web.toml
 
 cat >session.sh <<'END'
-for source; do mount -t tmpfs none "$source"; done
+mount -t tmpfs none "$1"
 ip link set lo up
 export PATH="$PWD/muster/bin:$PATH" MUSTER_SOCKET="$PWD/run/master.sock"
 muster-hooksrv --version
@@ -38,4 +43,4 @@ echo secret | gnt web user add --config web.toml alice
 muster-web --config web.toml &
 timeout 60 sh -c 'until curl -sfk -u alice:secret https://127.0.0.1:5080/2/nodes; do sleep 1; done'
 END
-unshare --mount --net --pid --fork --kill-child --mount-proc sh -eux session.sh "$top" "${CARGO_HOME:-$HOME/.cargo}/git"
+unshare --mount --net --pid --fork --kill-child --mount-proc sh -eux session.sh "$top"
