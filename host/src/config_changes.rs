@@ -50,7 +50,7 @@ impl Config {
             };
         }
         let merged = merged! {
-            name: NeedsRestart,
+            name: by_daemon(NeedsRestart, Ignored("only `join` reads it, and a node keeps its name")),
             listen: NeedsRestart,
             advertise: advertise,
             state_dir: NeedsRestart,

@@ -53,6 +53,8 @@ fn a_node_applies_what_it_can_and_names_the_rest() {
     rest.exits(1).says(&[restart, "hooks_source has no effect: it belongs in masterd.toml"]);
     reload(&cluster, "noded", "").exits(1).says(&[restart]);
 
+    reload(&cluster, "noded", "name = 'other'").exits(1).says(&["name has no effect"]);
+
     // As logrotate does it.
     fs::remove_file(&log).unwrap();
     kill_process(Pid::from_raw(pid(&cluster, "noded").parse().unwrap()).unwrap(), Signal::HUP).unwrap();
