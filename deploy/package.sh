@@ -1,8 +1,8 @@
 #!/bin/sh
 # Builds the Debian packages muster and muster-gnt for this host's release of Debian, and prints their paths.
 #
-#   deploy/package.sh                  compiles a release build, and leaves the packages in target/debian
-#   deploy/package.sh --out DIR        leaves them in DIR
+#   deploy/package.sh                  compiles a release build, and replaces the packages in target/debian
+#   deploy/package.sh --out DIR        adds them to DIR
 #   deploy/package.sh --programs DIR   packages the programs in DIR, such as target/debug, with the fastest compression
 set -eu
 umask 022
@@ -27,7 +27,6 @@ done
 cd "$top"
 deploy/prepare.sh package >&2
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-out=${out:-$target/debian}
 set -- -p muster-cli -p muster-master -p muster-noded -p muster-hooksrv -p muster-web
 if [ -z "$programs" ]; then
     cargo build --release --locked "$@"
@@ -45,7 +44,7 @@ version=$version+$(date -u -d "@$committed" +%Y%m%d.%H%M%S)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
-mkdir -p "$out" "$work/muster"
+mkdir -p "${out:-$target/debian}" "$work/muster"
 cp -R deploy docs README.md CHANGELOG.md deploy/debian "$work/muster"
 ln -s "$programs" "$work/muster/programs"
 cargo tree --locked "$@" --edges normal --prefix none --no-dedupe --format '{p}: {l}' >"$work/crates"
@@ -63,7 +62,10 @@ MUSTER_COMPRESSION=$compression dpkg-buildpackage --build=binary --no-sign >"$wo
     cat "$work/log" >&2
     exit 1
 }
-# Packages of earlier builds would match the manual's patterns too.
-rm -f "$out"/muster_*.deb "$out"/muster-gnt_*.deb
+if [ -z "$out" ]; then
+    # Packages of earlier builds would match the manual's patterns too.
+    out=$target/debian
+    rm -f "$out"/muster_*.deb "$out"/muster-gnt_*.deb
+fi
 mv "$work"/*.deb "$out"
-ls "$out"/muster_*.deb "$out"/muster-gnt_*.deb
+ls "$out"/muster_"$version"_*.deb "$out"/muster-gnt_"$version"_*.deb

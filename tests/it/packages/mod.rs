@@ -1,6 +1,7 @@
 //! The Debian packages, on hosts that have systemd as PID 1, and the installation with Cargo.
 
 use std::{
+    fs,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -36,11 +37,15 @@ fn is_root() -> bool {
 /// Packages this build's programs into the directory `shared` of a new one. Returns that and the packages.
 fn packages() -> (TempDir, Vec<String>) {
     let dir = tempfile::Builder::new().prefix("muster-").tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let earlier = dir.path().join("shared/muster_0.1_all.deb");
+    fs::create_dir(dir.path().join("shared")).unwrap();
+    fs::write(&earlier, "").unwrap();
     let mut command = Command::new(source("deploy/package.sh"));
     command.arg("--programs").arg(devcluster_program().parent().unwrap());
     command.arg("--out").arg(dir.path().join("shared"));
     let packages: Vec<String> = finish(command).stdout.lines().map(str::to_owned).collect();
     assert_eq!(packages.len(), 2, "{packages:?}");
+    fs::remove_file(earlier).expect("an earlier package is kept");
     (dir, packages)
 }
 
