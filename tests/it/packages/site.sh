@@ -102,6 +102,18 @@ on 1 'openssl req -x509 -newkey ed25519 -nodes -subj /CN=renewed -addext subject
 on 1 "curl -sSf --cacert cert.pem -u 'alice:$password' https://192.0.2.11:5080/version"
 shows_nodes
 
+: "The manual's drop-ins relax the sandbox."
+on 3 'drop_in() { printf "%s\n" "[Service]" "${@:2}" | install -D -m 644 /dev/stdin "/etc/systemd/system/$1.service.d/site.conf"; }
+    mkdir /home/logs; install -d -o muster-web /tmp/logs
+    echo "log = \"/home/logs/master.log\"" >/etc/muster/masterd.toml
+    if systemctl reload muster-masterd; then exit 1; fi
+    printf "%s\n" "listen = \"127.0.0.1:443\"" "users = \"/home/users\"" "log = \"/tmp/logs/web.log\"" >/etc/muster/web.toml
+    echo bob secret >/home/users
+    drop_in muster-masterd ReadWritePaths=/home/logs
+    drop_in muster-web PrivateTmp=no ReadWritePaths=/tmp/logs ProtectHome=read-only AmbientCapabilities=CAP_NET_BIND_SERVICE
+    systemctl daemon-reload; systemctl restart muster-masterd muster-web
+    curl -sSfk -u bob:secret https://127.0.0.1/version; ls /home/logs/master.log /tmp/logs/web.log; systemctl stop muster-web'
+
 : "Reinstalling restarts the daemons, and leaves the guest running."
 cp -RL "$MUSTER_LAB_SOURCE/tests/.cache/guest" shared/tiny
 on 2 'cp -R /mnt/tiny /srv/muster/os/'
