@@ -75,6 +75,7 @@ if [ "$purpose" = tests ]; then
     if lacks openssl; then missing="$missing openssl"; fi
     if lacks ip; then missing="$missing iproute2"; fi
     if lacks pkill; then missing="$missing procps"; fi
+    if lacks jq; then missing="$missing jq"; fi
     if lacks xz; then missing="$missing xz-utils"; fi
     if lacks shellcheck; then missing="$missing shellcheck"; fi
     if lacks faketime; then missing="$missing faketime"; fi

@@ -64,6 +64,8 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     for release in tests/releases/*/listings.json; do
         tests/releases/build.sh "$(basename "$(dirname "$release")")"
     done
+    step "a release build, for the cluster of 1,000 nodes"
+    cargo build --quiet --release --workspace
 fi
 
 # The tiers are complements, so together they run every test.
@@ -114,6 +116,7 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     fi
     step "simulator, a hundred thousand seeds"
     cargo run --release -p muster-tests --bin sim -- --seeds 100000
+    cargo run --release -p muster-tests --bin sim -- --seeds 30000 --waits
 fi
 if [ -s "$MUSTER_NOT_RUN" ]; then
     echo "This machine could not run:"

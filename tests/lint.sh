@@ -8,5 +8,5 @@ scripts() {
         cut -c 3- | grep -vxFf tests/lint-exempt.txt
 }
 
-scripts '*.sh' | xargs -r shellcheck deploy/debian/*.post*
+scripts '*.sh' | xargs -r shellcheck deploy/debian/*.post* deploy/examples/hooks/30-second-person
 scripts '*.py' | xargs -r tests/.cache/venv/bin/ruff check --quiet --no-cache

@@ -17,6 +17,8 @@ pub enum RunOutcome {
     Warning,
     /// Its exit code was an error, or its node could not run the directory.
     Failed,
+    /// It deferred the job.
+    Deferred,
     /// Death by a signal that was not ours.
     Killed,
     /// Over its time limit, or over the phase's budget.
@@ -43,6 +45,7 @@ impl RunOutcome {
             RunOutcome::Ok => "ok",
             RunOutcome::Warning => "warning",
             RunOutcome::Failed => "failed",
+            RunOutcome::Deferred => "deferred",
             RunOutcome::Killed => "killed",
             RunOutcome::Timeout => "timeout",
             RunOutcome::NotBegun => "not begun",
@@ -58,7 +61,7 @@ impl RunOutcome {
     /// Whether something should have gone otherwise.
     pub fn is_failure(self) -> bool {
         match self {
-            RunOutcome::Ok | RunOutcome::Warning | RunOutcome::Skipped => false,
+            RunOutcome::Ok | RunOutcome::Warning | RunOutcome::Deferred | RunOutcome::Skipped => false,
             RunOutcome::Failed
             | RunOutcome::Killed
             | RunOutcome::Timeout
@@ -72,8 +75,10 @@ impl RunOutcome {
     }
 
     fn of(outcome: &ScriptOutcome, policy: &HookPolicy) -> Self {
-        if policy.class(outcome) == Class::Warning {
-            return RunOutcome::Warning;
+        match policy.class(outcome) {
+            Class::Warning => return RunOutcome::Warning,
+            Class::Deferred => return RunOutcome::Deferred,
+            Class::Success | Class::Error => {}
         }
         match outcome {
             ScriptOutcome::Passed => RunOutcome::Ok,

@@ -23,6 +23,7 @@ pub mod lint;
 pub mod locks;
 pub mod master_address;
 pub mod model;
+pub mod name_ranges;
 pub mod names;
 pub mod networks;
 pub mod node_access;

@@ -15,7 +15,7 @@ use std::{
 
 use crate::{
     devices::DeviceName,
-    hooks::{HookPhase, HooksVersion},
+    hooks::{DELAY_VARIABLE, HookPhase, HooksVersion},
     model::Cluster,
     names::nearest,
     ops::{AFTER_VARIABLES, CheckInput, JobFacts, ObjectKind, Prepared, ROWS, all_examples, examples},
@@ -44,6 +44,7 @@ impl Presence {
             Presence::Sometimes if name.ends_with("n_NAME") => "for each that has one",
             Presence::Sometimes if name == parameters::OTHER_HV => "for each that is set",
             Presence::Sometimes if is_one_of_many(name) => "for each",
+            Presence::Sometimes if name == DELAY_VARIABLE => "when redelivered",
             Presence::Sometimes => "when given",
         }
     }
@@ -98,10 +99,15 @@ pub struct Reference {
 }
 
 /// Variables of every operation, of the daemon's making included: when they are there and what they are.
-const COMMON: [(&str, Presence, &str); 17] = [
+const COMMON: [(&str, Presence, &str); 19] = [
     ("CLUSTER", Presence::Always, "the cluster's name"),
     ("DATA_DIR", Presence::Always, "directory with cluster data in plain files, such as ssconf_node_list"),
     ("DRY_RUN", Presence::Sometimes, "True in a dry run, in which the operation is not carried out"),
+    (
+        "HOOKS_DELAY_S",
+        Presence::Sometimes,
+        "in a post run that a node missed and gets later: seconds since the commit",
+    ),
     ("HOOKS_PATH", Presence::Always, "the directory's prefix"),
     ("HOOKS_PHASE", Presence::Always, "PRE before the operation, POST after it; pre and post in version 2"),
     (
@@ -117,6 +123,11 @@ const COMMON: [(&str, Presence, &str); 17] = [
     ("JOB_USER", Presence::Always, "the user who submitted the job"),
     ("MASTER", Presence::Always, "the master node's name"),
     ("OBJECT_TYPE", Presence::Always, "INSTANCE, NODE, CLUSTER, GROUP or NETWORK"),
+    (
+        "OPERATION_PATH",
+        Presence::Always,
+        "a JSON file with the request, the user, and the object before and after",
+    ),
     ("OP_CODE", Presence::Always, "the operation's name in Ganeti's source code"),
     ("OP_ID", Presence::Always, "the operation"),
     (
@@ -389,7 +400,8 @@ mod tests {
     fn exported(version: HooksVersion, phase: HookPhase) -> Vec<(&'static str, Env)> {
         let all = prepared_examples(version, true).into_iter();
         all.map(|(op_id, prepared)| {
-            (op_id, prepared.env_in(phase).on_node("node1", Some("/d")).for_script(1))
+            let env = prepared.env_in(phase).on_node("node1", Some("/d")).for_script(1);
+            (op_id, env.set(crate::hooks::OPERATION_VARIABLE, "/o").set(crate::hooks::DELAY_VARIABLE, "1"))
         })
         .collect()
     }
@@ -448,7 +460,7 @@ mod tests {
             assert_eq!(plain.collect::<Vec<_>>(), right);
         }
         let common = COMMON.iter().filter(|common| common.1 == Presence::Sometimes).map(|common| common.0);
-        assert_eq!(common.collect::<Vec<_>>(), ["DRY_RUN"]);
+        assert_eq!(common.collect::<Vec<_>>(), ["DRY_RUN", "HOOKS_DELAY_S"]);
     }
 
     #[test]

@@ -63,3 +63,18 @@ tests:
             exp_annotations:
               summary: Automatic restarts have been paused for 6 hours
               description: "Guests that crash stay down. Run: gnt-cluster watcher continue"
+
+  - name: a dropped post hook run alerts for an hour
+    interval: 1m
+    input_series:
+      - { series: 'muster_node_hook_backlog_dropped_total{node="node3"}', values: 0x5 1x70 }
+    alert_rule_test:
+      - { alertname: MusterPostHooksDropped, eval_time: 5m, exp_alerts: [] }
+      - alertname: MusterPostHooksDropped
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, node: node3 }
+            exp_annotations:
+              summary: Node node3 has missed post hooks that will not be redelivered
+              description: "Run: gnt-cluster verify"
+      - { alertname: MusterPostHooksDropped, eval_time: 70m, exp_alerts: [] }

@@ -77,3 +77,9 @@ groups:
         annotations:
           summary: Automatic restarts have been paused for 6 hours
           description: "Guests that crash stay down. Run: gnt-cluster watcher continue"
+      - alert: MusterPostHooksDropped
+        expr: increase(muster_node_hook_backlog_dropped_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} has missed post hooks that will not be redelivered"
+          description: "Run: gnt-cluster verify"

@@ -1,10 +1,6 @@
 //! Optional additions to a hook run: a global directory, and temporary files for the scripts.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use muster_core::hooks::{Captured, Env, HookPhase, HookPolicy, ScriptOutcome, ScriptResult};
@@ -35,39 +31,7 @@ pub struct Extras {
     /// Only that one runs.
     pub only_global: bool,
     /// Contents of files by the variable, without prefix, that names them.
-    pub files: BTreeMap<String, Vec<u8>>,
-}
-
-/// The temporary files of a run, removed on drop.
-#[derive(Debug, Default)]
-pub(crate) struct RunFiles(Vec<PathBuf>);
-
-impl RunFiles {
-    /// Makes the files in a directory of the run's own; the variables that name them. Blocks.
-    pub(crate) fn make(dir: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<(RunFiles, Env)> {
-        let (mut made, mut env) = (RunFiles::default(), Env::new());
-        for (variable, content) in files {
-            let path = dir.join(format!("file.{}", variable.to_ascii_lowercase()));
-            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-            made.0.push(path.clone());
-            file.write_all(content)?;
-            env = env.set(variable, path.display().to_string());
-        }
-        Ok((made, env))
-    }
-}
-
-impl Drop for RunFiles {
-    fn drop(&mut self) {
-        for path in &self.0 {
-            if let Err(error) = fs::remove_file(path) {
-                tracing::warn!(
-                    %error, path = %path.display(),
-                    "cannot remove a file of a hook run; it will be removed with the run's output"
-                );
-            }
-        }
-    }
+    pub files: BTreeMap<String, String>,
 }
 
 /// A phase's time budget on this node; every directory's budget counts from the start of the run.
@@ -107,6 +71,7 @@ impl Budget {
             stdout: Captured::default(),
             stderr: Captured::default(),
             notes: Vec::new(),
+            same_as: None,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Runs hook directories on a node: scanning, running, output, and the cluster's own hook set (hook rules D1 to D7, X1 to X9).
 //!
-//! A node daemon includes this crate as its part [`HOOKS`]. Each run has its own process, a supervisor, which survives
-//! a restart of the daemon. Each rehearsal also has its own process, which exits with the daemon. A daemon's `main`
+//! A node daemon includes this crate as its part [`HOOKS`]. Scripts run under a separate process, a supervisor, which
+//! survives a restart of the daemon. Each rehearsal has its own process, which exits with the daemon. A daemon's `main`
 //! therefore calls [`supervisor_main`] and [`rehearsal_main`] before anything else.
 
 mod directory_name;
@@ -11,6 +11,7 @@ mod hookset;
 mod output;
 mod part;
 mod run;
+mod run_files;
 mod script;
 mod service;
 mod supervisor;

@@ -191,6 +191,11 @@ fn kept_directories(root: &Path) -> io::Result<Vec<OutputDir>> {
         let path = entry?.path();
         if let Some(directory) = measured(&path)? {
             kept.push(directory);
+        } else if path.extension() == Some("json".as_ref())
+            && fs::metadata(&path).is_ok_and(|it| it.nlink() == 1)
+        {
+            // The operation file of a lost run, whose directory has been pruned.
+            let _may_be_gone = fs::remove_file(&path);
         }
     }
     Ok(kept)
@@ -198,10 +203,11 @@ fn kept_directories(root: &Path) -> io::Result<Vec<OutputDir>> {
 
 /// Newest change and size of a call's directory; `None` for what is no directory.
 fn measured(path: &Path) -> io::Result<Option<OutputDir>> {
-    let metadata = fs::symlink_metadata(path)?;
-    if !metadata.is_dir() {
-        return Ok(None);
-    }
+    let metadata = match fs::symlink_metadata(path) {
+        Ok(metadata) if metadata.is_dir() => metadata,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Ok(_) | Err(_) => return Ok(None),
+    };
     let mut kept = OutputDir { path: path.to_owned(), changed: metadata.modified()?, bytes: ENTRY_BYTES_MIN };
     for file in fs::read_dir(path)? {
         let metadata = match file?.metadata() {

@@ -19,9 +19,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::directory_name::DirectoryName;
-use crate::extras::{Budget, Extras, GlobalRequest, RunFiles};
+use crate::extras::{Budget, Extras, GlobalRequest};
 use crate::hookset::{HookSets, SetInUse};
 use crate::output::{CallOutput, OutputStore, Retention};
+use crate::run_files::RunFiles;
 use crate::scan::{self, Decision, ListedDirectory, ScanError};
 use crate::script::{self, FinishedScript, RunWatch, ScriptError, ScriptRun};
 
@@ -356,7 +357,7 @@ impl HookRunner {
             Ok(output) => output,
             Err(error) => return RunPart::Whole(failure(error_chain(&error))),
         };
-        let (_files, files_env) = match RunFiles::make(output.path(), &request.extras.files) {
+        let (_files, files_env) = match RunFiles::make(output.path(), call, &request.extras.files) {
             Ok(made) => made,
             Err(error) => {
                 return RunPart::Whole(failure(format!("cannot create a file for the scripts: {error}")));

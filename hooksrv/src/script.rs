@@ -97,7 +97,15 @@ pub(crate) async fn run_script<W: RunWatch>(
     }
     let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let (stdout, stderr) = (outputs.stdout.captured()?, outputs.stderr.captured()?);
-    let result = ScriptResult { name: run.name.to_owned(), outcome, duration_ms, stdout, stderr, notes };
+    let result = ScriptResult {
+        name: run.name.to_owned(),
+        outcome,
+        duration_ms,
+        stdout,
+        stderr,
+        notes,
+        same_as: None,
+    };
     Ok(FinishedScript { result, has_left_orphans: !left.is_empty() && adopts_orphans() })
 }
 

@@ -6,13 +6,10 @@ mod rehearse;
 mod script;
 mod sync;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
-    hooks::{Env, HookPhase, HookResult, ScriptResult, VARIABLE_PREFIX},
+    hooks::{DELAY_VARIABLE, Env, HookPhase, HookResult, ScriptResult, VARIABLE_PREFIX},
     ops::GLOBAL_PREFIX,
 };
 use muster_node::{
@@ -121,9 +118,14 @@ fn invalid(error: impl std::fmt::Display) -> Status {
 impl Parsed {
     fn new(mut request: v1::RunHooksRequest) -> Result<Self, Status> {
         let context = MasterContext::parse(request.context.take())?;
-        // Without the context and the facts, which may differ when the call is repeated.
+        // Without the context, the facts and the delay, which may differ when the call is repeated (hook rule B4).
         let facts_serial = std::mem::take(&mut request.facts_serial);
+        let is_delay = |variable: &mut v1::EnvVariable| {
+            variable.name.strip_prefix(VARIABLE_PREFIX) == Some(DELAY_VARIABLE)
+        };
+        let delay: Vec<v1::EnvVariable> = request.env.extract_if(.., is_delay).collect();
         let digest = RequestDigest::of(&request.encode_to_vec());
+        request.env.extend(delay);
         let id = CallId::parse(&request.call_id).map_err(invalid)?;
         let job = request.job_id;
         Ok(Parsed { context, id, digest, job, request: request.try_into()?, facts_serial })
@@ -166,7 +168,11 @@ fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
     }
     let mut files = BTreeMap::new();
     for file in std::mem::take(&mut request.files) {
-        files.insert(variable_name(&file.variable)?.to_owned(), file.content);
+        let not_text = |_| invalid(format!("the content of {} is not UTF-8", file.variable));
+        files.insert(
+            variable_name(&file.variable)?.to_owned(),
+            String::from_utf8(file.content).map_err(not_text)?,
+        );
     }
     Ok(Extras { only_global: global.is_some() && request.prefix.is_empty(), global, files })
 }
@@ -181,11 +187,10 @@ fn variable_name(name: &str) -> Result<&str, Status> {
 
 /// Reads the variables, each of which must have the prefix, once.
 fn parse_env(variables: &[v1::EnvVariable]) -> Result<Env, Status> {
-    let mut names = BTreeSet::new();
     let mut env = Env::new();
     for variable in variables {
         let name = variable_name(&variable.name)?;
-        if !names.insert(name) {
+        if env.get(name).is_some() {
             return Err(invalid(format!("{} is given twice", variable.name)));
         }
         env = env.set(name, variable.value.clone());

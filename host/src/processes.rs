@@ -9,6 +9,7 @@ use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
@@ -47,7 +48,9 @@ impl ProcessId {
 }
 
 fn boot_id() -> Option<String> {
-    Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
+    static BOOT_ID: LazyLock<Option<String>> =
+        LazyLock::new(|| Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned()));
+    BOOT_ID.clone()
 }
 
 /// The error when some processes are still running after SIGKILL.

@@ -20,7 +20,12 @@ use muster_master::{
     daemon::{HookSource, local_socket::LocalSocket, restore},
     driver::failpoint::{self, Failpoints},
 };
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{runtime::Runtime, sync::watch};
+
+/// With the C library's allocator, a job takes a fifth more CPU time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Tasks that don't end by themselves are left behind after this time.
 const SHUTDOWN_LIMIT: Duration = Duration::from_millis(200);
@@ -104,6 +109,11 @@ fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     // Looked up now: an upgrade may have put another program in its place by then.
     let program = std::env::current_exe()?;
     return_memory_regularly()?;
+    // Each node needs a socket, and the usual soft limit is 1024. This daemon starts no program that might mind.
+    let files = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let hook_source = follow_reloads(&runtime, config.clone(), log)?;
     let left = runtime.block_on(muster_master::daemon::serve::run(config, hook_source, socket, failpoints));

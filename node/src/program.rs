@@ -16,7 +16,7 @@ use muster_host::{
 };
 use muster_proto::transport::{Fingerprint, connect_unix};
 use tokio::{
-    runtime::Runtime,
+    runtime::{Builder, Runtime},
     signal::unix::{SignalKind, signal},
 };
 use tokio_util::sync::CancellationToken;
@@ -138,7 +138,12 @@ fn daemon(
 ) -> Result<(), Failure> {
     let config = Config::load(Daemon::Node, config)?;
     let log = init_logging(log_format, config.log.as_deref())?;
-    let runtime = Runtime::new()?;
+    let mut builder = Builder::new_multi_thread();
+    if !parts.iter().any(|part| part.runs_guests) {
+        // Hook calls need little CPU time, and most of that would go to waking other threads.
+        builder.worker_threads(1);
+    }
+    let runtime = builder.enable_all().build()?;
     let ended = runtime.block_on(run(process, config, log, parts));
     // Scripts go on under their supervisors, which the next daemon finds.
     runtime.shutdown_background();

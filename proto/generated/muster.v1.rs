@@ -91,6 +91,9 @@ pub struct ScriptResult {
     pub stderr: ::core::option::Option<Captured>,
     #[prost(string, repeated, tag = "6")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node whose script had the same result and output. The output is then sent only with that node's result.
+    #[prost(string, optional, tag = "7")]
+    pub same_as: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SkippedEntry {
@@ -146,6 +149,18 @@ pub struct HookPolicy {
     /// hooks_version: 1 or 2.
     #[prost(uint32, optional, tag = "20")]
     pub version: ::core::option::Option<u32>,
+    /// The following are set for single directories only. With defer, exit code 75 of a pre script defers the job.
+    #[prost(bool, optional, tag = "21")]
+    pub defer: ::core::option::Option<bool>,
+    /// The pause before the scripts of a deferred job run again.
+    #[prost(uint64, optional, tag = "22")]
+    pub defer_interval_ms: ::core::option::Option<u64>,
+    /// The time from the first deferral until the job fails.
+    #[prost(uint64, optional, tag = "23")]
+    pub defer_deadline_ms: ::core::option::Option<u64>,
+    /// Post runs that a node has missed are delivered when it returns.
+    #[prost(bool, optional, tag = "24")]
+    pub redeliver: ::core::option::Option<bool>,
 }
 /// Before or after the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6782,6 +6797,7 @@ pub enum ScriptClass {
     Success = 1,
     Warning = 2,
     Error = 3,
+    Deferred = 4,
 }
 impl ScriptClass {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6794,6 +6810,7 @@ impl ScriptClass {
             Self::Success => "SCRIPT_CLASS_SUCCESS",
             Self::Warning => "SCRIPT_CLASS_WARNING",
             Self::Error => "SCRIPT_CLASS_ERROR",
+            Self::Deferred => "SCRIPT_CLASS_DEFERRED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6803,6 +6820,7 @@ impl ScriptClass {
             "SCRIPT_CLASS_SUCCESS" => Some(Self::Success),
             "SCRIPT_CLASS_WARNING" => Some(Self::Warning),
             "SCRIPT_CLASS_ERROR" => Some(Self::Error),
+            "SCRIPT_CLASS_DEFERRED" => Some(Self::Deferred),
             _ => None,
         }
     }
@@ -10000,6 +10018,17 @@ pub struct CancelJobResponse {
     #[prost(string, tag = "1")]
     pub message: ::prost::alloc::string::String,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryJobRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryJobResponse {
+    /// The effect of the request, in words.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveJobsRequest {
     /// These jobs; one that can't be archived is named with the reason, and the others are.
@@ -10172,7 +10201,7 @@ pub struct Job {
     pub started_ms: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "12")]
     pub ended_ms: ::core::option::Option<u64>,
-    /// queued, locking, pre-hooks, steps, commit, cleanup, post-hooks, undo, done
+    /// queued, locking, deferred, pre-hooks, steps, commit, cleanup, post-hooks, undo, done
     #[prost(string, tag = "13")]
     pub phase: ::prost::alloc::string::String,
     /// What a waiting job waits for, in words, with the number of the job that it is.
@@ -10242,6 +10271,25 @@ pub struct Job {
     /// The progress of the current step, if it reports any.
     #[prost(message, optional, tag = "37")]
     pub progress: ::core::option::Option<StepProgress>,
+    /// Set once a pre hook has deferred the job. While it waits, its status is WAITING and its phase "deferred".
+    #[prost(message, optional, tag = "38")]
+    pub deferral: ::core::option::Option<Deferral>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Deferral {
+    /// The deferring scripts, their nodes, and the first line that each wrote.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Milliseconds since 1970: the first deferral, the next run of the hooks, and the time at which the job fails.
+    #[prost(uint64, tag = "2")]
+    pub since_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub retry_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub deadline_ms: u64,
+    /// The users who asked for a retry.
+    #[prost(string, repeated, tag = "5")]
+    pub retried_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HooksGoing {
@@ -10618,6 +10666,31 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("muster.v1.JobService", "CancelJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Runs the pre hooks of a deferred job again now.
+        pub async fn retry_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetryJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetryJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/RetryJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "RetryJob"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Jobs that are over leave the list; GetJob still finds them.
         pub async fn archive_jobs(
             &mut self,
@@ -10729,6 +10802,14 @@ pub mod job_service_server {
             request: tonic::Request<super::CancelJobRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CancelJobResponse>,
+            tonic::Status,
+        >;
+        /// Runs the pre hooks of a deferred job again now.
+        async fn retry_job(
+            &self,
+            request: tonic::Request<super::RetryJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetryJobResponse>,
             tonic::Status,
         >;
         /// Jobs that are over leave the list; GetJob still finds them.
@@ -10989,6 +11070,51 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/RetryJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetryJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::RetryJobRequest>
+                    for RetryJobSvc<T> {
+                        type Response = super::RetryJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetryJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::retry_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetryJobSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14448,6 +14574,12 @@ pub struct NodeInfo {
     /// The node answers, but in a protocol that the master does not speak; not_reached says more. Operations that need it are refused.
     #[prost(bool, tag = "51")]
     pub incompatible: bool,
+    /// Post runs that wait for the node, in directories with the policy redeliver.
+    #[prost(uint32, tag = "52")]
+    pub hook_backlog: u32,
+    /// Such runs that it will never get, since it joined.
+    #[prost(uint64, tag = "53")]
+    pub hook_backlog_dropped: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyState {

@@ -206,7 +206,32 @@ impl Cluster {
         })
     }
 
+    /// As [`Cluster::with`], with the daemons of the release build and the time that 1,000 nodes take to start.
+    pub(crate) fn large(args: &[&str]) -> Self {
+        let program = devcluster_program().with_file_name("../release/muster-devcluster");
+        assert!(program.exists(), "run `cargo build --release --workspace` first");
+        Self::made_within(
+            Duration::from_secs(25 * 60),
+            args,
+            |_| {},
+            |command| {
+                let mut release = Command::new(program);
+                release.args(command.get_args());
+                release
+            },
+        )
+    }
+
     fn made(args: &[&str], prepare: impl FnOnce(&Self), wrap: impl FnOnce(Command) -> Command) -> Self {
+        Self::made_within(COMMAND_LIMIT, args, prepare, wrap)
+    }
+
+    fn made_within(
+        limit: Duration,
+        args: &[&str],
+        prepare: impl FnOnce(&Self),
+        wrap: impl FnOnce(Command) -> Command,
+    ) -> Self {
         // Socket paths are short, so the directory is not the target directory's.
         let cluster =
             Cluster { temp: tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap() };
@@ -214,7 +239,7 @@ impl Cluster {
         prepare(&cluster);
         let owner = std::process::id().to_string();
         let all: Vec<&str> = ["up", "--owner", &owner].iter().chain(args).copied().collect();
-        run(wrap(cluster.devcluster_command(&all))).exits(0);
+        start(wrap(cluster.devcluster_command(&all)), "").finish_within(limit).exits(0);
         cluster
     }
 

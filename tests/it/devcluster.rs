@@ -47,7 +47,13 @@ fn the_bench_runs_again_after_one_that_was_killed_and_leaves_nothing_behind() {
     killed.kill().unwrap();
     killed.wait().unwrap();
     for _ in 0..2 {
-        run(bench("2")).exits(0).says(&["run-parts", "bare calls", "fdatasync", "jobs of 2 clients"]);
+        run(bench("2")).exits(0).says(&[
+            "run-parts",
+            "bare gRPC calls",
+            "xargs -P2",
+            "fdatasync",
+            "jobs of 2 clients",
+        ]);
         assert!(cluster.jobs().iter().all(|job| job.reason != "muster-bench"));
         assert_eq!(cluster.instances().len(), 0);
     }
@@ -195,4 +201,17 @@ fn a_cluster_ends_with_the_process_it_was_made_for() {
     wait_for("the cluster is gone", || {
         !path.exists() && !Path::new(&format!("/proc/{}/exe", pid.trim())).exists()
     });
+}
+
+#[test]
+fn the_bench_measures_many_nodes_beside_a_baseline() {
+    let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
+    let (cluster, baseline) = (up("5"), up("3"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+    command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
+    command.args(["--many-nodes", "--rounds", "1"]);
+    let figures =
+        ["adding node 5", "one script on each of 4 nodes", "idle master", "master's death", "the baseline"];
+    run(command).exits(0).says(&figures);
+    assert_eq!(cluster.nodes().len(), 5);
 }

@@ -64,7 +64,7 @@ impl Site {
             let output = self.window(file.as_bytes(), now);
             let is_closed =
                 output.stdout.contains("no maintenance window is open") && output.stderr.is_empty();
-            assert!(is_closed && output.status.code() == Some(1), "{file:?} at {now}: {output}");
+            assert!(is_closed && output.status.code() == Some(75), "{file:?} at {now}: {output}");
         }
     }
 }
@@ -152,7 +152,7 @@ fn data_files_are_read_as_editors_save_them() {
         site.allow(&list, "web1").exits(0);
         site.allow(&list, "db1").exits(1).says(&["db1 is not on the list"]);
         site.window(&windows, "Mon 12:00").exits(0);
-        site.window(&windows, "Tue 12:00").exits(1).says(&["no maintenance window is open"]);
+        site.window(&windows, "Tue 12:00").exits(75).says(&["no maintenance window is open"]);
     }
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
     site.allow(&utf16("\u{feff}*\n"), "web1").exits(1).says(&["allowed-instances", "UTF-16"]);

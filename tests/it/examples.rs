@@ -4,7 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use muster_proto::v1::JobStatus;
+use serde_json::json;
+
 use crate::cluster::{Cluster, Output, run, wait_for};
+use crate::web::{pages, serve};
 
 pub(crate) fn install(hooks: &Path) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/hooks/install.sh");
@@ -61,10 +65,10 @@ fn the_maintenance_window_opens_and_closes() {
     // Windows, exit code whatever the time is.
     let table = [
         (None, 0),
-        (Some("# none\n"), 1),
+        (Some("# none\n"), 75),
         (Some("1-7 0000-2400\n"), 0),
         (Some("1-3 0000-2400\n4-7 0000-2400"), 0),
-        (Some("1-7 0000-0000\n"), 1),
+        (Some("1-7 0000-0000\n"), 75),
         (Some("1-7 0000-0815\n1-7 0815-2400\n"), 0),
     ];
     for (windows, code) in table {
@@ -153,4 +157,50 @@ fn a_cluster_runs_them() {
         "gnt-cluster modify --hooks-version 1",
     ]);
     assert_eq!(verified.stdout.matches("ENODEHOOKS").count(), 1, "{verified}");
+}
+
+#[test]
+fn a_job_waits_for_the_maintenance_window_to_open() {
+    let cluster = Cluster::up(1);
+    install(&cluster.node_dir(1).join("hooks"));
+    cluster.ok("instance add -t diskless -n node1 -o none web1");
+    let windows = cluster.node_dir(1).join("hooks/maintenance-windows");
+    fs::write(&windows, "# none\n").unwrap();
+    cluster.ok("hooks policy set instance-shutdown-pre.d defer=on defer_interval=1s defer_deadline=7d");
+    let id = cluster.submit("instance shutdown web1");
+    wait_for("the deferral", || cluster.job(id).waiting_for.contains("no maintenance window is open"));
+    fs::write(&windows, "* 0-24\n").unwrap();
+    assert_eq!(cluster.job_end(id).status(), JobStatus::Success);
+}
+
+#[test]
+fn a_second_person_approves_in_the_console_and_the_submitter_cannot() {
+    let cluster = Cluster::up(1);
+    let mut copy = Command::new("install");
+    copy.args(["-D", "-t"]).arg(cluster.node_dir(1).join("hooks/instance-remove-pre.d"));
+    copy.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/hooks/30-second-person"));
+    run(copy).exits(0);
+    cluster.ok("hooks policy set instance-remove-pre.d defer=on defer_interval=1h defer_deadline=3d");
+    cluster.ok("instance add -t diskless -n node1 -o none --no-start web1");
+    let id = cluster.submit("instance remove -f web1");
+    let retry_ms = || {
+        Some(cluster.job(id))
+            .filter(|job| job.phase == "deferred")
+            .and_then(|job| Some(job.deferral?.retry_ms))
+    };
+    wait_for("the deferral", || retry_ms().is_some());
+    let first = retry_ms();
+    cluster.ok(&format!("job retry {id}"));
+    wait_for("the next deferral", || retry_ms() > first);
+
+    let web = serve(&cluster, "");
+    let (page, retry) =
+        (json!([format!("/console/jobs/{id}")]), json!([format!("/console/jobs/{id}/retry"), {"x": "1"}]));
+    let of_reader = pages(&web, "reader", &[json!(["/console/jobs"]), page.clone(), retry.clone()]);
+    assert!(of_reader[..2].iter().all(|(_, text)| text.contains("needs the approval")), "{of_reader:?}");
+    assert!(!of_reader[1].1.contains("Retry now") && of_reader[2].0 == 403, "{of_reader:?}");
+    let of_writer = pages(&web, "writer", &[page, retry]);
+    assert!(of_writer[0].1.contains("Retry now") && of_writer[1].0 == 303, "{of_writer:?}");
+    assert_eq!(cluster.job_end(id).status(), JobStatus::Success);
+    cluster.ok(&format!("job info {id}")).says(&["retry requested by writer via"]);
 }

@@ -50,9 +50,9 @@ fn was_frozen(cluster: &Cluster) -> bool {
 /// What node2 has journaled of the calls of a job that is not a hook run; it is told as well that scripts at the job's end
 /// are not to begin.
 fn calls_of(cluster: &Cluster, job: u64) -> Vec<String> {
-    let folder = cluster.node_dir(2).join("state/node/calls/node");
-    let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    names.filter(|name| name.starts_with(&format!("{job}-")) && !name.contains(".end.")).collect()
+    let journal = fs::read_to_string(cluster.node_dir(2).join("state/node/calls/node/journal")).unwrap();
+    let ids = journal.lines().filter_map(|line| line.split_once(" record ")?.1.split(' ').next());
+    ids.filter(|id| id.starts_with(&format!("{job}-")) && !id.contains("/end/")).map(str::to_owned).collect()
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_step_sent_to_a_node_that_is_frozen_for_a_short_time_is_repeated() {
     assert!(was_frozen(&cluster));
     let job = cluster.last_job();
     assert_eq!(warnings(&job), Vec::<String>::new());
-    assert_eq!(calls_of(&cluster, job.id).iter().filter(|name| name.ends_with(".call")).count(), 1);
+    assert_eq!(calls_of(&cluster, job.id).len(), 1);
 }
 
 #[test]

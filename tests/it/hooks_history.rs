@@ -55,7 +55,7 @@ fn again(
 ) {
     cluster.ok(&format!("hooks run {node} {directory}/{DUMP} --from-job {job}")).says(&["exit code 0"]);
     let mut env = dump(&cluster.take_dumps(), node, directory);
-    for name in other {
+    for name in other.iter().chain(&["GANETI_OPERATION_PATH"]) {
         let (now, before) = (&env[*name], &before[*name]);
         assert_ne!(now, before, "{name}");
         env.insert((*name).to_owned(), before.clone());

@@ -70,6 +70,7 @@ fn kept(dumps: Vec<Dump>, job: u64) -> Vec<Promise> {
     for Dump { directory, node, mut env, .. } in dumps {
         let id = env.insert("GANETI_JOB_ID".to_owned(), JOB_ID.to_owned());
         assert_eq!(id, Some(job.to_string()));
+        env.insert("GANETI_OPERATION_PATH".to_owned(), "<a temporary file>".to_owned()).unwrap();
         let is_global = directory == "global-post.d";
         let is_told = is_global || env["GANETI_HOOKS_VERSION"] == "2" && directory.ends_with("-post.d");
         if is_global {

@@ -47,6 +47,36 @@ fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
     assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);
 }
 
+/// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
+#[test]
+fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
+    let options = Options { waits: true, events: 400, ..Options::default() };
+    let summary = run_seeds(1, SEEDS / 4, &options, 1);
+    if let Some(failure) = summary.failures.first() {
+        let replayed = replay(failure.seed, &options);
+        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+    }
+    let counts =
+        [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
+    println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
+    assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
+}
+
+#[test]
+fn a_commit_despite_a_deferral_is_seen() {
+    first_caught(Mutation::IgnoresDeferrals, Checker::CommitFollowsVerdict, 1, SEEDS_MUTATED).unwrap();
+}
+
+#[test]
+fn a_missed_post_run_that_is_never_delivered_is_seen() {
+    seen(Checker::MissedPostRunIsDelivered);
+}
+
+#[test]
+fn post_runs_out_of_order_are_seen() {
+    seen(Checker::PostRunsKeepTheirOrder);
+}
+
 #[test]
 fn a_seed_gives_the_same_run_every_time() {
     for seed in 1..20 {

@@ -167,6 +167,13 @@ fn of_nodes(page: &mut Page, nodes: &[NodeInfo]) {
         nodes,
         behind,
     );
+    let help = "Number of missed post hook runs that wait for redelivery to the node.";
+    page.of_nodes("node_hook_backlog", help, nodes, |node| Some(node.hook_backlog));
+    let dropped = "node_hook_backlog_dropped_total";
+    page.head(dropped, "counter", "Number of missed post hook runs that the node will never get.");
+    for node in nodes {
+        page.line(dropped, &[("node", &node.name)], node.hook_backlog_dropped);
+    }
 }
 
 fn histograms(page: &mut Page, counted: &GetMetricsResponse) {

@@ -33,6 +33,10 @@ Settings:
   kill_limit=DURATION          kill a script that runs longer, unless it sets its own timeout
   phase_budget=DURATION        total time for the scripts of one phase on one node; none disables the
                                cluster's budget for this directory
+  defer=on|off                 exit code 75 defers the job instead of denying it (only in -pre.d directories)
+  defer_interval=DURATION      pause before the scripts of a deferred job run again; default 1m
+  defer_deadline=DURATION      time after which a job that is still deferred fails; default 24h
+  redeliver=on|off             deliver the runs that a node missed when it returns (only in -post.d directories)
 
 A key may also be given by the name of the cluster's parameter: hook_timeout=allow.
 

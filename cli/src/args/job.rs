@@ -27,6 +27,14 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
+    /// Run the pre hooks of deferred jobs again now, without waiting for their next attempt
+    Retry {
+        /// The jobs
+        #[arg(value_name = "ID", required = true, value_parser = values::job, allow_negative_numbers = true)]
+        ids: Vec<u64>,
+        #[command(flatten)]
+        json: AsJson,
+    },
     /// Retry the failed undo steps of a job, and release the locks of a blocked job
     Repair {
         /// The job

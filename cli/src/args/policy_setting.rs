@@ -10,7 +10,8 @@ pub(crate) struct PolicySetting(pub(crate) DirectoryPolicy);
 
 /// Parses a setting.
 pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
-    const KEYS: &str = "exit_codes, on_error, unreachable, timeout, warn_limit, kill_limit, phase_budget";
+    const KEYS: &str = "exit_codes, on_error, unreachable, timeout, warn_limit, kill_limit, phase_budget, defer, \
+        defer_interval, defer_deadline, redeliver";
     let (key, value) =
         text.split_once('=').ok_or_else(|| format!("it must be KEY=VALUE; the keys are {KEYS}"))?;
     let (key, value) = (key.trim(), value.trim());
@@ -18,6 +19,11 @@ pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
     let limit = || -> Result<Option<u64>, String> {
         let ms = duration(value).map_err(|why| format!("{key}: {why}"))?.as_millis();
         u64::try_from(ms).map(Some).map_err(|_| format!("{key} is too long"))
+    };
+    let switch = || match value.to_ascii_lowercase().as_str() {
+        "on" | "yes" | "true" => Ok(Some(true)),
+        "off" | "no" | "false" => Ok(Some(false)),
+        _ => Err(wrong("on or off")),
     };
     let nothing = DirectoryPolicy::default();
     // The cluster's parameters of the same meaning have longer names.
@@ -37,6 +43,10 @@ pub(crate) fn policy_setting(text: &str) -> Result<PolicySetting, String> {
         ("kill_limit", _) => DirectoryPolicy { kill_ms: limit()?, ..nothing },
         ("phase_budget", "none") => DirectoryPolicy { budget_ms: Some(0), ..nothing },
         ("phase_budget", _) => DirectoryPolicy { budget_ms: limit()?, ..nothing },
+        ("defer", _) => DirectoryPolicy { defer: switch()?, ..nothing },
+        ("defer_interval", _) => DirectoryPolicy { defer_interval_ms: limit()?, ..nothing },
+        ("defer_deadline", _) => DirectoryPolicy { defer_deadline_ms: limit()?, ..nothing },
+        ("redeliver", _) => DirectoryPolicy { redeliver: switch()?, ..nothing },
         _ => return Err(format!("unknown key {key:?}; the keys are {KEYS}")),
     };
     Ok(PolicySetting(set))

@@ -17,10 +17,12 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: PolicyVerb) -> Result<(), Failure> {
     match verb {
         PolicyVerb::List { list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
+            // Wrong usage is reported without a master.
+            select(render::FIELDS, render::DEFAULT, &list)?;
             let master = Master::connect(connection).await?;
             let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;
-            print(&selection.render(&render::rows(cluster.hooks.unwrap_or_default()))?)
+            let rows = render::rows(cluster.hooks.unwrap_or_default());
+            print(&select(render::FIELDS, &render::default_for(&rows), &list)?.render(&rows)?)
         }
         PolicyVerb::Operation(verb) => operation::carry_out(connection, operation(verb)).await,
     }

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use muster_client::{Master, answer};
 use muster_core::ops::JobRepair;
-use muster_proto::v1::{ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job};
+use muster_proto::v1::{ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job, RetryJobRequest};
 use serde_json::json;
 
 use super::{operation, show};
@@ -26,7 +26,17 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(), Failure> {
     match verb {
         JobVerb::Query(query) => show::jobs(connection, query).await,
-        JobVerb::Cancel { ids, kill, prompt: _, json } => cancel(connection, &ids, kill, json.json).await,
+        JobVerb::Cancel { ids, kill, prompt: _, json } => {
+            let master = Master::connect(connection).await?;
+            let cancel =
+                async |id| Ok(answer(master.jobs().cancel_job(CancelJobRequest { id, kill })).await?.message);
+            for_each_job(&ids, json.json, cancel).await
+        }
+        JobVerb::Retry { ids, json } => {
+            let master = Master::connect(connection).await?;
+            let retry = async |id| Ok(answer(master.jobs().retry_job(RetryJobRequest { id })).await?.message);
+            for_each_job(&ids, json.json, retry).await
+        }
         JobVerb::Repair { id, operation } => {
             repair(&Master::connect(connection).await?, id, &operation).await
         }
@@ -44,15 +54,19 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(
     }
 }
 
-async fn cancel(connection: &ConnectionFlags, ids: &[u64], kill: bool, as_json: bool) -> Result<(), Failure> {
-    let master = Master::connect(connection).await?;
+/// Sends a request for each job, and prints the master's messages.
+async fn for_each_job(
+    ids: &[u64],
+    as_json: bool,
+    request: impl AsyncFn(u64) -> Result<String, Failure>,
+) -> Result<(), Failure> {
     let mut done = Vec::new();
     let mut failures = Vec::new();
     for id in ids {
-        match answer(master.jobs().cancel_job(CancelJobRequest { id: *id, kill })).await {
-            Ok(answer) => done.push((*id, answer.message)),
-            // The others are canceled all the same.
-            Err(status) => failures.push((*id, Failure::from(status))),
+        match request(*id).await {
+            Ok(message) => done.push((*id, message)),
+            // The others are sent all the same.
+            Err(failure) => failures.push((*id, failure)),
         }
     }
     // The last failure gives the exit code. Unless it is a refusal, the caller prints it.

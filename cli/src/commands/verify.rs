@@ -1,5 +1,6 @@
 //! `gnt-cluster verify`: the master's findings and, with hook interface version 2, those of the site's verify hooks.
 
+use muster_client::words::scripts::merged;
 use muster_client::{Master, answer};
 use muster_core::ops::{ClusterVerify, Op};
 use muster_host::{VERSION, is_older_release};
@@ -126,7 +127,11 @@ fn findings(job: &Job, cluster: &str) -> Vec<VerifyFinding> {
     }
     // A script in global-pre.d may have kept the site's own checks from running.
     let folder = if error.kind() == ErrorKind::Denied { "pre hooks" } else { "cluster-verify-post.d" };
-    error.objections.iter().map(|objection| objection_finding(objection, folder)).collect()
+    // The others of a group have no output of their own.
+    let is_shared =
+        error.objections.iter().any(|it| it.script.as_ref().is_some_and(|script| script.same_as.is_some()));
+    let objections = if is_shared { merged(&error.objections) } else { error.objections.clone() };
+    objections.iter().map(|objection| objection_finding(objection, folder)).collect()
 }
 
 fn objection_finding(objection: &Objection, folder: &str) -> VerifyFinding {

@@ -12,7 +12,7 @@ use super::{
 /// A hook directory and its policy.
 pub(crate) type Row = (String, HookPolicy);
 
-/// The fields without `-o`.
+/// The fields that are always shown without `-o`.
 pub(crate) const DEFAULT: &[&str] = &[
     "directory",
     "exit_codes",
@@ -44,7 +44,23 @@ pub(crate) const FIELDS: &[Field<Row>] = &[
         Some(0) => Value::text("none"),
         ms => limit(ms),
     }),
+    field("defer", "Defer", |row: &Row| switch(row.1.defer)),
+    field("defer_interval", "DeferInterval", |row: &Row| limit(row.1.defer_interval_ms)),
+    field("defer_deadline", "DeferDeadline", |row: &Row| limit(row.1.defer_deadline_ms)),
+    field("redeliver", "Redeliver", |row: &Row| switch(row.1.redeliver)),
 ];
+
+/// Returns the fields without `-o`: the usual ones, and each other one that some directory sets.
+pub(crate) fn default_for(rows: &[Row]) -> Vec<&'static str> {
+    let is_set = |name: &str| {
+        rows.iter().any(|row| whole_object(FIELDS, row).get(name).is_some_and(|it| !it.is_null()))
+    };
+    FIELDS.iter().map(|field| field.name).filter(|name| DEFAULT.contains(name) || is_set(name)).collect()
+}
+
+fn switch(value: Option<bool>) -> Value {
+    Value::optional(value, |is_on| Value::text(if is_on { "on" } else { "off" }))
+}
 
 fn allow_deny(value: AllowDeny) -> Value {
     match value {

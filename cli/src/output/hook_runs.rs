@@ -42,7 +42,7 @@ fn phase(phase: HookPhase) -> &'static str {
 pub(crate) fn is_error(done: &RunAgainDone) -> bool {
     match done.class() {
         ScriptClass::Success | ScriptClass::Warning => false,
-        ScriptClass::Error | ScriptClass::Unspecified => true,
+        ScriptClass::Deferred | ScriptClass::Error | ScriptClass::Unspecified => true,
     }
 }
 
@@ -64,6 +64,7 @@ pub(crate) fn done_json(flags: &RunFlags, notes: &[String], done: &RunAgainDone)
     let class = match done.class() {
         ScriptClass::Success => "success",
         ScriptClass::Warning => "warning",
+        ScriptClass::Deferred => "deferred",
         ScriptClass::Error => "error",
         ScriptClass::Unspecified => "?",
     };

@@ -1,6 +1,6 @@
 //! Text output of `gnt-job info`.
 
-use muster_client::words::scripts::{outcome_cell, remark};
+use muster_client::words::scripts::{merged_reports, merged_results, outcome_cell, remark};
 use muster_proto::v1::{Job, JobStatus, LogLevel, LogLine, NodeReport, Timings};
 
 use super::{
@@ -25,7 +25,7 @@ pub(crate) fn render(job: &Job, verbose: bool) -> String {
     text += &undos(job);
     for (phase, reports) in [("pre", &job.pre), ("post", &job.post)] {
         if verbose || reports.iter().any(has_something_to_tell) {
-            text += &format!("\n  {phase} hooks\n{}", indented(&matrix(reports), 4));
+            text += &format!("\n  {phase} hooks\n{}", indented(&matrix(&merged_reports(reports)), 4));
         }
         if verbose {
             text += &outputs(reports);
@@ -68,6 +68,7 @@ fn facts(job: &Job, verbose: bool) -> String {
     let is_shown = |name: &str| match name {
         "priority" => job.priority != 0,
         "archived" => job.archived,
+        "deferral" => job.deferral.is_some(),
         _ => verbose || ALWAYS.contains(&name),
     };
     let mut text = some_text(FIELDS, job, is_shown);
@@ -168,13 +169,9 @@ fn cell(report: &NodeReport, name: &str) -> String {
 }
 
 fn outputs(reports: &[NodeReport]) -> String {
-    let mut text = String::new();
-    for report in reports {
-        for script in report.result.iter().flat_map(|result| &result.scripts) {
-            text += &indented(&format!("{}: {}", report.node, script_text(script, &report.node)), 4);
-        }
-    }
-    text
+    let text =
+        |(nodes, script): (String, _)| indented(&format!("{nodes}: {}", script_text(&script, &nodes)), 4);
+    merged_results(reports).into_iter().map(text).collect()
 }
 
 fn section<'a>(title: &str, values: impl Iterator<Item = (&'a str, &'a str)>) -> String {

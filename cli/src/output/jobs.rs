@@ -1,6 +1,6 @@
 //! Output for jobs: listings and JSON.
 
-use muster_client::fields::Kind;
+use muster_client::{fields::Kind, words::is_deferred};
 use muster_proto::v1::{Dependency, Job, LogLine};
 use serde_json::{Value as Json, json};
 
@@ -17,7 +17,7 @@ pub(crate) const DEFAULT: &[&str] = &["id", "status", "summary"];
 
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "op_id uuid user reason dry_run phase title doing waiting_for depends parent children killed \
-    committed blocked error";
+    committed blocked error deferral";
 
 /// All fields of a job.
 pub(crate) const FIELDS: &[Field<Job>] = &[
@@ -66,6 +66,8 @@ pub(crate) const FIELDS: &[Field<Job>] = &[
     field("archived", "Archived", |job: &Job| Value::Bool(job.archived))
         .about(Kind::Bool, "Whether it is archived"),
     field("error", "Error", error).about(Kind::Other, "Kind and message of its error"),
+    field("deferral", "Deferral", deferral)
+        .about(Kind::Other, "Times of a job that a pre hook has deferred, and the users who retried it"),
     // Ganeti has these for each operation of a job. A job of Muster has one operation.
     extra("opstatus", "OpCode_status", |job: &Job| only(words::status(job.status()).into()))
         .about(Kind::Other, "status as a list"),
@@ -86,6 +88,22 @@ pub(crate) const FIELDS: &[Field<Job>] = &[
         .needs_context()
         .about(Kind::Other, "Its log, as a list"),
 ];
+
+fn deferral(job: &Job) -> Value {
+    let Some(deferral) = &job.deferral else { return Value::Absent };
+    let [since, retry, deadline] =
+        [deferral.since_ms, deferral.retry_ms, deferral.deadline_ms].map(|ms| rfc3339(ms / 1_000 * 1_000));
+    let retry = is_deferred(job).then_some(retry);
+    let mut text = format!("since {since}");
+    text.extend(retry.as_ref().map(|retry| format!(", next attempt {retry}, deadline {deadline}")));
+    if !deferral.retried_by.is_empty() {
+        text += &format!(", retried by {}", deferral.retried_by.join(", "));
+    }
+    let whole = json!({
+        "reason": deferral.reason, "since": since, "next_attempt": retry, "deadline": deadline, "retried_by": deferral.retried_by,
+    });
+    Value::Parts(text, whole)
+}
 
 /// Makes a list of one item.
 fn only(item: Json) -> Value {

@@ -37,8 +37,8 @@ const NOT_REPORTED: &str = "Not available: nodes do not report it";
 const COPY_BEHIND_MAX: u64 = 100;
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "state port copy age version hooks_only cert_days not_reached hook_set blocked cpus cpu_model \
-    host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address";
+pub(crate) const OWN: &str = "state port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
+    cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address";
 
 /// All fields of a node.
 pub(crate) const FIELDS: &[Field<NodeRow>] = &[
@@ -107,6 +107,8 @@ pub(crate) const FIELDS: &[Field<NodeRow>] = &[
         live(node, |state| Value::text(&super::hook_sets::short(state.hook_set.as_deref().unwrap_or("none"))))
     })
     .about(Kind::Text, "Digest of the hook set that it uses"),
+    field("hook_backlog", "HookBacklog", |node: &NodeRow| Value::number(node.hook_backlog))
+        .about(Kind::Number, "Missed post hook runs that wait for redelivery"),
     field("blocked", "Blocked", |node: &NodeRow| Value::optional(node.blocked_by, Value::number))
         .about(Kind::Number, "Killed job that still holds its lock"),
     field("cpus", "CPUs", |node: &NodeRow| host::cpus(node.host.as_ref()))

@@ -23,6 +23,7 @@ pub(crate) fn script_json(script: &ScriptResult) -> Json {
         "stdout": captured_json(script.stdout.as_ref()),
         "stderr": captured_json(script.stderr.as_ref()),
         "notes": script.notes,
+        "same_as": script.same_as,
     })
 }
 

@@ -194,6 +194,13 @@ impl job_service_server::JobService for Service {
         Err(Status::not_found("there is no such job"))
     }
 
+    async fn retry_job(
+        &self,
+        _: Request<v1::RetryJobRequest>,
+    ) -> Result<Response<v1::RetryJobResponse>, Status> {
+        Err(Status::not_found("there is no such job"))
+    }
+
     async fn archive_jobs(
         &self,
         request: Request<v1::ArchiveJobsRequest>,

@@ -6,7 +6,7 @@ use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobStatus, Objecti
 
 use super::{
     grouping::{by_cause, by_key, distinct, masked},
-    scripts::outcome_text,
+    scripts::{merged, outcome_text},
     text::{captured_raw, duration, is_cut, visible, visible_line},
 };
 
@@ -153,8 +153,8 @@ fn verdict_and_cause(job: &Job) -> (Verdict, String) {
         ErrorKind::Failed | ErrorKind::Unspecified => (Verdict::Failed, format!("{message}\n")),
         ErrorKind::Interrupted => (Verdict::Stopped, format!("interrupted: {message}\n")),
     };
-    for objection in &error.objections {
-        cause += &objection_text(objection);
+    for objection in merged(&error.objections) {
+        cause += &objection_text(&objection);
     }
     (verdict, cause)
 }

@@ -20,6 +20,7 @@ pub fn script(name: &str, kind: Kind, stdout: &[u8], stderr: &[u8]) -> ScriptRes
         stdout: Some(output(stdout, "1.out")),
         stderr: Some(output(stderr, "1.err")),
         notes: Vec::new(),
+        same_as: None,
     }
 }
 

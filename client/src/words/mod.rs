@@ -12,6 +12,11 @@ use muster_proto::v1::{
     AllowDeny, ErrorKind, ExitCodes, HookPhase, JobEnding, JobStatus, LogLevel, OnError, RunState, SkipReason,
 };
 
+/// Whether a pre hook has deferred the job, and it waits for its next attempt.
+pub fn is_deferred(job: &muster_proto::v1::Job) -> bool {
+    job.phase == "deferred"
+}
+
 /// A job's status; a contract.
 pub fn status(status: JobStatus) -> &'static str {
     match status {

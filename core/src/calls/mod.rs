@@ -30,6 +30,17 @@ pub struct AliveJobs {
 }
 
 impl AliveJobs {
+    /// Adds the jobs whose post runs are in a node's backlog. Such a run may have started before the connection was lost
+    /// (hook rule B4).
+    #[must_use]
+    pub fn with_backlog(mut self, jobs: &[u64]) -> Self {
+        for job in jobs {
+            self.all.insert(*job);
+            self.ending.remove(job);
+        }
+        self
+    }
+
     /// Whether a run goes on; `tells_of_end` says whether it tells scripts of the job's end.
     pub fn spares(&self, job: u64, tells_of_end: bool) -> bool {
         self.all.contains(&job) && (tells_of_end || !self.ending.contains(&job))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     CallId, CallStep, ENDING_MAX, Effect, Engine, ErrorKind, Input, Job, JobError, JobPhase, Level, LogEntry,
-    Now, Outcome, PRE_ATTEMPTS_MAX, Stage, Submission,
+    Now, Outcome, PRE_ATTEMPTS_MAX, Stage, Submission, operation_file::operation_file,
 };
 use crate::{
     hooks::{HookPhase, NodeAnswer},
@@ -43,11 +43,14 @@ impl Engine {
         job.masters = vec![local];
         job.started_ms = Some(now.wall_ms);
         job.timings.locks_ms = waited;
-        match self.prepare(id) {
+        match self.check_same_object(id).and_then(|()| self.prepare(id)) {
             Err(refusal) => self.refuse(id, &refusal, now),
-            Ok(prepared) => {
+            Ok(mut prepared) => {
+                self.begin_round(id);
+                let text = operation_file(&self.jobs[&id], self.cluster.as_ref(), Some(&prepared.plan));
+                prepared.operation_file = Some(text.into());
                 for warning in &prepared.plan.warnings {
-                    self.job_mut(id).log(now.wall_ms, Level::Warning, LogEntry::Text(warning.clone()));
+                    self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
                 }
                 let prepared = Box::new(prepared);
                 self.job_mut(id).phase = JobPhase::Working { prepared, stage: Stage::PreHooks };
@@ -95,7 +98,7 @@ impl Engine {
     pub fn cancel_refused(&self, id: u64) -> Option<String> {
         let Some(job) = self.jobs.get(&id) else { return self.refused_as_finished(id) };
         let why = match &job.phase {
-            JobPhase::Waiting => return None,
+            JobPhase::Waiting | JobPhase::Deferred { .. } => return None,
             JobPhase::Working { prepared, stage } => match stage {
                 Stage::Step { index, .. } if prepared.plan.is_past_final(*index) => {
                     "is past its final step and can no longer be canceled".to_owned()
@@ -116,15 +119,21 @@ impl Engine {
         Some(format!("job {id} {why}"))
     }
 
-    /// Ends the scripts of a phase; those that a node has not begun yet never begin.
-    pub(super) fn end_hooks(&mut self, id: u64, phase: HookPhase, nodes: Vec<NodeName>) {
+    /// Ends the scripts of a phase; those that a node has not begun yet never begin. A node that is to get the job's post
+    /// run later is left alone, because the order would end that run too (hook rule B4).
+    pub(super) fn end_hooks(&mut self, id: u64, phase: HookPhase, mut nodes: Vec<NodeName>) {
+        nodes.retain(|node| !self.backlog.has(node, id));
+        if nodes.is_empty() {
+            return;
+        }
         let attempts = match phase {
             _ if self.jobs[&id].masters.len() > 1 => 2 * PRE_ATTEMPTS_MAX,
             HookPhase::Pre => PRE_ATTEMPTS_MAX,
             HookPhase::Post | HookPhase::Failed => 1,
         };
-        let calls =
-            (1..=attempts).map(|attempt| CallId { job: id, step: CallStep::Hooks(phase), attempt }).collect();
+        let before = self.jobs[&id].attempts_before(phase);
+        let call = |attempt| CallId { job: id, step: CallStep::Hooks(phase), attempt: before + attempt };
+        let calls = (1..=attempts).map(call).collect();
         self.output.effects.push(Effect::EndJob { job: id, nodes, calls });
     }
 

@@ -1,6 +1,6 @@
 //! The job record of an automatic master election.
 
-use super::{Job, JobPhase, Level, LogEntry, Now, Stage, Submission};
+use super::{Job, JobPhase, Level, LogEntry, Now, Stage, Submission, operation_file::operation_file};
 use crate::{
     model::Cluster,
     ops::{CheckInput, Op, lost_host_steps},
@@ -18,7 +18,8 @@ pub fn elected(cluster: &Cluster, submission: Submission, now: Now) -> Job {
         unreachable!("an election is recorded as a failover, not as {:?}", submission.op)
     };
     let given = CheckInput { cluster, context: &submission.context, local: &cluster.master, undone: &[] };
-    let prepared = Box::new(failover.prepare_elected(given, &job.facts()));
+    let mut prepared = Box::new(failover.prepare_elected(given, &job.facts()));
+    prepared.operation_file = Some(operation_file(&job, Some(cluster), Some(&prepared.plan)).into());
     let text = format!(
         "{} was elected master because muster-masterd on {} did not respond",
         failover.new_master, cluster.master
@@ -40,7 +41,7 @@ pub fn elected(cluster: &Cluster, submission: Submission, now: Now) -> Job {
 mod tests {
     use super::*;
     use crate::{
-        engine::{Effect, Engine, LogLine},
+        engine::{Effect, Engine, LogLine, Stored},
         hooks::HookPhase,
         ops::{MasterFailover, examples},
     };
@@ -54,8 +55,7 @@ mod tests {
         let op = Op::MasterFailover(MasterFailover { new_master: new_master.clone() });
         let now = Now { wall_ms: 1_900_000_000_000, mono_ms: 1 };
         let job = elected(&before, Submission::example(7, op), now);
-        let (engine, output) =
-            Engine::recover(new_master.clone(), Some(before), vec![job], Vec::new(), false, u64::MAX, now);
+        let (engine, output) = Engine::recover(new_master.clone(), Stored::new(Some(before), vec![job]), now);
         let cluster = engine.cluster().unwrap();
         assert_eq!((&cluster.master, cluster.nodes[&new_master].offline), (&new_master, false));
         let told = output.effects.iter().map(|effect| {

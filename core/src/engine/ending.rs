@@ -10,16 +10,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    CallId, CallStep, Engine, ErrorKind, GlobalRun, HooksCall, Job, JobError, JobPhase, Level, LogEntry, Now,
-    Outcome,
+    CallId, CallStep, Engine, ErrorKind, GlobalRun, HooksCall, Job, JobPhase, Level, LogEntry, Now, Outcome,
     hooks_phase::{log_phase, script_entry},
-    new_master::GLOBAL_ATTEMPT,
+    new_master::is_global_only,
+    operation_file::operation_file,
 };
 use crate::{
     calls::{Call, MasterCall},
     hooks::{
-        Class, Env, HookPhase, HookPolicy, NodeAnswer, NodeReport, Objection, Rules, fold_post, limit_output,
-        timestamp,
+        Class, Env, HookPhase, HookPolicy, NodeAnswer, NodeReport, OPERATION_VARIABLE, Rules, fold_post,
+        limit_output, timestamp,
     },
     model::Cluster,
     names::NodeName,
@@ -29,8 +29,6 @@ use crate::{
 /// Jobs that may be at their end at once, those aside that are over already for whoever waits for them: while there are so
 /// many no other begins. They hold no locks, so this bounds nothing but the scripts that run.
 pub const ENDING_MAX: usize = 100;
-/// Most that scripts are told of an error, in bytes.
-const ERROR_BYTES_MAX: usize = 256 * 1024;
 
 /// How a job ended, as global scripts see it.
 pub(super) fn status(outcome: &Outcome) -> &'static str {
@@ -95,39 +93,12 @@ impl Job {
     }
 }
 
-impl JobError {
-    /// The whole of it, for people: the message, then each objection with the script's output.
-    pub fn text(&self) -> String {
-        let mut text = format!("{}: {}\n", self.kind.as_str(), self.message);
-        for Objection { node, script, reason } in &self.objections {
-            if let Some(script) = script {
-                text.push_str(&script.line(node));
-                text.push('\n');
-                for stream in [&script.stdout, &script.stderr] {
-                    let output = stream.text();
-                    text.push_str(&output);
-                    text.push_str(if output.is_empty() || output.ends_with('\n') { "" } else { "\n" });
-                }
-            }
-            if let Some(reason) = reason {
-                text.push_str(&format!("{node}: {reason}\n"));
-            }
-            if text.len() > ERROR_BYTES_MAX {
-                let end = (0..=ERROR_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
-                text.truncate(end.unwrap_or_default());
-                text.push_str("\n[cut]\n");
-                break;
-            }
-        }
-        text
-    }
-}
-
 impl Engine {
     /// The job has done what it will do: its locks are free, and who hears of every end is told.
     pub(super) fn finish(&mut self, id: u64, outcome: Outcome, now: Now) {
         self.locks.release(id);
         self.awaited.remove(&id);
+        self.deferred.remove(&id);
         self.end_silent(id);
         self.end_former_masters(id, HookPhase::Pre);
         self.job_mut(id).work_ended_ms.get_or_insert(now.wall_ms);
@@ -135,6 +106,9 @@ impl Engine {
         let failed_on = self.failed_on(job, &outcome);
         let env = self.end_env(job, &outcome);
         let (_, mut files) = job.facts_after();
+        if job.prepared().is_none() {
+            files.insert(OPERATION_VARIABLE.to_owned(), operation_file(job, self.cluster.as_ref(), None));
+        }
         if let Outcome::Error(error) = &outcome {
             files.insert("ERROR_MESSAGE_PATH".to_owned(), error.text());
         }
@@ -152,10 +126,7 @@ impl Engine {
     }
 
     fn is_told_first(&self, job: &Job) -> bool {
-        let silent = |report: &NodeReport| {
-            report.node == self.local && matches!(report.answer, NodeAnswer::NotReached { .. })
-        };
-        job.killed || job.started_ms.is_none() || job.pre.iter().any(silent)
+        job.killed || job.started_ms.is_none() || job.pre.is_unreached(&self.local)
     }
 
     /// The nodes that hear of the operation's failure: those that were asked.
@@ -196,7 +167,8 @@ impl Engine {
         if !job.global_post_absent || !job.is_first_master(&self.local) {
             nodes.insert(&self.local);
         }
-        let call = |node| self.end_call(id, node, job.first_attempt(node, failed_on.contains(node)));
+        let first = |node| job.first_attempt(HookPhase::Failed, node, failed_on.binary_search(node).is_ok());
+        let call = |node| self.end_call(id, node, first(node));
         nodes.into_iter().filter_map(call).collect()
     }
 
@@ -206,9 +178,7 @@ impl Engine {
         let JobPhase::Ending { prepared, env, files, failed_on, policy, .. } = &job.phase else {
             return None;
         };
-        let is_silent =
-            job.pre.iter().any(|r| r.node == *node && matches!(r.answer, NodeAnswer::NotReached { .. }));
-        let is_failed = attempt < GLOBAL_ATTEMPT && failed_on.contains(node);
+        let is_failed = !is_global_only(attempt) && failed_on.binary_search(node).is_ok();
         let phase = if is_failed { HookPhase::Failed } else { HookPhase::Post };
         let prefix =
             prepared.as_ref().filter(|_| is_failed).and_then(|prepared| prepared.hook_prefix.clone());
@@ -222,9 +192,9 @@ impl Engine {
             env: env.clone().set("HOOKS_PHASE", policy.version.phase(phase)),
             policy: policy.of(&phase.directory(&prefix)),
             prefix,
-            probe: is_silent,
+            probe: job.pre.is_unreached(node),
             global: is_global.then(|| GlobalRun::new(HookPhase::Post, policy)),
-            files: files.clone(),
+            files: prepared.iter().flat_map(|prepared| prepared.files()).chain(files.clone()).collect(),
         })
     }
 
@@ -232,18 +202,18 @@ impl Engine {
     pub(super) fn end_told(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
         let JobPhase::Ending { prepared, policy, .. } = &self.jobs[&id].phase else { return };
         let prefix = prepared.as_ref().and_then(|prepared| prepared.hook_prefix.clone()).unwrap_or_default();
+        let lines = fold_post(&end_rules(policy, &prefix), &self.jobs[&id].silent_nodes(), &reports);
         limit_output(policy, &mut reports);
-        let rules = end_rules(policy, &prefix);
         let job = self.job_mut(id);
         log_phase(job, HookPhase::Failed, &reports, duration_ms, now);
-        for (class, text) in fold_post(&rules, &job.silent_nodes(), &reports) {
+        for (class, text) in lines {
             let level = match class {
                 Class::Success => Level::Info,
-                Class::Warning | Class::Error => Level::Warning,
+                Class::Warning | Class::Deferred | Class::Error => Level::Warning,
             };
             job.log(now.wall_ms, level, script_entry(class, text));
         }
-        job.end = reports;
+        job.end = reports.into();
         self.done(id, now);
     }
 

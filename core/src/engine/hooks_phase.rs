@@ -1,32 +1,84 @@
 //! Runs a hook phase on all nodes in parallel, and combines the results when the last node has responded.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{
-    Awaited, CallId, CallStep, Effect, Engine, ErrorKind, GlobalRun, HooksCall, JobError, Level, LogEntry,
-    Now, Outcome, PRE_ATTEMPTS_MAX, Stage, new_master::GLOBAL_ATTEMPT,
+    Awaited, CallId, CallStep, Effect, Engine, ErrorKind, GlobalRun, HooksCall, Job, JobError, Level,
+    LogEntry, Now, Outcome, PRE_ATTEMPTS_MAX, Stage, new_master::is_global_only,
 };
 use crate::{
-    hooks::{Class, ExitCodes, HookPhase, NodeAnswer, NodeReport, Rules, fold_post, fold_pre, limit_output},
+    hooks::{
+        Class, Env, ExitCodes, HookPhase, NodeAnswer, NodeReport, Rules, Verdict, fold_post, fold_pre,
+        limit_output,
+    },
     names::NodeName,
     ops::{GLOBAL_PREFIX, Op, Prepared},
 };
+
+/// The input of a phase's scripts, which is the same on all nodes.
+pub(super) struct PhaseInput {
+    phase: HookPhase,
+    pub(super) env: Env,
+    pub(super) files: BTreeMap<String, String>,
+}
+
+impl Job {
+    pub(super) fn phase_input(&self, phase: HookPhase) -> PhaseInput {
+        let (prepared, _) = self.work();
+        let is_told = prepared.policy.version.tells_of_job(phase);
+        let (after, mut files) = if is_told { self.facts_after() } else { Default::default() };
+        files.extend(prepared.files());
+        PhaseInput { phase, env: prepared.env_in(phase).with(after), files }
+    }
+
+    fn is_in_pre_set(&self, node: &NodeName) -> bool {
+        self.work().0.nodes.pre.binary_search(node).is_ok()
+    }
+
+    pub(super) fn hooks_call(&self, input: &PhaseInput, node: &NodeName, attempt: u32) -> HooksCall {
+        let ((prepared, _), phase) = (self.work(), input.phase);
+        let is_pre = phase == HookPhase::Pre;
+        let has_own = !is_pre || !is_global_only(attempt) && self.is_in_pre_set(node);
+        let prefix = prepared.hook_prefix.clone().filter(|_| has_own).unwrap_or_default();
+        HooksCall {
+            id: CallId { job: self.id(), step: CallStep::Hooks(phase), attempt },
+            node: node.clone(),
+            phase,
+            env: input.env.clone(),
+            policy: prepared.policy.of(&phase.directory(&prefix)),
+            prefix,
+            probe: !is_pre && self.pre.is_unreached(node),
+            global: (is_pre && self.asks_global(node, attempt))
+                .then(|| GlobalRun::new(phase, &prepared.policy)),
+            files: input.files.clone(),
+        }
+    }
+}
 
 impl Engine {
     /// Begins a phase before or after the operation, on all of its nodes.
     pub(super) fn start_hooks(&mut self, id: u64, phase: HookPhase, now: Now) {
         let stage = if phase == HookPhase::Pre { Stage::PreHooks } else { Stage::PostHooks };
         self.job_mut(id).enter(stage);
-        self.ask_nodes(id, phase, self.hooks_calls(id, phase), now);
+        self.run_hooks(id, phase, now);
     }
 
-    pub(super) fn hooks_calls(&self, id: u64, phase: HookPhase) -> Vec<HooksCall> {
+    /// Calls the nodes of the pre or post phase, for the first time or again after a restart.
+    pub(super) fn run_hooks(&mut self, id: u64, phase: HookPhase, now: Now) {
+        let input = self.jobs[&id].phase_input(phase);
+        let mut nodes = self.hook_nodes(id, phase);
+        let missed =
+            if phase == HookPhase::Post { self.queue_post(id, &input, &mut nodes, now) } else { None };
         let job = &self.jobs[&id];
-        let set = &job.work().0.nodes.pre;
-        let first = |node| {
-            if phase == HookPhase::Pre { job.first_attempt(node, set.contains(node)) } else { 1 }
+        let first = |node| match phase {
+            HookPhase::Pre => job.first_attempt(phase, node, job.is_in_pre_set(node)),
+            HookPhase::Post | HookPhase::Failed => 1,
         };
-        self.hook_nodes(id, phase).iter().map(|node| self.hooks_call(id, phase, node, first(node))).collect()
+        let calls = nodes.iter().map(|node| job.hooks_call(&input, node, first(node))).collect();
+        self.ask_nodes(id, phase, calls, now);
+        if let Some(awaited) = self.awaited.get_mut(&id).filter(|_| !nodes.is_empty()) {
+            awaited.missed = missed;
+        }
     }
 
     /// Makes the calls of a phase and awaits their answers; a phase without calls is over at once.
@@ -70,32 +122,6 @@ impl Engine {
         set.iter().filter(|name| !offline(name)).cloned().collect()
     }
 
-    pub(super) fn hooks_call(&self, id: u64, phase: HookPhase, node: &NodeName, attempt: u32) -> HooksCall {
-        let silent = |reports: &[NodeReport]| {
-            reports.iter().any(|r| r.node == *node && matches!(r.answer, NodeAnswer::NotReached { .. }))
-        };
-        let job = &self.jobs[&id];
-        let (prepared, _) = job.work();
-        let is_pre = phase == HookPhase::Pre;
-        let has_own = !is_pre || attempt < GLOBAL_ATTEMPT && prepared.nodes.pre.contains(node);
-        let own = prepared.hook_prefix.as_ref().filter(|_| has_own);
-        let prefix = own.cloned().unwrap_or_default();
-        let is_told = prepared.policy.version.tells_of_job(phase);
-        let (after, files) = if is_told { job.facts_after() } else { Default::default() };
-        HooksCall {
-            id: CallId { job: id, step: CallStep::Hooks(phase), attempt },
-            node: node.clone(),
-            phase,
-            env: prepared.env_in(phase).with(after),
-            policy: prepared.policy.of(&phase.directory(&prefix)),
-            prefix,
-            probe: !is_pre && silent(&job.pre),
-            global: (is_pre && job.asks_global(node, attempt))
-                .then(|| GlobalRun::new(phase, &prepared.policy)),
-            files,
-        }
-    }
-
     pub(super) fn hooks_answered(&mut self, call: &CallId, report: NodeReport, now: Now) {
         if !self.awaits(call) {
             self.stale_answers += 1;
@@ -112,7 +138,8 @@ impl Engine {
                 if report.answer == NodeAnswer::Lost && repeats {
                     *attempt += 1;
                     let attempt = *attempt;
-                    let call = self.hooks_call(call.job, HookPhase::Pre, &report.node, attempt);
+                    let job = &self.jobs[&call.job];
+                    let call = job.hooks_call(&job.phase_input(HookPhase::Pre), &report.node, attempt);
                     return self.output.effects.push(Effect::RunHooks(Box::new(call)));
                 }
                 awaited.nodes.remove(&report.node);
@@ -127,6 +154,10 @@ impl Engine {
         {
             let is_absent = result.global_post_absent;
             self.job_mut(call.job).global_post_absent = is_absent;
+        }
+        if let (Some(run), NodeAnswer::NotReached { .. }) = (&self.awaited[&call.job].missed, &report.answer)
+        {
+            self.add_missed(&run.clone(), &report.node, now);
         }
         let next = self.global_call(call, &report);
         let awaited = self.awaited.get_mut(&call.job).expect("just seen");
@@ -156,32 +187,43 @@ impl Engine {
         }
     }
 
-    fn pre_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
-        let local = self.local.clone();
-        let job = self.job_mut(id);
-        let (prepared, _) = job.work();
-        limit_output(&prepared.policy, &mut reports);
+    /// Combines the reports of a job's pre phase.
+    pub(super) fn pre_verdict(&self, id: u64, prepared: &Prepared, reports: &[NodeReport]) -> Verdict {
         // The guard of a failover is on the node that is to be the master.
-        let master =
-            if let Op::MasterFailover(failover) = &job.submission.op { &failover.new_master } else { &local };
-        let verdict = fold_pre(&rules(prepared, HookPhase::Pre, &local), master, &reports);
+        let op = &self.jobs[&id].submission.op;
+        let master = if let Op::MasterFailover(failover) = op { &failover.new_master } else { &self.local };
+        fold_pre(&rules(prepared, HookPhase::Pre, &self.local), master, reports)
+    }
+
+    fn pre_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
+        let (prepared, _) = self.jobs[&id].work();
+        limit_output(&prepared.policy, &mut reports);
+        let verdict = self.pre_verdict(id, prepared, &reports);
+        let job = self.job_mut(id);
+        let is_stopped = job.canceling || job.interrupted_too_often();
+        let defers = !is_stopped && job.is_deferred_by(&verdict);
         job.timings.pre_ms = Some(duration_ms);
-        log_phase(job, HookPhase::Pre, &reports, duration_ms, now);
-        for warning in verdict.warnings {
-            job.log(now.wall_ms, Level::Warning, LogEntry::Text(warning));
+        if !defers || job.deferral.is_none() {
+            log_phase(job, HookPhase::Pre, &reports, duration_ms, now);
+            for warning in &verdict.warnings {
+                job.log_once(now.wall_ms, Level::Warning, warning.clone());
+            }
         }
-        job.pre = reports;
-        let outcome = if job.canceling {
+        job.pre = reports.into();
+        let denied =
+            |what, objections| Outcome::Error(JobError::of_hooks(ErrorKind::Denied, what, objections));
+        let outcome = if defers {
+            return self.defer(id, &verdict, now);
+        } else if job.canceling {
             Outcome::Canceled
         } else if job.interrupted_too_often() {
             job.interrupted()
         } else if !verdict.objections.is_empty() {
-            let nodes: BTreeSet<&str> =
-                verdict.objections.iter().map(|objection| objection.node.as_str()).collect();
-            let message = format!("denied by hooks on {}", Vec::from_iter(nodes).join(", "));
-            Outcome::Error(JobError { kind: ErrorKind::Denied, message, objections: verdict.objections })
+            denied("denied by hooks", verdict.objections)
         } else if let Some(message) = verdict.master_unasked {
             Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() })
+        } else if !verdict.deferrals.is_empty() {
+            denied("a dry run does not wait, and the job would be deferred by hooks", verdict.deferrals)
         } else if job.submission.dry_run {
             self.tell_follow_ups(id, now);
             let text = "dry run: the operation would proceed; nothing was changed".to_owned();
@@ -195,7 +237,7 @@ impl Engine {
     }
 
     fn post_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
-        let local = self.local.clone();
+        let (local, queued) = (self.local.clone(), self.queued_line(id));
         let job = self.job_mut(id);
         job.timings.post_ms = Some(duration_ms);
         log_phase(job, HookPhase::Post, &reports, duration_ms, now);
@@ -208,12 +250,15 @@ impl Engine {
             let level = match (class, exit_codes) {
                 (Class::Success, ExitCodes::Strict) => Level::Info,
                 (Class::Success, ExitCodes::Graded) => Level::Debug,
-                (Class::Warning | Class::Error, _) => Level::Warning,
+                (Class::Warning | Class::Deferred | Class::Error, _) => Level::Warning,
             };
             job.log(now.wall_ms, level, script_entry(class, text));
         }
+        if let Some(text) = queued {
+            job.log(now.wall_ms, Level::Info, LogEntry::Text(text));
+        }
         let outcome = post_outcome(job, &rules, &local, &reports);
-        job.post = reports;
+        job.post = reports.into();
         match outcome {
             Outcome::Success => self.run_late_cleanup(id, 0, now),
             Outcome::Canceled | Outcome::Error(_) => self.finish(id, outcome, now),
@@ -225,13 +270,13 @@ impl Engine {
 pub(super) fn script_entry(class: Class, text: String) -> LogEntry {
     match class {
         Class::Success => LogEntry::Script(text),
-        Class::Warning | Class::Error => LogEntry::Text(text),
+        Class::Warning | Class::Deferred | Class::Error => LogEntry::Text(text),
     }
 }
 
 /// How a job ends that has done its work: what it had to leave out is an error. Post scripts change nothing, but for a
 /// verification, of which they are a part (hook rule R7). A node out of reach is a warning there too.
-fn post_outcome(job: &super::Job, rules: &Rules, local: &NodeName, reports: &[NodeReport]) -> Outcome {
+fn post_outcome(job: &Job, rules: &Rules, local: &NodeName, reports: &[NodeReport]) -> Outcome {
     if !job.left_out.is_empty() {
         let message = format!("{}; all other steps succeeded", job.left_out.join("; "));
         return Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() });
@@ -241,12 +286,10 @@ fn post_outcome(job: &super::Job, rules: &Rules, local: &NodeName, reports: &[No
         true => fold_pre(rules, local, reports).objections,
         false => Vec::new(),
     };
-    let nodes: BTreeSet<&str> = objections.iter().map(|objection| objection.node.as_str()).collect();
-    if nodes.is_empty() {
+    if objections.is_empty() {
         return Outcome::Success;
     }
-    let message = format!("site-specific checks failed on {}", Vec::from_iter(nodes).join(", "));
-    Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections })
+    Outcome::Error(JobError::of_hooks(ErrorKind::Failed, "site-specific checks failed", objections))
 }
 
 /// What results mean in a phase of an operation. Where the master's node is not in the set it is asked for its global scripts
@@ -264,13 +307,7 @@ fn rules(prepared: &Prepared, phase: HookPhase, local: &NodeName) -> Rules {
     }
 }
 
-pub(super) fn log_phase(
-    job: &mut super::Job,
-    phase: HookPhase,
-    reports: &[NodeReport],
-    duration_ms: u64,
-    now: Now,
-) {
+pub(super) fn log_phase(job: &mut Job, phase: HookPhase, reports: &[NodeReport], duration_ms: u64, now: Now) {
     if reports.is_empty() {
         return;
     }

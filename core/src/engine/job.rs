@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    CallStep, INTERRUPTIONS_MAX,
+    CallStep, Deferral, ErrorKind, INTERRUPTIONS_MAX, JobError, Outcome,
     queue::{Dependency, Priority},
 };
 use crate::{
     calls::{Call, Output},
     edit::Edit,
-    hooks::{Env, HookPhase, HookPolicy, NodeAnswer, NodeReport, Objection},
+    hooks::{Env, HookPhase, HookPolicy, NodeAnswer, Reports},
     locks::Locks,
     names::NodeName,
     ops::{Op, Prepared, SubmitContext, examples},
@@ -73,58 +73,17 @@ impl Submission {
     }
 }
 
-/// The outcome's kind, stable for callers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ErrorKind {
-    /// Checks said no; nothing was begun.
-    Refused,
-    /// A pre script said no; nothing was changed.
-    Denied,
-    /// Something failed; what was done is undone.
-    Failed,
-    /// Interrupted too often; what was done is undone.
-    Interrupted,
-}
-
-impl ErrorKind {
-    /// As JSON shows it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            ErrorKind::Refused => "refused",
-            ErrorKind::Denied => "denied",
-            ErrorKind::Failed => "failed",
-            ErrorKind::Interrupted => "interrupted",
-        }
-    }
-}
-
-/// The reason why a job failed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobError {
-    pub kind: ErrorKind,
-    pub message: String,
-    /// Everything that denied (hook rule R1).
-    pub objections: Vec<Objection>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Outcome {
-    /// Done and committed (or checked, in a dry run).
-    Success,
-    /// Ended on request; what was done is undone.
-    Canceled,
-    /// Not done; what was done is undone.
-    Error(JobError),
-}
-
 /// The phase of a job, with the data that exists only in that phase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "phase")]
 pub enum JobPhase {
     /// For other jobs, for locks, or for a slot.
     Waiting,
+    /// A pre script has deferred it. It holds nothing, and asks for its locks again when it is due.
+    Deferred {
+        /// The preparation for the last round of pre hooks.
+        prepared: Box<Prepared>,
+    },
     /// It holds its locks.
     Working { prepared: Box<Prepared>, stage: Stage },
     /// The locks are free, and scripts are told of the job's end.
@@ -184,6 +143,7 @@ impl JobPhase {
     pub fn as_str(&self) -> &'static str {
         match self {
             JobPhase::Waiting => "locking",
+            JobPhase::Deferred { .. } => "deferred",
             JobPhase::Working { stage, .. } => match stage {
                 Stage::PreHooks => "pre-hooks",
                 Stage::Step { .. } => "steps",
@@ -200,7 +160,7 @@ impl JobPhase {
     /// How the job ends, once that is settled.
     pub fn outcome(&self) -> Option<&Outcome> {
         match self {
-            JobPhase::Waiting | JobPhase::Working { .. } => None,
+            JobPhase::Waiting | JobPhase::Deferred { .. } | JobPhase::Working { .. } => None,
             JobPhase::Ending { outcome, .. } | JobPhase::Done { outcome, .. } => Some(outcome),
         }
     }
@@ -208,7 +168,7 @@ impl JobPhase {
     pub(super) fn into_prepared(self) -> Option<Box<Prepared>> {
         match self {
             JobPhase::Waiting => None,
-            JobPhase::Working { prepared, .. } => Some(prepared),
+            JobPhase::Deferred { prepared } | JobPhase::Working { prepared, .. } => Some(prepared),
             JobPhase::Ending { prepared, .. } | JobPhase::Done { prepared, .. } => prepared,
         }
     }
@@ -306,11 +266,11 @@ pub struct Job {
     pub ended_ms: Option<u64>,
     pub log: Vec<LogLine>,
     /// What the nodes said before.
-    pub pre: Vec<NodeReport>,
+    pub pre: Reports,
     /// What the nodes said after.
-    pub post: Vec<NodeReport>,
+    pub post: Reports,
     /// What nodes said of the job's end: of a failed operation, and of the global directory.
-    pub end: Vec<NodeReport>,
+    pub end: Reports,
     pub timings: Timings,
     /// What may be left on nodes.
     pub failed_undos: Vec<FailedUndo>,
@@ -337,6 +297,9 @@ pub struct Job {
     pub global_post_absent: bool,
     /// Jobs that its commit asked for.
     pub children: Vec<u64>,
+    /// The history of its deferrals, if a pre script has ever deferred it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deferral: Option<Box<Deferral>>,
 }
 
 /// A job's status, as lists show it.
@@ -382,9 +345,9 @@ impl Job {
             started_ms: None,
             ended_ms: None,
             log: Vec::new(),
-            pre: Vec::new(),
-            post: Vec::new(),
-            end: Vec::new(),
+            pre: Reports::default(),
+            post: Reports::default(),
+            end: Reports::default(),
             timings: Timings::default(),
             failed_undos: Vec::new(),
             left_out: Vec::new(),
@@ -399,6 +362,7 @@ impl Job {
             masters: Vec::new(),
             global_post_absent: false,
             children: Vec::new(),
+            deferral: None,
         }
     }
 
@@ -426,6 +390,10 @@ impl Job {
         matches!(self.phase, JobPhase::Ending { .. })
     }
 
+    pub fn is_deferred(&self) -> bool {
+        matches!(self.phase, JobPhase::Deferred { .. })
+    }
+
     /// Whether the job has no locks any more, and asks for none.
     pub fn is_unlocked(&self) -> bool {
         self.is_ending() || self.done()
@@ -440,7 +408,10 @@ impl Job {
     pub fn stage(&self) -> Option<&Stage> {
         match &self.phase {
             JobPhase::Working { stage, .. } => Some(stage),
-            JobPhase::Waiting | JobPhase::Ending { .. } | JobPhase::Done { .. } => None,
+            JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Ending { .. }
+            | JobPhase::Done { .. } => None,
         }
     }
 
@@ -467,7 +438,10 @@ impl Job {
     pub(super) fn work(&self) -> (&Prepared, &Stage) {
         match &self.phase {
             JobPhase::Working { prepared, stage } => (prepared, stage),
-            other @ (JobPhase::Waiting | JobPhase::Ending { .. } | JobPhase::Done { .. }) => {
+            other @ (JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Ending { .. }
+            | JobPhase::Done { .. }) => {
                 unreachable!("job {} is not at work: {other:?}", self.submission.id)
             }
         }
@@ -477,7 +451,10 @@ impl Job {
     pub(super) fn work_mut(&mut self) -> (&mut Prepared, &mut Stage) {
         match &mut self.phase {
             JobPhase::Working { prepared, stage } => (prepared, stage),
-            other @ (JobPhase::Waiting | JobPhase::Ending { .. } | JobPhase::Done { .. }) => {
+            other @ (JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Ending { .. }
+            | JobPhase::Done { .. }) => {
                 unreachable!("job {} is not at work: {other:?}", self.submission.id)
             }
         }
@@ -492,6 +469,7 @@ impl Job {
     pub fn status(&self, waits: bool) -> Status {
         match self.ending() {
             Some(ending) => ending.into(),
+            None if self.is_deferred() => Status::Waiting,
             None if !matches!(self.phase, JobPhase::Waiting) => {
                 if self.canceling {
                     Status::Canceling
@@ -508,14 +486,14 @@ impl Job {
     pub fn prepared(&self) -> Option<&Prepared> {
         match &self.phase {
             JobPhase::Waiting => None,
-            JobPhase::Working { prepared, .. } => Some(prepared),
+            JobPhase::Deferred { prepared } | JobPhase::Working { prepared, .. } => Some(prepared),
             JobPhase::Ending { prepared, .. } | JobPhase::Done { prepared, .. } => prepared.as_deref(),
         }
     }
 
     /// The nodes that could not be reached for its hooks so far.
     pub(super) fn silent_nodes(&self) -> BTreeSet<NodeName> {
-        let reports = self.pre.iter().chain(&self.post);
+        let reports = self.pre.iter().chain(self.post.iter());
         let silent = reports.filter(|report| matches!(report.answer, NodeAnswer::NotReached { .. }));
         silent.map(|report| report.node.clone()).collect()
     }
@@ -542,6 +520,14 @@ impl Job {
     /// For example `INSTANCE_START(web1)`.
     pub fn summary(&self) -> String {
         self.submission.op.row().summary(&self.submission.op.target())
+    }
+
+    /// Logs a text unless the log has it already. A deferred job would repeat it in every round.
+    pub(super) fn log_once(&mut self, time_ms: u64, level: Level, text: String) {
+        let entry = LogEntry::Text(text);
+        if self.deferral.is_none() || !self.log.iter().any(|line| line.entry == entry) {
+            self.log(time_ms, level, entry);
+        }
     }
 
     pub(super) fn log(&mut self, time_ms: u64, level: Level, entry: LogEntry) {

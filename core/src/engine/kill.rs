@@ -30,7 +30,10 @@ impl Engine {
                 "is past its final step and can no longer be killed"
             }
             JobPhase::Working { .. } if job.is_being_stopped() => "is already being killed",
-            JobPhase::Waiting | JobPhase::Working { .. } | JobPhase::Ending { .. } => return None,
+            JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Working { .. }
+            | JobPhase::Ending { .. } => return None,
         };
         Some(format!("job {id} {why}"))
     }
@@ -97,13 +100,14 @@ impl Engine {
     /// The scripts are told to end, and the job does not wait for it.
     fn kill_hooks(&mut self, id: u64, phase: HookPhase, now: Now) {
         let mut reports = self.awaited.remove(&id).map(|awaited| awaited.reports).unwrap_or_default();
+        reports.sort_by(|a, b| a.node.cmp(&b.node));
         limit_output(&self.jobs[&id].work().0.policy, &mut reports);
         let nodes = self.hook_nodes(id, phase);
         let job = self.job_mut(id);
         match phase {
-            HookPhase::Pre => job.pre = reports,
+            HookPhase::Pre => job.pre = reports.into(),
             HookPhase::Post | HookPhase::Failed => {
-                job.post = reports;
+                job.post = reports.into();
                 let text = "killed during its post hooks: the operation's changes remain".to_owned();
                 job.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
             }

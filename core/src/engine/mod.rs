@@ -10,10 +10,13 @@
 //!           |               Undo(i) <--------+                               |               |
 //!           +-----------------------------------------------------------------+              |
 //!     canceled or refused, denied, undone, or killed: from wherever the job stands ----------+
+//!
+//!  PreHooks <---> Deferred
 //! ```
 //!
 //! - Waiting: holds nothing. Granted its locks (first come first served by name, and at most [`RUNNING_MAX`] jobs on instances at
 //!   once), a job checks and plans in the same input.
+//! - Deferred: a pre script asked for a later attempt. The job holds nothing, and begins again after a pause.
 //! - Step: fails, or is canceled, into Undo; after a final step the job only goes forward.
 //! - Blocked: left when the node responds (Undo), or when an operator abandons the job (Ending).
 //! - Ending: the locks are free, and the end hooks run; skipped if there are none to run.
@@ -23,8 +26,10 @@
 //!   durable ([`Changes`]) and which effects may be performed once they are ([`Effect`]).
 
 mod advance;
+mod backlog;
 mod brief;
 mod call_id;
+mod deferral;
 mod elected;
 mod ending;
 mod follow_up;
@@ -32,8 +37,11 @@ mod hooks_phase;
 mod job;
 mod kill;
 mod new_master;
+mod operation_file;
+mod outcome;
 mod queue;
 mod recover;
+mod redelivery;
 mod rerun;
 mod slots;
 mod steps;
@@ -43,15 +51,21 @@ use std::{
     sync::Arc,
 };
 
+use uuid::Uuid;
+
+pub use backlog::{BACKLOG_BYTES_MAX, BACKLOG_RUNS_MAX, Backlog, BacklogPart, MissedRun, NodeBacklog};
 pub use brief::JobBrief;
 pub use call_id::{CallId, CallStep, END_STEP};
+pub use deferral::Deferral;
 pub use elected::elected;
 pub use ending::ENDING_MAX;
 pub use follow_up::FollowUps;
 pub use job::{
-    ErrorKind, FailedUndo, Job, JobError, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Outcome, Stage,
-    Status, Submission, Timings,
+    FailedUndo, Job, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Stage, Status, Submission, Timings,
 };
+pub use new_master::ROUND_ATTEMPTS;
+pub use outcome::{ErrorKind, JobError, Outcome};
+pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};
 
 pub use queue::{DEPENDS_MAX, Dependency, Ending, Priority, PriorityError, WaitReason};
@@ -105,8 +119,14 @@ pub enum Input {
     HooksAnswered(CallId, NodeReport),
     /// A step's, an undo's or a job's cleanup's end.
     CallAnswered(CallId, CallAnswer),
-    /// Leftover cleanups are to be tried again, and nodes that did not confirm the end of a call are to be asked again.
+    /// Leftover cleanups and missed post runs are to be tried again, and nodes that did not confirm the end of a call are to be asked again.
     Retry,
+    /// Time has passed: deferred jobs may be due. Sent about once a second.
+    Tick,
+    /// A user asks for a deferred job's scripts to run again now.
+    RetryJob { job: u64, user: String },
+    /// A node's answer to [`Effect::Redeliver`] for this job.
+    Redelivered(u64, NodeReport),
 }
 
 /// An action to perform once the records of the same input are durable.
@@ -114,6 +134,11 @@ pub enum Input {
 pub enum Effect {
     /// Run a directory on a node.
     RunHooks(Box<HooksCall>),
+    /// Deliver a post run that a node missed. Its job may be finished or archived.
+    Redeliver {
+        job_uuid: Uuid,
+        call: Box<HooksCall>,
+    },
     Execute {
         id: CallId,
         call: Call,
@@ -188,6 +213,8 @@ pub struct Changes {
     pub jobs: BTreeSet<u64>,
     /// Parts of the configuration.
     pub config: BTreeSet<ConfigPart>,
+    /// Parts of the backlog of post runs.
+    pub backlog: BTreeSet<BacklogPart>,
     /// The configuration changed by more than notes on what is still to be destroyed, which is tried again and again.
     pub is_news: bool,
 }
@@ -222,11 +249,13 @@ struct Awaited {
     reports: Vec<NodeReport>,
     /// When the present phase began, monotonic.
     since_ms: u64,
+    /// In a post phase that is redelivered: the record for the nodes that miss it.
+    missed: Option<Arc<MissedRun>>,
 }
 
 impl Awaited {
     fn call(call: CallId, since_ms: u64) -> Self {
-        Awaited { call, nodes: BTreeMap::new(), reports: Vec::new(), since_ms }
+        Awaited { call, nodes: BTreeMap::new(), reports: Vec::new(), since_ms, missed: None }
     }
 }
 
@@ -252,6 +281,10 @@ pub struct Engine {
     blocked: BTreeSet<u64>,
     /// Jobs with an undo that failed and was not made good since.
     undone: BTreeSet<u64>,
+    /// The jobs in the phase Deferred.
+    deferred: BTreeSet<u64>,
+    backlog: Backlog,
+    deliveries: redelivery::Deliveries,
     /// Answers that came for calls no longer awaited.
     stale_answers: u64,
     output: Output,
@@ -274,6 +307,9 @@ impl Engine {
             dependents: queue::Dependents::default(),
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
+            deferred: BTreeSet::new(),
+            backlog: Backlog::default(),
+            deliveries: redelivery::Deliveries::default(),
             stale_answers: 0,
             output: Output::default(),
         }
@@ -302,6 +338,11 @@ impl Engine {
     /// Jobs that hold locks until a node confirms the end of a call.
     pub fn blocked(&self) -> impl Iterator<Item = &Job> {
         self.blocked.iter().map(|id| &self.jobs[id])
+    }
+
+    /// Returns the post runs that nodes have missed.
+    pub fn backlog(&self) -> &Backlog {
+        &self.backlog
     }
 
     /// Who holds and who waits.
@@ -340,7 +381,13 @@ impl Engine {
             Input::GiveUp(job) => self.give_up(job, now),
             Input::HooksAnswered(call, report) => self.hooks_answered(&call, report, now),
             Input::CallAnswered(call, answer) => self.call_answered(&call, answer, now),
-            Input::Retry => self.retry(),
+            Input::Retry => {
+                self.retry();
+                self.deliver_all(now);
+            }
+            Input::Tick => self.tick(now),
+            Input::RetryJob { job, user } => self.retry_job(job, user, now),
+            Input::Redelivered(job, report) => self.redelivered(job, &report, now),
         }
         self.start_ready(now);
         std::mem::take(&mut self.output)

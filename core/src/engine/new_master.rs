@@ -21,17 +21,31 @@ use crate::{
 };
 
 /// From this attempt on a node runs the global directory alone.
-pub(super) const GLOBAL_ATTEMPT: u32 = 1 + PRE_ATTEMPTS_MAX;
+const GLOBAL_ATTEMPT: u32 = 1 + PRE_ATTEMPTS_MAX;
+
+/// The attempt numbers that one round of pre hooks may use. Each round of a deferred job has its own.
+pub const ROUND_ATTEMPTS: u32 = 2 * PRE_ATTEMPTS_MAX;
+
+/// Whether a node runs only the global directory in this attempt.
+pub(super) fn is_global_only(attempt: u32) -> bool {
+    attempt.saturating_sub(1) % ROUND_ATTEMPTS + 1 >= GLOBAL_ATTEMPT
+}
 
 impl Job {
+    /// Returns the attempt numbers of a phase that earlier rounds have used up.
+    pub(super) fn attempts_before(&self, phase: HookPhase) -> u32 {
+        let deferral = self.deferral.as_ref().filter(|_| phase == HookPhase::Pre);
+        deferral.map_or(0, |deferral| deferral.round.saturating_mul(ROUND_ATTEMPTS))
+    }
+
     /// The attempt with which a node is asked first.
-    pub(super) fn first_attempt(&self, node: &NodeName, is_in_set: bool) -> u32 {
-        if is_in_set || self.is_first_master(node) { 1 } else { GLOBAL_ATTEMPT }
+    pub(super) fn first_attempt(&self, phase: HookPhase, node: &NodeName, is_in_set: bool) -> u32 {
+        self.attempts_before(phase) + if is_in_set || self.is_first_master(node) { 1 } else { GLOBAL_ATTEMPT }
     }
 
     /// Whether a run of scripts has the global directory.
     pub(super) fn asks_global(&self, node: &NodeName, attempt: u32) -> bool {
-        attempt >= GLOBAL_ATTEMPT || self.is_first_master(node)
+        is_global_only(attempt) || self.is_first_master(node)
     }
 
     /// Whether the master that began the present phase of hooks is on the node.
@@ -63,7 +77,10 @@ impl Engine {
             JobPhase::Ending { prepared: Some(prepared), failed_on, .. } if prepared.nodes.pre.is_empty() => {
                 failed_on.iter_mut().for_each(|node| node.clone_from(&local));
             }
-            JobPhase::Waiting | JobPhase::Ending { .. } | JobPhase::Done { .. } => {}
+            JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Ending { .. }
+            | JobPhase::Done { .. } => {}
         }
         job.masters.push(local);
         true
@@ -92,7 +109,8 @@ impl Engine {
         };
         match prepared {
             Ok(prepared) => {
-                self.job_mut(id).work_mut().0.nodes = prepared.nodes;
+                let (stored, _) = self.job_mut(id).work_mut();
+                (stored.nodes, stored.post_offline) = (prepared.nodes, prepared.post_offline);
                 self.resume_hooks(id, HookPhase::Pre, now);
             }
             Err(refusal) => {
@@ -114,7 +132,8 @@ impl Engine {
                 None
             }
             CallStep::Hooks(HookPhase::Pre) => {
-                Some(self.hooks_call(call.job, HookPhase::Pre, &report.node, GLOBAL_ATTEMPT))
+                let attempt = job.attempts_before(HookPhase::Pre) + GLOBAL_ATTEMPT;
+                Some(job.hooks_call(&job.phase_input(HookPhase::Pre), &report.node, attempt))
             }
             CallStep::Hooks(HookPhase::Failed) => self.end_call(call.job, &report.node, GLOBAL_ATTEMPT),
             CallStep::Hooks(HookPhase::Post)

@@ -164,11 +164,16 @@ impl Engine {
             return self.finish(id, unmet(&dependency, ending), now);
         }
         if !is_open {
-            let (priority, locks) = (job.submission.priority.value(), job.submission.locks());
-            let slot = self.slot(&job.submission.op, &locks);
-            self.waiting_since.insert(id, now.mono_ms);
-            self.locks.request(id, priority, locks, slot);
+            self.request_locks(id, now);
         }
+    }
+
+    pub(super) fn request_locks(&mut self, id: u64, now: Now) {
+        let submission = &self.jobs[&id].submission;
+        let (priority, locks) = (submission.priority.value(), submission.locks());
+        let slot = self.slot(&submission.op, &locks);
+        self.waiting_since.insert(id, now.mono_ms);
+        self.locks.request(id, priority, locks, slot);
     }
 
     /// Looks at the jobs that waited for those that are over by now.
@@ -220,7 +225,8 @@ impl Engine {
 
     /// What a job waits for now.
     pub fn waits_for(&self, id: u64) -> Vec<u64> {
-        let Some(job) = self.jobs.get(&id).filter(|job| matches!(job.phase, JobPhase::Waiting)) else {
+        let is_waiting = |job: &&super::Job| matches!(job.phase, JobPhase::Waiting) || job.is_deferred();
+        let Some(job) = self.jobs.get(&id).filter(is_waiting) else {
             return Vec::new();
         };
         if self.waits_for_jobs(id) {

@@ -2,26 +2,50 @@
 
 use std::sync::Arc;
 
-use super::{Engine, INTERRUPTIONS_MAX, Job, JobBrief, JobPhase, Level, LogEntry, Now, Output, Stage};
+use super::{
+    Backlog, Engine, INTERRUPTIONS_MAX, Job, JobBrief, JobPhase, Level, LogEntry, Now, Output, Stage,
+};
 use crate::{hooks::HookPhase, model::Cluster, names::NodeName, ops::Op};
+
+/// The stored state from which an engine is rebuilt.
+#[derive(Debug, Clone)]
+pub struct Stored {
+    pub cluster: Option<Cluster>,
+    pub jobs: Vec<Job>,
+    /// The jobs that were put away.
+    pub finished: Vec<Arc<JobBrief>>,
+    pub backlog: Backlog,
+    /// Whether the queue is paused.
+    pub paused: bool,
+    /// The last time at which a master is known to have run, by the wall clock.
+    pub alive_ms: u64,
+}
+
+impl Stored {
+    /// Describes a store with only these records, whose master has just stopped.
+    pub fn new(cluster: Option<Cluster>, jobs: Vec<Job>) -> Self {
+        Stored {
+            cluster,
+            jobs,
+            finished: Vec::new(),
+            backlog: Backlog::default(),
+            paused: false,
+            alive_ms: u64::MAX,
+        }
+    }
+}
 
 impl Engine {
     /// Rebuilds the engine. The calls that were going are sent again under the same ids: nodes answer those with the
-    /// first answer, or join the run (hook rule R8). Where no master ran for too long since `alive_ms`, jobs that had not begun
-    /// their steps end as interrupted: what was asked for then may be wrong by now. `finished` are the jobs that were put away.
-    pub fn recover(
-        local: NodeName,
-        cluster: Option<Cluster>,
-        jobs: Vec<Job>,
-        finished: Vec<Arc<JobBrief>>,
-        paused: bool,
-        alive_ms: u64,
-        now: Now,
-    ) -> (Self, Output) {
+    /// first answer, or join the run (hook rule R8). Where no master ran for too long, jobs that had not begun their steps end
+    /// as interrupted: what was asked for then may be wrong by now. Deferred jobs have their own deadline.
+    pub fn recover(local: NodeName, stored: Stored, now: Now) -> (Self, Output) {
+        let Stored { cluster, jobs, finished, backlog, paused, alive_ms } = stored;
         let limit_ms = cluster.as_ref().map_or(0, |cluster| cluster.resume_limit_ms);
         let mut engine = Engine::new(local, cluster);
         engine.paused = paused;
         engine.finished = finished.into_iter().map(|brief| (brief.id, brief)).collect();
+        engine.load_backlog(backlog);
         engine.record_master();
         let mut holders = Vec::new();
         for mut job in jobs {
@@ -35,8 +59,7 @@ impl Engine {
                 job.stale_after_ms = Some(away_ms);
             }
             let id = job.id();
-            let (waiting, done, over) = (matches!(job.phase, JobPhase::Waiting), job.done(), job.over());
-            let ending = job.is_ending();
+            let (holds_locks, done, over) = (job.stage().is_some(), job.done(), job.over());
             let (priority, locks) = (job.submission.priority.value(), job.submission.locks());
             if job.is_blocked() {
                 engine.blocked.insert(id);
@@ -50,7 +73,7 @@ impl Engine {
                 engine.touch(id);
             }
             engine.active += usize::from(!over);
-            if !done && !waiting && !ending {
+            if holds_locks {
                 holders.push((id, priority, locks));
             }
         }
@@ -67,6 +90,8 @@ impl Engine {
                 engine.finish(id, job.interrupted(), now);
             } else if matches!(job.phase, JobPhase::Waiting) {
                 engine.look_at_dependencies(id, now);
+            } else if job.is_deferred() {
+                engine.deferred.insert(id);
             } else {
                 engine.resume(id, now);
             }
@@ -140,12 +165,11 @@ impl Engine {
     /// Asks all nodes of the phase again by call id; what they had answered before was not recorded. Where the job is
     /// canceled, or was interrupted too often, the scripts are told to end too, and the job holds its locks until they have.
     pub(super) fn resume_hooks(&mut self, id: u64, phase: HookPhase, now: Now) {
-        let calls = self.hooks_calls(id, phase);
-        let nodes: Vec<NodeName> = calls.iter().map(|call| call.node.clone()).collect();
+        let nodes = self.hook_nodes(id, phase);
         let job = &self.jobs[&id];
         let is_ended = job.canceling || job.interrupted_too_often();
-        self.ask_nodes(id, phase, calls, now);
-        if is_ended && !nodes.is_empty() {
+        self.run_hooks(id, phase, now);
+        if is_ended {
             self.end_hooks(id, phase, nodes);
         }
     }

@@ -54,9 +54,10 @@ pub fn meaning(phase: HookPhase, policy: &HookPolicy, outcome: &ScriptOutcome) -
     let words = match (phase, class) {
         (HookPhase::Pre, Class::Success) => "it would have allowed the operation",
         (HookPhase::Pre, Class::Warning) => "it would have caused a warning, but allowed the operation",
+        (HookPhase::Pre, Class::Deferred) => "it would have deferred the operation",
         (HookPhase::Pre, Class::Error) => "it would have denied the operation",
         (HookPhase::Post | HookPhase::Failed, Class::Success) => "it would have been logged as a success",
-        (HookPhase::Post | HookPhase::Failed, Class::Warning | Class::Error) => {
+        (HookPhase::Post | HookPhase::Failed, Class::Warning | Class::Deferred | Class::Error) => {
             "it would have caused a warning in the job's log, with no other effect"
         }
     };
@@ -81,7 +82,7 @@ impl Job {
             return Err(RerunError::NotOver(id, directory.to_owned()));
         }
         let is_global = Some(prefix) != own;
-        let (env, files) = match (phase, is_global) {
+        let (env, mut files) = match (phase, is_global) {
             (HookPhase::Pre, _) => (prepared.env_in(HookPhase::Pre), BTreeMap::new()),
             (HookPhase::Post, false) => {
                 let is_told = prepared.policy.version.tells_of_job(HookPhase::Post);
@@ -90,6 +91,7 @@ impl Job {
             }
             (HookPhase::Post, true) | (HookPhase::Failed, _) => self.at_end(prepared, phase, directory)?,
         };
+        files.extend(prepared.files());
         let env = env.set("HOOKS_PHASE", prepared.policy.version.phase(phase));
         let env = if is_global { env.set("HOOKS_PATH", GLOBAL_PREFIX) } else { env };
         let nodes = match (is_global, phase) {

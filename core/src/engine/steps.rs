@@ -247,6 +247,7 @@ impl Engine {
                 // Nobody will do it any more, and nobody needs it.
                 self.settle(|failed| failed.node() == Some(node));
             }
+            self.prune_backlog(&edit);
             edit.apply(&mut self.cluster);
         }
         if let Some(cluster) = &mut self.cluster {

@@ -12,7 +12,15 @@ const NOW: Now = Now { wall_ms: 1_900_000_000_000, mono_ms: 5 };
 
 fn script(name: &str, outcome: ScriptOutcome, duration_ms: u64) -> ScriptResult {
     let (stdout, stderr) = (Captured::default(), Captured::default());
-    ScriptResult { name: name.to_owned(), outcome, duration_ms, stdout, stderr, notes: Vec::new() }
+    ScriptResult {
+        name: name.to_owned(),
+        outcome,
+        duration_ms,
+        stdout,
+        stderr,
+        notes: Vec::new(),
+        same_as: None,
+    }
 }
 
 /// What a node says of the pre phase of a start of `db1`, whose nodes are node1, the master, and node3.

@@ -14,6 +14,10 @@ pub const PHASE_FAILED: &str = "FAILED";
 pub const SCRIPT_PATH: &str = "/sbin:/bin:/usr/sbin:/usr/bin";
 /// What stands before every variable's name (hook rule E1).
 pub const VARIABLE_PREFIX: &str = "GANETI_";
+/// The variable that names the file with the operation as JSON (hook rule E6).
+pub const OPERATION_VARIABLE: &str = "OPERATION_PATH";
+/// The variable that marks a redelivered run (hook rule B3).
+pub const DELAY_VARIABLE: &str = "HOOKS_DELAY_S";
 /// Longest environment string, name and value and the sign between, in bytes; the kernel's bound is 128 KiB.
 const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
 

@@ -3,9 +3,11 @@
 //! The rule numbers (`R1`, `E4`, ...) refer to `docs/hooks/rules.md`.
 
 mod env;
+mod identical;
 mod output_limit;
 mod policy;
 mod report;
+mod reports;
 mod script_count;
 mod script_name;
 mod set;
@@ -14,15 +16,21 @@ mod timestamp;
 mod verdict;
 mod version;
 
-pub use env::{Env, EnvError, HookPhase, PHASE_FAILED, PHASE_POST, PHASE_PRE, SCRIPT_PATH, VARIABLE_PREFIX};
+pub use env::{
+    DELAY_VARIABLE, Env, EnvError, HookPhase, OPERATION_VARIABLE, PHASE_FAILED, PHASE_POST, PHASE_PRE,
+    SCRIPT_PATH, VARIABLE_PREFIX,
+};
+pub use identical::{GROUP_MIN, group_identical};
 pub use output_limit::{NodeOutput, PHASE_OUTPUT_BYTES_MAX, SCRIPTS_MAX, limit_output};
 pub use policy::{
-    BUDGET_MS_MIN, Class, DirectoryPolicy, ExitCodes, HookPolicy, OnError, OnTimeout, OnUnreachable,
+    BUDGET_MS_MIN, Class, DeferLimits, DirectoryPolicy, EXIT_DEFER, ExitCodes, HookPolicy, OnError,
+    OnTimeout, OnUnreachable,
 };
 pub use report::{
     Captured, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome, ScriptResult, SkipReason,
     Skipped,
 };
+pub use reports::Reports;
 pub use script_count::{SCRIPTS_COUNTED_MAX, TooManyScripts, check_script_count};
 pub use script_name::{is_good_byte, skipped_by_name};
 pub use set::{
@@ -34,5 +42,6 @@ pub use timeouts::{
     script_limits,
 };
 pub use timestamp::timestamp;
+pub(crate) use verdict::summaries;
 pub use verdict::{Objection, Rules, Verdict, fold_post, fold_pre};
 pub use version::{HOOKS_VERSION_FILE, HooksVersion};

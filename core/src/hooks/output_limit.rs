@@ -1,7 +1,7 @@
 //! Limits the script output that a job stores. A job must fit in one record and one message, however many nodes ran its
 //! hooks.
 
-use super::{Captured, Class, HookPolicy, NodeAnswer, NodeReport, ScriptResult};
+use super::{Captured, Class, HookPolicy, NodeAnswer, NodeReport, ScriptResult, group_identical};
 
 /// What a job keeps of the output of one phase, in bytes. Two phases and the objections of an error then fit into a
 /// message of 4 MiB, also when every byte is shown as four.
@@ -16,6 +16,9 @@ const NODE_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 const WORDS_BYTES_MAX: usize = 1024;
 /// Notes on a script.
 const NOTES_MAX: usize = 16;
+
+/// In a phase with more script results than this, the names of empty output files are not kept.
+const RESULTS_WITH_ALL_PATHS_MAX: usize = 500;
 
 /// A limiter for one node's script output, applied as it arrives.
 #[derive(Debug, Default)]
@@ -45,7 +48,33 @@ fn cut_text(text: &mut String, bytes_max: usize) {
 /// Cuts output until a phase's reports are within the bound: scripts that allowed share one half of it, those that
 /// did not the other. What is cut stays on its node, and [`Captured::cut`] tells of it.
 pub fn limit_output(policy: &HookPolicy, reports: &mut [NodeReport]) {
-    limit_output_to(policy, reports, PHASE_OUTPUT_BYTES_MAX);
+    let mut streams: Vec<&mut Captured> =
+        reports.iter_mut().flat_map(scripts_mut).flat_map(|it| [&mut it.stdout, &mut it.stderr]).collect();
+    if streams.len() > 2 * RESULTS_WITH_ALL_PATHS_MAX {
+        streams.iter_mut().filter(|stream| stream.total_bytes == 0).for_each(|stream| stream.path.clear());
+    }
+    if streams.iter().map(|stream| kept(stream)).sum::<usize>() > PHASE_OUTPUT_BYTES_MAX / 2 {
+        share_identical(reports);
+        limit_output_to(policy, reports, PHASE_OUTPUT_BYTES_MAX);
+    }
+}
+
+/// Keeps output that is identical on many nodes only with the first of them (hook rule X10).
+fn share_identical(reports: &mut [NodeReport]) {
+    let nodes: Vec<_> = reports.iter().flat_map(|it| it.scripts().iter().map(|_| it.node.clone())).collect();
+    let scripts = reports.iter().flat_map(NodeReport::scripts);
+    let groups = group_identical(&nodes.iter().map(|node| node.as_str()).zip(scripts).collect::<Vec<_>>());
+    let mut scripts: Vec<&mut ScriptResult> = reports.iter_mut().flat_map(scripts_mut).collect();
+    for group in groups {
+        for index in &group[1..] {
+            let script = &mut *scripts[*index];
+            if kept(&script.stdout) + kept(&script.stderr) > 0 {
+                cut_to(&mut script.stdout, 0);
+                cut_to(&mut script.stderr, 0);
+                script.same_as = Some(nodes[group[0]].clone());
+            }
+        }
+    }
 }
 
 fn limit_output_to(policy: &HookPolicy, reports: &mut [NodeReport], bytes_max: usize) {
@@ -110,6 +139,7 @@ mod tests {
             },
             stderr: Captured::default(),
             notes: Vec::new(),
+            same_as: None,
         };
         let result = HookResult { scripts: vec![script], ..HookResult::default() };
         NodeReport {
@@ -117,6 +147,19 @@ mod tests {
             answer: NodeAnswer::Answered(result),
             duration_ms: 1,
         }
+    }
+
+    #[test]
+    fn x10_identical_output_is_kept_once_and_whole() {
+        let mut reports: Vec<NodeReport> = (0..1000).map(|n| report(&format!("n{n}"), 1, 5000)).collect();
+        reports.push(report("other", 1, 4000));
+        limit_output(&HookPolicy::default(), &mut reports);
+        let results: Vec<_> = reports.iter().map(|it| (it.node.as_str(), &it.scripts()[0])).collect();
+        let kept_bytes: Vec<usize> =
+            results.iter().map(|(_, it)| kept(&it.stdout)).filter(|n| *n > 0).collect();
+        assert_eq!(kept_bytes, [5000, 4000]);
+        assert_eq!(results[999].1.same_as.as_ref().map(NodeName::as_str), Some("n0"));
+        assert_eq!(group_identical(&results).iter().map(Vec::len).collect::<Vec<_>>(), [1000, 1]);
     }
 
     #[test]

@@ -11,6 +11,10 @@ use super::{
 
 /// The shortest budget of a phase: the grace of a script that is ended is part of it.
 pub const BUDGET_MS_MIN: u64 = 3_000;
+/// `EX_TEMPFAIL` of sysexits.h, with which a script defers a job (hook rule W1).
+pub const EXIT_DEFER: u8 = 75;
+const DEFER_INTERVAL_DEFAULT_MS: u64 = 60_000;
+const DEFER_DEADLINE_DEFAULT_MS: u64 = 24 * 3_600_000;
 
 /// The interpretation of exit codes (hook rules R1, R9).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +81,22 @@ pub struct HookPolicy {
     pub budget_ms: Option<u64>,
     /// `hook_policy`: what differs in single directories, by name (`node-add-pre.d`).
     pub directories: BTreeMap<String, DirectoryPolicy>,
+    /// Whether [`EXIT_DEFER`] defers the job. Only a directory can set it, so it is false except in the result of
+    /// [`HookPolicy::of`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub defer: bool,
+    /// Whether missed runs are delivered later (hook rule B1). Only a directory can set it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redeliver: bool,
+}
+
+/// The timing of a deferral (hook rules W3, W4).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeferLimits {
+    /// The pause before the scripts run again.
+    pub interval_ms: u64,
+    /// The time from the first deferral until the job fails.
+    pub deadline_ms: u64,
 }
 
 /// One directory's overrides of the cluster's hook parameters.
@@ -96,6 +116,14 @@ pub struct DirectoryPolicy {
     pub kill_ms: Option<u64>,
     /// `phase_budget` in milliseconds; 0 for none there, whatever the cluster has.
     pub budget_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defer: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defer_interval_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defer_deadline_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redeliver: Option<bool>,
 }
 
 impl DirectoryPolicy {
@@ -110,6 +138,10 @@ impl DirectoryPolicy {
             warn_ms: change.warn_ms.or(self.warn_ms),
             kill_ms: change.kill_ms.or(self.kill_ms),
             budget_ms: change.budget_ms.or(self.budget_ms),
+            defer: change.defer.or(self.defer),
+            defer_interval_ms: change.defer_interval_ms.or(self.defer_interval_ms),
+            defer_deadline_ms: change.defer_deadline_ms.or(self.defer_deadline_ms),
+            redeliver: change.redeliver.or(self.redeliver),
         }
     }
 }
@@ -128,6 +160,8 @@ impl Default for HookPolicy {
             kill_ms: KILL_DEFAULT_MS,
             budget_ms: None,
             directories: BTreeMap::new(),
+            defer: false,
+            redeliver: false,
         }
     }
 }
@@ -138,6 +172,8 @@ pub enum Class {
     Success,
     /// Shown, denies nothing.
     Warning,
+    /// Defers the job, unless another result denies it.
+    Deferred,
     /// Denies in pre.
     Error,
 }
@@ -157,7 +193,18 @@ impl HookPolicy {
             kill_ms: own.kill_ms.unwrap_or(self.kill_ms),
             budget_ms: own.budget_ms.or(self.budget_ms).filter(|ms| *ms > 0),
             directories: BTreeMap::new(),
-            ..self.clone()
+            defer: own.defer.unwrap_or(self.defer),
+            redeliver: own.redeliver.unwrap_or(self.redeliver),
+            ..*self
+        }
+    }
+
+    /// Returns the timing of deferrals by the scripts of a directory.
+    pub fn defer_limits(&self, directory: &str) -> DeferLimits {
+        let own = self.directories.get(directory);
+        DeferLimits {
+            interval_ms: own.and_then(|own| own.defer_interval_ms).unwrap_or(DEFER_INTERVAL_DEFAULT_MS),
+            deadline_ms: own.and_then(|own| own.defer_deadline_ms).unwrap_or(DEFER_DEADLINE_DEFAULT_MS),
         }
     }
 
@@ -175,10 +222,11 @@ impl HookPolicy {
         })
     }
 
-    /// The class of a result (hook rules R1, R4, R9, R10).
+    /// The class of a result (hook rules R1, R4, R9, R10, W1).
     pub fn class(&self, outcome: &ScriptOutcome) -> Class {
         match outcome {
             ScriptOutcome::Passed => Class::Success,
+            ScriptOutcome::Failed { code: EXIT_DEFER } if self.defer => Class::Deferred,
             ScriptOutcome::Failed { code } => match (self.exit_codes, code) {
                 (ExitCodes::Graded, 32..=63) => Class::Warning,
                 (ExitCodes::Graded | ExitCodes::Strict, _) => Class::Error,
@@ -201,7 +249,9 @@ impl HookPolicy {
     /// What must be said of an outcome beside its class (hook rule R9).
     pub fn remark(&self, outcome: &ScriptOutcome) -> Option<String> {
         match (self.exit_codes, outcome) {
-            (ExitCodes::Graded, ScriptOutcome::Failed { code: code @ 64.. }) => {
+            (ExitCodes::Graded, ScriptOutcome::Failed { code: code @ 64.. })
+                if self.class(outcome) == Class::Error =>
+            {
                 Some(format!("exit code {code} is reserved (64 to 255) and counts as an error"))
             }
             (ExitCodes::Graded | ExitCodes::Strict, _) => None,

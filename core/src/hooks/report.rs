@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::{from_bytes, visible};
+use crate::{
+    names::NodeName,
+    text::{from_bytes, visible},
+};
 
 /// The outcome of one script, from a closed set (hook rules R1, R4, X4, X8, X9).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +102,10 @@ pub struct ScriptResult {
     pub stderr: Captured,
     /// Remarks for people: over the warning limit, children left behind, a bad limit line (X7, X8).
     pub notes: Vec<String>,
+    /// The node whose script had the same result and output. The output is then kept only with that node's result (hook
+    /// rule X10).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub same_as: Option<NodeName>,
 }
 
 /// The reason why an entry of a hook directory is skipped (hook rule D3).
@@ -181,7 +188,7 @@ pub enum NodeAnswer {
 /// One node's part in a phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeReport {
-    pub node: crate::names::NodeName,
+    pub node: NodeName,
     pub answer: NodeAnswer,
     /// Time from call to answer in milliseconds, as the master measured it.
     pub duration_ms: u64,

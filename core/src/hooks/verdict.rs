@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Class, HookPolicy, NodeAnswer, NodeReport, OnUnreachable, ScriptResult};
-use crate::{names::NodeName, text::duration};
+use super::{Class, HookPolicy, NodeAnswer, NodeReport, OnUnreachable, ScriptResult, group_identical};
+use crate::{name_ranges::name_ranges, names::NodeName, text::duration};
+
+/// Unreachable nodes that get a log line each, with the cause. The others share one line, so that the log has room left.
+const UNREACHED_LINES_MAX: usize = 50;
 
 /// One reason to deny: a script's error, or a node that could not run its scripts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,8 @@ pub struct Objection {
 pub struct Verdict {
     /// Everything that denies; empty means allowed (R1: all are named, not only the first).
     pub objections: Vec<Objection>,
+    /// The scripts that ask for the job to be deferred (W1).
+    pub deferrals: Vec<Objection>,
     /// Set when the executing master's own node gave no answer (R5): a failure, not a denial.
     pub master_unasked: Option<String>,
     /// Lines for the job's log.
@@ -68,67 +73,75 @@ impl Rules {
 
 /// Folds a pre phase; `master` is the node that has to answer (hook rule R5).
 pub fn fold_pre(rules: &Rules, master: &NodeName, reports: &[NodeReport]) -> Verdict {
-    let mut verdict = Verdict { objections: Vec::new(), master_unasked: None, warnings: Vec::new() };
+    let mut verdict =
+        Verdict { objections: Vec::new(), deferrals: Vec::new(), master_unasked: None, warnings: Vec::new() };
+    let mut unreached = Vec::new();
     for report in reports {
-        fold_pre_node(rules, master, report, &mut verdict);
+        let silence = fold_pre_node(rules, master, report, &mut verdict);
+        unreached.extend(silence.map(|text| (&report.node, text)));
     }
+    let is_warning = |script: &ScriptResult| rules.of(script).class(&script.outcome) == Class::Warning;
+    let warnings = summaries(results(reports).filter(|(_, script)| is_warning(script)));
+    verdict.warnings = warnings.iter().map(|(nodes, script)| script.warning(nodes)).collect();
+    verdict.warnings.extend(unreached_lines(unreached));
     verdict
 }
 
-fn fold_pre_node(rules: &Rules, master: &NodeName, report: &NodeReport, verdict: &mut Verdict) {
+/// Adds a node's results to the verdict. Returns a warning if the node gave no answer and that denies nothing.
+fn fold_pre_node(
+    rules: &Rules,
+    master: &NodeName,
+    report: &NodeReport,
+    verdict: &mut Verdict,
+) -> Option<String> {
     let node = &report.node;
-    let silent = match &report.answer {
+    let of_node = |reason: String| Objection { node: node.clone(), script: None, reason: Some(reason) };
+    let silence = match &report.answer {
         NodeAnswer::Answered(result) => {
-            if let Some(failure) = &result.failure {
-                verdict.objections.push(Objection {
-                    node: node.clone(),
-                    script: None,
-                    reason: Some(failure.clone()),
-                });
-            }
+            verdict.objections.extend(result.failure.clone().map(of_node));
             None
         }
         NodeAnswer::NotReached { why, .. } => Some(format!("node {node} is unreachable: {}", why.reason)),
         NodeAnswer::Lost => Some(format!("node {node} lost track of its scripts")),
     };
     for script in report.scripts() {
+        let objection =
+            || Objection { node: node.clone(), script: Some(script.clone()), reason: rules.remark(script) };
         match rules.of(script).class(&script.outcome) {
-            Class::Success => {}
-            Class::Warning => verdict.warnings.push(script.warning(node)),
-            Class::Error => verdict.objections.push(Objection {
-                node: node.clone(),
-                script: Some(script.clone()),
-                reason: rules.remark(script),
-            }),
+            Class::Success | Class::Warning => {}
+            Class::Deferred => verdict.deferrals.push(objection()),
+            Class::Error => verdict.objections.push(objection()),
         }
     }
-    let Some(silence) = silent else { return };
+    let silence = silence?;
     if rules.outside.as_ref() == Some(node) {
-        verdict.warnings.push(silence);
-    } else if node == master && rules.own.master_required {
+        return Some(silence);
+    }
+    if node == master && rules.own.master_required {
         verdict.master_unasked = Some(format!(
             "could not run the hooks on the master's node: {silence}; make sure that muster-noded is running there"
         ));
     } else if rules.own.unreachable == OnUnreachable::Deny {
-        verdict.objections.push(Objection { node: node.clone(), script: None, reason: Some(silence) });
+        verdict.objections.push(of_node(silence));
     } else {
-        verdict.warnings.push(silence);
+        return Some(silence);
     }
+    None
 }
 
 /// Lines of a post phase for the job's log, each with its class (hook rule R7). Of nodes that were `silent` in an earlier phase
 /// nothing is said once more.
 pub fn fold_post(rules: &Rules, silent: &BTreeSet<NodeName>, reports: &[NodeReport]) -> Vec<(Class, String)> {
     let mut lines = Vec::new();
-    for report in reports {
-        let node = &report.node;
-        for script in report.scripts() {
-            let remark = rules.remark(script).map(|remark| format!(": {remark}")).unwrap_or_default();
-            let class = rules.of(script).class(&script.outcome);
-            let line = if class == Class::Success { script.line(node) } else { script.warning(node) };
-            lines.push((class, format!("{line}{remark}")));
-        }
-        match &report.answer {
+    for (nodes, script) in summaries(results(reports)) {
+        let remark = rules.remark(&script).map(|remark| format!(": {remark}")).unwrap_or_default();
+        let class = rules.of(&script).class(&script.outcome);
+        let line = if class == Class::Success { script.line(&nodes) } else { script.warning(&nodes) };
+        lines.push((class, format!("{line}{remark}")));
+    }
+    let mut unreached = Vec::new();
+    for NodeReport { node, answer, .. } in reports {
+        match answer {
             NodeAnswer::Answered(result) => {
                 if let Some(failure) = &result.failure {
                     lines.push((Class::Warning, format!("post hooks on {node} failed: {failure}")));
@@ -136,17 +149,39 @@ pub fn fold_post(rules: &Rules, silent: &BTreeSet<NodeName>, reports: &[NodeRepo
             }
             NodeAnswer::NotReached { .. } if silent.contains(node) => {}
             NodeAnswer::NotReached { why, .. } => {
-                lines.push((
-                    Class::Warning,
-                    format!("node {node} is unreachable for post hooks: {}", why.reason),
-                ));
+                unreached.push((node, format!("node {node} is unreachable for post hooks: {}", why.reason)));
             }
             NodeAnswer::Lost => {
-                lines.push((Class::Warning, format!("the result of post hooks on {node} is unknown")))
+                lines.push((Class::Warning, format!("the result of post hooks on {node} is unknown")));
             }
         }
     }
+    lines.extend(unreached_lines(unreached).map(|line| (Class::Warning, line)));
     lines
+}
+
+fn results(reports: &[NodeReport]) -> impl Iterator<Item = (&NodeName, &ScriptResult)> {
+    reports.iter().flat_map(|report| report.scripts().iter().map(|script| (&report.node, script)))
+}
+
+/// Merges identical results. Each comes with its nodes as text, and has the longest of their run times.
+pub(crate) fn summaries<'a>(
+    results: impl Iterator<Item = (&'a NodeName, &'a ScriptResult)>,
+) -> Vec<(String, ScriptResult)> {
+    let results: Vec<(&str, &ScriptResult)> = results.map(|(node, script)| (node.as_str(), script)).collect();
+    let merged = |group: Vec<usize>| {
+        let duration_ms = group.iter().map(|index| results[*index].1.duration_ms).max().unwrap_or(0);
+        let nodes = name_ranges(group.iter().map(|index| results[*index].0));
+        (nodes, ScriptResult { duration_ms, ..results[group[0]].1.clone() })
+    };
+    group_identical(&results).into_iter().map(merged).collect()
+}
+
+fn unreached_lines(mut nodes: Vec<(&NodeName, String)>) -> impl Iterator<Item = String> {
+    let more = nodes.split_off(nodes.len().min(UNREACHED_LINES_MAX));
+    let names = name_ranges(more.iter().map(|(node, _)| node.as_str()));
+    let more = (!more.is_empty()).then(|| format!("also unreachable: {names}"));
+    nodes.into_iter().map(|(_, line)| line).chain(more)
 }
 
 impl NodeReport {
@@ -163,21 +198,23 @@ impl NodeReport {
 const WARNING_CHARS_MAX: usize = 200;
 
 impl ScriptResult {
+    /// Returns the start of the first line that the script wrote, to stderr or else to stdout.
+    pub(crate) fn first_line(&self) -> Option<String> {
+        let written = [&self.stderr, &self.stdout].map(|stream| stream.text());
+        let first = written.iter().flat_map(|text| text.lines()).map(str::trim).find(|line| !line.is_empty());
+        first.map(|line| line.chars().take(WARNING_CHARS_MAX).collect())
+    }
+
     /// A warning: what happened, and the first line of what the script said.
-    fn warning(&self, node: &NodeName) -> String {
-        let said = [&self.stderr, &self.stdout].map(|stream| stream.text());
-        let first = said.iter().flat_map(|text| text.lines()).map(str::trim).find(|line| !line.is_empty());
-        match first {
-            Some(first) => {
-                let short: String = first.chars().take(WARNING_CHARS_MAX).collect();
-                format!("{}: {short}", self.line(node))
-            }
-            None => self.line(node),
+    fn warning(&self, nodes: &str) -> String {
+        match self.first_line() {
+            Some(first) => format!("{}: {first}", self.line(nodes)),
+            None => self.line(nodes),
         }
     }
 
     /// One line: node, script, outcome, time.
-    pub fn line(&self, node: &NodeName) -> String {
+    pub fn line(&self, node: impl std::fmt::Display) -> String {
         format!("{node}: {}: {}, {}", self.name, self.outcome.text(), duration(self.duration_ms))
     }
 }
@@ -222,6 +259,7 @@ mod tests {
             stdout: Captured::default(),
             stderr: Captured::default(),
             notes: Vec::new(),
+            same_as: None,
         });
         let result = HookResult { scripts: scripts.collect(), ..HookResult::default() };
         NodeReport { node: name(node), answer: NodeAnswer::Answered(result), duration_ms: 9 }

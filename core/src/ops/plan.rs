@@ -1,6 +1,9 @@
 //! The plan of an operation: steps with their undo calls, then configuration edits, then cleanups.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +11,7 @@ use super::{Op, mirror::replica_check::ReplicaCheck};
 use crate::{
     calls::Call,
     edit::Edit,
-    hooks::{Env, HookPhase, HookPolicy},
+    hooks::{Env, HookPhase, HookPolicy, OPERATION_VARIABLE},
     names::NodeName,
 };
 
@@ -216,10 +219,21 @@ pub struct Prepared {
     pub master_post: NodeName,
     /// Each node once, offline ones left out (hook rules E5, R6).
     pub nodes: HookNodes,
+    /// The offline nodes that would be in the post set, if its directory is redelivered (hook rule B1).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub post_offline: Vec<NodeName>,
     pub plan: Plan,
+    /// The operation as JSON (hook rule E6), which the engine adds. Jobs that release 0.1.0 started have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation_file: Option<Arc<str>>,
 }
 
 impl Prepared {
+    /// Returns the files that the scripts of every phase get, by variable.
+    pub fn files(&self) -> BTreeMap<String, String> {
+        self.operation_file.iter().map(|text| (OPERATION_VARIABLE.to_owned(), text.to_string())).collect()
+    }
+
     /// A phase's environment, without what each node adds: only HOOKS_PHASE and MASTER differ between the phases, and
     /// in version 2 post has the state afterwards beside the one before (hook rule E4).
     pub fn env_in(&self, phase: HookPhase) -> Env {

@@ -62,19 +62,25 @@ pub(super) fn prepare_checked<O: Operation>(
     let mut plan = op.plan(given, checked);
     stamp_instances(&mut plan, given);
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
-    let nodes = node_sets(nodes, given.cluster, &plan);
+    let (nodes, mut post_offline) = node_sets(nodes, given.cluster, &plan);
+    let hook_prefix = O::ROW.prefix_in(given.cluster.hooks.version);
+    post_offline.retain(|_| {
+        hook_prefix.is_some_and(|prefix| given.cluster.hooks.of(&HookPhase::Post.directory(prefix)).redeliver)
+    });
     let master_post = plan
         .edits
         .iter()
         .find_map(|edit| if let Edit::MasterSet { node } = edit { Some(node.clone()) } else { None });
     Prepared {
         policy: given.cluster.hooks.clone(),
-        hook_prefix: O::ROW.prefix_in(given.cluster.hooks.version).map(str::to_owned),
+        hook_prefix: hook_prefix.map(str::to_owned),
         env,
         env_post,
         master_post: master_post.unwrap_or_else(|| given.cluster.master.clone()),
         nodes,
+        post_offline,
         plan,
+        operation_file: None,
     }
 }
 
@@ -129,8 +135,9 @@ fn node_facts(object: ObjectKind, given: CheckInput<'_>) -> Env {
     }
 }
 
-/// Each node once, and those marked offline left out: in post, by what the edits make of it (hook rules E5, R6).
-fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> HookNodes {
+/// Each node once, and those marked offline left out: in post, by what the edits make of it (hook rules E5, R6). Also
+/// returns the nodes that were left out of the post set.
+fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> (HookNodes, Vec<NodeName>) {
     let offline_before = |name: &NodeName| cluster.nodes.get(name).is_some_and(|node| node.offline);
     let put = |name: &NodeName| {
         let puts = plan
@@ -139,11 +146,12 @@ fn node_sets(mut nodes: HookNodes, cluster: &Cluster, plan: &Plan) -> HookNodes 
             .filter_map(|edit| if let Edit::NodePut { node } = edit { Some(node) } else { None });
         puts.filter(|node| node.name == *name).map(|node| node.offline).next_back()
     };
-    nodes.pre.retain(|name| !offline_before(name));
-    nodes.post.retain(|name| !put(name).unwrap_or_else(|| offline_before(name)));
     for set in [&mut nodes.pre, &mut nodes.post] {
         set.sort();
         set.dedup();
     }
-    nodes
+    nodes.pre.retain(|name| !offline_before(name));
+    let offline =
+        nodes.post.extract_if(.., |name| put(name).unwrap_or_else(|| offline_before(name))).collect();
+    (nodes, offline)
 }

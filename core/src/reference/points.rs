@@ -70,7 +70,7 @@ fn global(phase: HookPhase) -> PointHooks {
         phase,
         kind: PointKind::Global,
         when: when.to_owned(),
-        variables: after.chain(COMMON).collect(),
+        variables: after.chain(COMMON).filter(|(name, ..)| *name != crate::hooks::DELAY_VARIABLE).collect(),
     }
 }
 

@@ -57,15 +57,17 @@ pub fn cases_of(job: &Job) -> Vec<HookCase> {
     let cases = directories.filter_map(|directory| {
         let run = job.rerun(&directory, &master).ok()?;
         let reports = match run.phase {
-            HookPhase::Pre => [job.pre.as_slice(), &[]],
-            HookPhase::Post => [job.post.as_slice(), job.end.as_slice()],
-            HookPhase::Failed => [job.end.as_slice(), &[]],
+            HookPhase::Pre => [&*job.pre, &[]],
+            HookPhase::Post => [&*job.post, &*job.end],
+            HookPhase::Failed => [&*job.end, &[]],
         };
-        let answers = |node: &NodeName| {
-            let reports = reports.iter().copied().flatten().filter(|report| report.node == *node);
-            reports.flat_map(|report| answers_in(report, &directory)).collect()
-        };
-        let nodes = run.nodes.iter().map(|node| (node.clone(), answers(node))).collect();
+        let mut nodes: BTreeMap<_, _> =
+            run.nodes.iter().map(|node| (node.clone(), BTreeMap::new())).collect();
+        for report in reports.into_iter().flatten() {
+            if let Some(answers) = nodes.get_mut(&report.node) {
+                answers.extend(answers_in(report, &directory));
+            }
+        }
         Some(HookCase {
             job: job.id(),
             summary: job.summary(),

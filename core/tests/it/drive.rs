@@ -8,7 +8,7 @@ use muster_core::{
     edit::ConfigPart,
     engine::{
         CallStep, Changes, Effect, Engine, FollowUps, HooksCall, INTERRUPTIONS_MAX, Input, Job, JobPhase,
-        Level, LogEntry, Now, Outcome, Output, Submission,
+        Level, LogEntry, Now, Outcome, Output, Stored, Submission,
     },
     hooks::{
         Captured, HookPhase, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome, ScriptResult,
@@ -410,15 +410,8 @@ impl Drive {
     pub(crate) fn recover(&mut self) {
         let jobs: Vec<Job> = self.stored_jobs.values().map(read_back).collect();
         self.pending.clear();
-        let (engine, output) = Engine::recover(
-            self.local.clone(),
-            self.stored_cluster.clone(),
-            jobs,
-            Vec::new(),
-            false,
-            u64::MAX,
-            self.now,
-        );
+        let (engine, output) =
+            Engine::recover(self.local.clone(), Stored::new(self.stored_cluster.clone(), jobs), self.now);
         self.engine = engine;
         self.record(output);
     }
@@ -437,6 +430,7 @@ impl Drive {
                 let report = self.run_hooks(&call);
                 Some(Input::HooksAnswered(call.id, report))
             }
+            Effect::Redeliver { call, .. } => Some(Input::Redelivered(call.id.job, self.run_hooks(&call))),
             Effect::Execute { id, call } | Effect::ExecuteAfter { id, call, .. } => {
                 self.calls.push((id.step.to_string(), call.clone()));
                 let answer = match self.journal.get(&id.to_string()) {
@@ -517,6 +511,7 @@ impl Drive {
             stdout: Captured::default(),
             stderr: Captured::default(),
             notes: Vec::new(),
+            same_as: None,
         };
         let global_post_absent = self.faults.no_global_post && call.global.is_some();
         let result = HookResult { scripts: vec![script], global_post_absent, ..HookResult::default() };

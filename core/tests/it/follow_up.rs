@@ -107,6 +107,7 @@ fn verified(outcome: hooks::ScriptOutcome) -> (Job, Vec<String>) {
             stdout: hooks::Captured::default(),
             stderr: hooks::Captured::default(),
             notes: Vec::new(),
+            same_as: None,
         };
         let result =
             HookResult { scripts: is_it.then_some(script).into_iter().collect(), ..HookResult::default() };

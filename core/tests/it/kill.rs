@@ -3,7 +3,7 @@
 
 use muster_core::{
     calls::CallAnswer,
-    engine::{CallId, CallStep, Effect, Engine, Input, Job, Now, Outcome, Submission},
+    engine::{CallId, CallStep, Effect, Engine, Input, Job, Now, Outcome, Stored, Submission},
     hooks::{HookResult, NodeAnswer, NodeReport},
     ops::{InstanceStart, JobRepair, Op, Repair, SubmitContext, examples},
 };
@@ -158,8 +158,7 @@ impl Killed {
         let jobs: Vec<Job> = self.engine.jobs().cloned().collect();
         let cluster = self.engine.cluster().cloned();
         let local = cluster.as_ref().expect("there is a cluster").master.clone();
-        let (engine, output) =
-            Engine::recover(local, cluster, jobs, Vec::new(), false, u64::MAX, Now::default());
+        let (engine, output) = Engine::recover(local, Stored::new(cluster, jobs), Now::default());
         (self.engine, self.effects) = (engine, output.effects);
     }
 }

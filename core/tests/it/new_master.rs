@@ -2,7 +2,9 @@
 
 use muster_core::{
     calls::CallAnswer,
-    engine::{Effect, Engine, ErrorKind, HooksCall, Input, Job, Now, Outcome, Stage, Status, Submission},
+    engine::{
+        Effect, Engine, ErrorKind, HooksCall, Input, Job, Now, Outcome, Stage, Status, Stored, Submission,
+    },
     hooks::{HookResult, NodeAnswer, NodeReport, NotReached},
     model::Cluster,
     names::{InstanceName, NodeName},
@@ -63,8 +65,7 @@ impl Master {
     fn succeeded_by(&self, name: &str) -> Master {
         let jobs: Vec<Job> = self.engine.jobs().cloned().collect();
         let cluster = self.engine.cluster().cloned();
-        let (engine, output) =
-            Engine::recover(node(name), cluster, jobs, Vec::new(), false, u64::MAX, Now::default());
+        let (engine, output) = Engine::recover(node(name), Stored::new(cluster, jobs), Now::default());
         Master { engine, effects: output.effects }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use muster_core::{
     engine::{
         Dependency, Effect, Ending, Engine, ErrorKind, Input, JobPhase, Now, Outcome, Priority, QUEUED_MAX,
-        Status, Submission, WaitReason,
+        Status, Stored, Submission, WaitReason,
     },
     hooks::{HookResult, NodeAnswer, NodeReport},
     model::Instance,
@@ -170,8 +170,7 @@ fn a_restart_keeps_who_waits_for_whom_and_who_goes_first() {
     queue.submit(after(3, &[Ending::Success], drain(4, "node2")));
     let jobs = queue.engine.jobs().cloned().collect();
     let cluster = queue.engine.cluster().cloned();
-    let (engine, output) =
-        Engine::recover(node("node1"), cluster, jobs, Vec::new(), false, u64::MAX, Now::default());
+    let (engine, output) = Engine::recover(node("node1"), Stored::new(cluster, jobs), Now::default());
     let mut queue = Queue { engine, effects: output.effects };
     queue.pass(1);
     assert_eq!((queue.status(3), queue.status(2)), (Status::Running, Status::Waiting));
@@ -225,8 +224,7 @@ fn a_node_that_never_answers_holds_up_only_jobs_on_its_own_instances() {
     // Nor does a restart change who waits for what.
     let jobs = queue.engine.jobs().cloned().collect();
     let cluster = queue.engine.cluster().cloned();
-    let (engine, output) =
-        Engine::recover(node("node1"), cluster, jobs, Vec::new(), false, u64::MAX, Now::default());
+    let (engine, output) = Engine::recover(node("node1"), Stored::new(cluster, jobs), Now::default());
     let mut queue = Queue { engine, effects: output.effects };
     assert_eq!(queue.engine.wait_reason(12), Some(WaitReason::Node(node("node2"))));
     queue.pass(1);

@@ -1,7 +1,7 @@
 //! The master dies at every point and goes on from its records: the end is the same.
 
 use muster_core::{
-    engine::{Engine, ErrorKind, Input, JobPhase, Now, Outcome, Stage, Submission},
+    engine::{Engine, ErrorKind, Input, JobPhase, Now, Outcome, Stage, Stored, Submission},
     hooks::HookPhase,
     names::InstanceName,
     ops::{InstanceStart, Op, StepKind, examples},
@@ -101,8 +101,11 @@ fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
     // By when the last master was alive, and when the next one starts.
     let ends = |alive_ms: u64, start_ms: u64| {
         let (local, cluster) = (cluster.master.clone(), Some(cluster.clone()));
-        let (engine, _) =
-            Engine::recover(local, cluster, vec![job.clone()], Vec::new(), false, alive_ms, now(start_ms));
+        let (engine, _) = Engine::recover(
+            local,
+            Stored { alive_ms, ..Stored::new(cluster, vec![job.clone()]) },
+            now(start_ms),
+        );
         let job = engine.job(2).unwrap();
         let Some(Outcome::Error(error)) = job.phase.outcome() else {
             assert_eq!(job.stage(), Some(&Stage::PreHooks));

@@ -2,7 +2,7 @@
 
 use muster_core::{
     calls::{Call, CallAnswer, MigrationCall, MirrorCall, MirrorStatus, NodeCall, Output},
-    engine::{Effect, Engine, Input, JobPhase, Now, Outcome, Submission},
+    engine::{Effect, Engine, Input, JobPhase, Now, Outcome, Stored, Submission},
     hooks::{HookResult, NodeAnswer, NodeReport},
     names::InstanceName,
     ops::{InstanceFailover, InstanceMigrate, InstanceStart, Op, examples},
@@ -23,7 +23,7 @@ pub(crate) fn run(engine: &mut Engine, id: u64, op: Op, answer: impl Fn(&Call) -
                 calls.push(call.clone());
                 Input::CallAnswered(id, answer(&call))
             }
-            Effect::EndJob { .. } | Effect::StopCall { .. } => continue,
+            Effect::EndJob { .. } | Effect::Redeliver { .. } | Effect::StopCall { .. } => continue,
         };
         effects.extend(engine.handle(input, Now::default()).effects);
     }
@@ -74,15 +74,8 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
 
     // The same after a restart of the master: the records say it.
     let jobs = engine.jobs().cloned().collect();
-    let (mut engine, _) = Engine::recover(
-        old.clone(),
-        engine.cluster().cloned(),
-        jobs,
-        Vec::new(),
-        false,
-        u64::MAX,
-        Now::default(),
-    );
+    let (mut engine, _) =
+        Engine::recover(old.clone(), Stored::new(engine.cluster().cloned(), jobs), Now::default());
     let calls = run(&mut engine, 3, start(), |_| done());
     let stop = calls
         .iter()

@@ -48,10 +48,10 @@ async fn try_run(
         return Ok(Some("the run was lost".to_owned()));
     };
     for script in &scripts {
-        let line = script.line(&agent.node_name());
+        let line = script.line(agent.node_name());
         match policy.class(&script.outcome) {
             Class::Success => tracing::info!(directory, "{line}"),
-            Class::Warning | Class::Error => {
+            Class::Warning | Class::Deferred | Class::Error => {
                 let said = script.stderr.visible();
                 tracing::warn!(directory, said = said.trim_end(), "{line}");
             }

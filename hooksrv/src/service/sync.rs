@@ -467,7 +467,7 @@ fn verdict(policy: &HookPolicy, result: &HookResult) -> Result<Vec<String>, Stri
         match policy.class(&script.outcome) {
             Class::Success => {}
             Class::Warning => warnings.push(line),
-            Class::Error => objections.push(line),
+            Class::Deferred | Class::Error => objections.push(line),
         }
     }
     match objections.is_empty() {

@@ -2,17 +2,16 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use muster_core::hooks::{HookResult, ScriptResult};
 use muster_host::{ProcessId, exited};
 use rustix::process::Signal;
-use tokio::io::AsyncReadExt;
-use tokio::net::unix::pipe;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::pool::Worker;
 use super::report::{Record, ReportReader};
 use super::run_dir::{RunDir, SupervisorError};
 
@@ -22,24 +21,56 @@ pub(super) const END_RUN: Signal = Signal::USR1;
 const END_RUN_MAX: Duration = Duration::from_millis(7_500);
 /// Only a process stuck in the kernel outlives KILL so long.
 const KILL_MAX: Duration = Duration::from_secs(5);
+/// A supervisor that reported the end of its run has nothing to do any more.
+const EXIT_MAX: Duration = Duration::from_secs(30);
 /// How often the report of an earlier daemon's supervisor is read, which wakes nobody.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A run's supervisor. One that this daemon started wakes it when there is something to tell.
+/// A run's supervisor.
 #[derive(Debug)]
-pub(super) struct Supervisor {
-    pub(super) process: OwnedFd,
-    pub(super) wake: Option<pipe::Receiver>,
+pub(super) enum Supervisor {
+    /// This daemon started it, and is woken when the report grows.
+    Own(Worker),
+    /// A pidfd of an earlier daemon's supervisor, which exits after its run.
+    Inherited(OwnedFd),
 }
 
 impl Supervisor {
+    fn pidfd(&self) -> BorrowedFd<'_> {
+        match self {
+            Supervisor::Own(worker) => worker.process.pidfd(),
+            Supervisor::Inherited(pidfd) => pidfd.as_fd(),
+        }
+    }
+
     pub(super) async fn exited(&self) -> io::Result<()> {
-        exited(self.process.as_fd()).await
+        exited(self.pidfd()).await
     }
 
     fn signal(&self, signal: Signal) {
         // An error says that it has ended.
-        let _may_be_gone = rustix::process::pidfd_send_signal(&self.process, signal);
+        let _may_be_gone = rustix::process::pidfd_send_signal(self.pidfd(), signal);
+    }
+
+    /// Waits until a supervisor whose run has ended is ready for another, or has exited. One that was signaled is not used
+    /// again: the signal may still be on its way, and would end the next run.
+    pub(super) async fn release(mut self, was_signaled: bool) -> Option<Worker> {
+        let settled = async {
+            if let Supervisor::Own(worker) = &mut self
+                && worker.ready().await
+            {
+                return Ok(true);
+            }
+            self.exited().await.map(|()| false)
+        };
+        match (tokio::time::timeout(EXIT_MAX, settled).await, self) {
+            (Ok(Ok(true)), Supervisor::Own(worker)) => Some(worker).filter(|_| !was_signaled),
+            (Ok(Ok(_)), _) => None,
+            (Ok(Err(_)) | Err(_), supervisor) => {
+                supervisor.kill().await;
+                None
+            }
+        }
     }
 
     /// Kills the supervisor and waits for its end; false if it outlives that.
@@ -85,7 +116,7 @@ impl RunReport {
                 Record::Ended(script) => {
                     self.process = None;
                     tell(&script);
-                    self.scripts.push(script);
+                    self.scripts.push(*script);
                 }
                 Record::Done { skipped, failure, global_post_absent } => {
                     let scripts = Vec::new();
@@ -159,19 +190,15 @@ pub(super) async fn follow(
 
 /// Waits until there may be something new in the report, or the supervisor is gone.
 async fn news(supervisor: &mut Supervisor, is_gone: &mut bool) {
-    let exited = exited(supervisor.process.as_fd());
-    let Some(wake) = &mut supervisor.wake else {
-        *is_gone = tokio::time::timeout(READ_INTERVAL, exited).await.is_ok();
-        return;
-    };
-    tokio::pin!(exited);
-    let mut woken = [0; 64];
-    tokio::select! {
-        biased;
-        read = wake.read(&mut woken) => if !matches!(read, Ok(1..)) {
-            // Closed: it is at its end, or an error, which comes again.
-            *is_gone = exited.await.is_ok();
-        },
-        _ = &mut exited => *is_gone = true,
+    match supervisor {
+        Supervisor::Inherited(_) => {
+            *is_gone = tokio::time::timeout(READ_INTERVAL, supervisor.exited()).await.is_ok()
+        }
+        Supervisor::Own(worker) => {
+            // The socket closes when the supervisor exits, and with it the one that runs the rest of its run.
+            if !worker.signaled().await {
+                *is_gone = supervisor.exited().await.is_ok();
+            }
+        }
     }
 }

@@ -1,19 +1,16 @@
 //! Supervisor management in the daemon: starts supervisors, finds those of a previous daemon, and kills their leftover
 //! processes.
 
-use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use muster_core::hooks::{HookResult, ScriptResult};
 use muster_host::{ProcessId, await_without_argument, end_remains, error_chain};
 use muster_node::{CallContext, CallError, CallId, CallRegistry, LostCall, Work, blocking};
-use tokio::net::unix::pipe;
 
 use super::{
     follow::{self, RunReport, Supervisor},
-    fork_server::ForkServer,
+    pool::Pool,
     request::{SupervisorProgram, SupervisorRequest, VERSION},
     run_dir::{LockedReport, RunDir, RunOwner, SupervisorError},
 };
@@ -22,9 +19,6 @@ use crate::{
     run::{HookRequest, HookRunner, Plan},
 };
 
-/// A supervisor that reported the end of its run has nothing to do any more.
-const EXIT_MAX: Duration = Duration::from_secs(30);
-
 /// The call registry for hook runs.
 pub type HookCalls = CallRegistry<ScriptResult, HookResult>;
 
@@ -32,15 +26,13 @@ pub type HookCalls = CallRegistry<ScriptResult, HookResult>;
 #[derive(Debug)]
 pub struct HookSupervisors {
     runner: Arc<HookRunner>,
-    program: SupervisorProgram,
-    starter: ForkServer,
+    pool: Pool,
 }
 
 impl HookSupervisors {
     /// Supervisors that run what the runner plans.
     pub fn new(runner: Arc<HookRunner>, program: SupervisorProgram) -> Arc<Self> {
-        let starter = ForkServer::new(program.clone());
-        Arc::new(HookSupervisors { runner, program, starter })
+        Arc::new(HookSupervisors { runner, pool: Pool::new(program) })
     }
 
     pub fn runner(&self) -> &Arc<HookRunner> {
@@ -70,49 +62,33 @@ impl HookSupervisors {
                     plan,
                     request,
                     config: supervisors.runner.config_for_supervisor(),
-                    program: supervisors.program.clone(),
+                    program: supervisors.pool.program.clone(),
                     is_rest: false,
                 };
-                let started = blocking(move || supervisors.start(&request)).await;
-                match started.map_err(|error| error_chain(&error)) {
-                    Ok(Ok((supervisor, output))) => {
-                        let run = KeptRun { id, run_dir: RunDir::new(output.path().to_owned()) };
-                        run.follow(supervisor, &context, output).await
-                    }
+                let run = KeptRun { id, run_dir: request.run_dir() };
+                match supervisors.start(&request).await {
+                    Ok((supervisor, output)) => run.follow(supervisors, supervisor, &context, output).await,
                     // Nothing ran: that is an answer (R3).
-                    Ok(Err(error)) => Some(failure(error_chain(&error))),
-                    Err(error) => Some(failure(error)),
+                    Err(error) => Some(failure(error_chain(&error))),
                 }
             })
         })
     }
 
-    /// Makes a run's directory and starts its supervisor. Blocks.
+    /// Creates a run's directory and hands the run to a supervisor.
     ///
     /// # Errors
     /// Nothing runs then.
-    fn start(&self, request: &SupervisorRequest) -> Result<(Supervisor, CallOutput), SupervisorError> {
-        let output = self.runner.create_output(&request.call)?;
-        let run_dir = RunDir::new(output.path().to_owned());
-        run_dir.make_report()?;
-        let start = || {
-            let (sender, receiver) = pipe::pipe()?;
-            let wake = File::from(sender.into_nonblocking_fd()?);
-            let process = self.starter.start(run_dir.dir(), &request.file()?, &wake)?;
-            Ok(Supervisor { process, wake: Some(receiver) })
-        };
-        match start() {
-            Ok(supervisor) => Ok((supervisor, output)),
-            Err(source) => match run_dir.look()? {
-                // It came all the same.
-                RunOwner::Supervisor(process) => Ok((Supervisor { process, wake: None }, output)),
-                // Under the report's lock: one that comes later runs nothing.
-                RunOwner::Free(_) | RunOwner::Nothing => {
-                    run_dir.remove_report()?;
-                    Err(SupervisorError::Start { program: self.program.path.clone(), source })
-                }
-            },
-        }
+    async fn start(&self, request: &SupervisorRequest) -> Result<(Supervisor, CallOutput), SupervisorError> {
+        let not_started = |source| SupervisorError::Start { program: self.pool.program.path.clone(), source };
+        let line = request.line().map_err(not_started)?;
+        let (runner, call, run_dir) = (Arc::clone(&self.runner), request.call.clone(), request.run_dir());
+        let created = tokio::task::spawn_blocking(move || {
+            let output = runner.create_output(&call)?;
+            run_dir.make_report().map(|()| output)
+        });
+        let output = created.await.map_err(|error| not_started(error.into()))??;
+        Ok((Supervisor::Own(self.pool.start(&line).await.map_err(not_started)?), output))
     }
 
     /// A lost call's work, if its supervisor has run it to the end or still does; else what is left of it is ended.
@@ -125,7 +101,7 @@ impl HookSupervisors {
         let run_dir = run.run_dir.clone();
         let owner = blocking(move || run_dir.look()).await?;
         let supervisor = match owner.map_err(|error| CallError::Lost(error.into()))? {
-            RunOwner::Supervisor(process) => Supervisor { process, wake: None },
+            RunOwner::Supervisor(process) => Supervisor::Inherited(process),
             RunOwner::Nothing => {
                 blocking(move || run.end_scripts(None)).await?;
                 return Ok(None);
@@ -136,9 +112,9 @@ impl HookSupervisors {
             run.end(supervisor).await?;
             return Ok(None);
         }
-        let output = self.runner.spare_output(&run.id);
+        let (supervisors, output) = (Arc::clone(self), self.runner.spare_output(&run.id));
         Ok(Some(Box::new(move |context| {
-            Box::pin(async move { run.follow(supervisor, &context, output).await })
+            Box::pin(async move { run.follow(supervisors, supervisor, &context, output).await })
         })))
     }
 }
@@ -154,6 +130,7 @@ impl KeptRun {
     /// Follows the run to its end; none if that is unknown, and nothing of the run is left then.
     async fn follow(
         self,
+        supervisors: Arc<HookSupervisors>,
         mut supervisor: Supervisor,
         context: &CallContext<ScriptResult>,
         output: CallOutput,
@@ -168,17 +145,18 @@ impl KeptRun {
             told.begun = true;
         }
         let ended = context.ended().clone();
-        let result = match told.into_result() {
-            Ok(result) => Some(result),
-            Err(told) => self.end_lost(&supervisor, *told).await,
+        let (result, is_whole) = match told.into_result() {
+            Ok(result) => (Some(result), true),
+            Err(told) => (self.end_lost(&supervisor, *told).await, false),
         };
+        let was_signaled = context.cancel().is_cancelled() || !is_whole;
         // Not waited for: the answer is on its way meanwhile.
         tokio::spawn(async move {
-            ended.cancelled().await;
-            if !matches!(tokio::time::timeout(EXIT_MAX, supervisor.exited()).await, Ok(Ok(()))) {
-                supervisor.kill().await;
+            if let Some(worker) = supervisor.release(was_signaled).await {
+                supervisors.pool.put(worker);
             }
-            drop(supervisor);
+            drop(supervisors);
+            ended.cancelled().await;
             self.forget(output).await;
         });
         result

@@ -1,24 +1,29 @@
-//! The supervisor process: runs one plan, writes its report, and exits.
+//! The supervisor process: runs plans and writes their reports.
 
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use muster_core::hooks::{HookResult, ScriptResult};
 use muster_host::{
-    LogFormat, PreparedProcess, Process, ProcessId, adopt_orphans, error_chain, init_logging, lock,
+    LogFormat, PreparedProcess, Process, ProcessId, adopt_orphans, error_chain, has_living_children,
+    init_logging, lock,
 };
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::UnixStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    command_line::{CommandLine, PLACE_FOR_DIRECTORY},
     follow::END_RUN,
-    fork_server::{PLACE_FOR_DIRECTORY, serve},
+    pool::READY,
     report::{Record, ReportWriter},
     request::{ARGUMENT, SupervisorRequest, VERSION},
     run_dir::{RunDir, SupervisorError},
@@ -28,11 +33,7 @@ use crate::{
     script::RunWatch,
 };
 
-/// The name in process listings, which would otherwise be that of the link that started the process. It keeps the old name
-/// "keeper" to match the argument, which a running older daemon uses.
-const PROCESS_NAME: &str = "hook-keeper";
-
-/// Runs a supervisor, or the process that forks them, where the arguments (without the program's own name) ask for one.
+/// Runs a supervisor, if the arguments (without the program's own name) ask for one.
 pub fn supervisor_main(
     process: PreparedProcess,
     arguments: impl IntoIterator<Item = OsString>,
@@ -44,22 +45,30 @@ pub fn supervisor_main(
     let (Some(dir), None) = (arguments.next(), arguments.next()) else {
         return None;
     };
-    // Standard error is the daemon's, and so is the log. Supervisors that are forked have it from the process that forks them.
+    // Standard error is the daemon's, and so is the log.
     let _without_log = init_logging(LogFormat::default(), None);
-    if dir == PLACE_FOR_DIRECTORY {
-        return Some(serve(process));
-    }
     Some(run_supervisor(process, Path::new(&dir)))
 }
 
-/// Runs the supervisor of a directory to its end.
+/// Runs the supervisor of one run's directory, or with [`PLACE_FOR_DIRECTORY`] one that serves the daemon's socket.
 pub(super) fn run_supervisor(process: PreparedProcess, dir: &Path) -> ExitCode {
-    let _only_a_name = std::fs::write("/proc/self/comm", PROCESS_NAME);
-    match keep(process, &RunDir::new(dir.to_owned())) {
+    // Process listings would otherwise show the name of the link that started it.
+    let _only_a_name = std::fs::write("/proc/self/comm", ARGUMENT);
+    let supervise = async {
+        // First: from now on a signal ends the process in an orderly way.
+        let orders = Orders::listen()?;
+        adopt_orphans()?;
+        let wake = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        if dir.as_os_str() == PLACE_FOR_DIRECTORY {
+            return serve(process, &wake, &orders).await;
+        }
+        supervise(process, SupervisorRequest::read()?, &wake, &orders).await
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.map_err(Failure::from).and_then(|runtime| runtime.block_on(supervise)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let why = error_chain(&*error);
-            let _nobody_reads = writeln!(io::stderr(), "the supervisor of {}: {why}", dir.display());
+            let _nobody_reads = writeln!(io::stderr(), "{ARGUMENT}: {}", error_chain(&*error));
             ExitCode::FAILURE
         }
     }
@@ -67,26 +76,52 @@ pub(super) fn run_supervisor(process: PreparedProcess, dir: &Path) -> ExitCode {
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-fn keep(process: PreparedProcess, run_dir: &RunDir) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let _entered = runtime.enter();
-    // First: from now on a signal ends the process in an orderly way.
-    let orders = Orders::listen()?;
-    let mut request = SupervisorRequest::read()?;
-    let report = if request.is_rest {
-        die_with_parent()?;
-        File::options().append(true).open(run_dir.report_path())?
-    } else {
-        run_dir
-            .take()?
-            .ok_or("another supervisor owns this run, or the run was abandoned before it started")?
-            .0
+/// Takes one run after another from the daemon.
+async fn serve(process: PreparedProcess, mut wake: &File, orders: &Orders) -> Result<(), Failure> {
+    let socket = StdUnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    // Standard output is the same socket, so waking a daemon that does not read never blocks.
+    socket.set_nonblocking(true)?;
+    let mut requests = BufReader::new(UnixStream::from_std(socket)?);
+    let command_line = CommandLine::find().ok();
+    let show = |dir: Option<&Path>| command_line.iter().for_each(|line| line.show(dir));
+    loop {
+        let mut line = Vec::new();
+        tokio::select! {
+            biased;
+            () = orders.cancel.cancelled() => return Ok(()),
+            read = requests.read_until(b'\n', &mut line) => if read.is_err() || line.last() != Some(&b'\n') {
+                return Ok(());
+            }
+        }
+        let request: SupervisorRequest = serde_json::from_slice(&line)?;
+        show(Some(request.run_dir().dir()));
+        supervise(process, request, wake, orders).await?;
+        show(None);
+        if orders.cancel.is_cancelled() || has_living_children() || wake.write_all(&[READY]).is_err() {
+            return Ok(());
+        }
+    }
+}
+
+/// Carries out one request, while it holds the lock on the run's report.
+async fn supervise(
+    process: PreparedProcess,
+    mut request: SupervisorRequest,
+    wake: &File,
+    orders: &Orders,
+) -> Result<(), Failure> {
+    let run_dir = request.run_dir();
+    let supervised = async {
+        let report = if request.is_rest {
+            die_with_parent()?;
+            File::options().append(true).open(run_dir.report_path())?
+        } else {
+            run_dir.take()?.ok_or("another supervisor owns the run, or it was abandoned before it started")?.0
+        };
+        request.plan.hold_set()?;
+        run(process, &run_dir, request, ReportWriter::new(&run_dir, report, wake.try_clone()?)?, orders).await
     };
-    adopt_orphans()?;
-    request.plan.hold_set()?;
-    let wake = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    // The lock of the report ends with this process.
-    runtime.block_on(run(process, run_dir, request, ReportWriter::new(run_dir, report, wake)?, orders))
+    supervised.await.map_err(|error| format!("{}: {}", run_dir.dir().display(), error_chain(&*error)).into())
 }
 
 /// The supervisor before this one has the lock of the run and hears the orders: without it nobody knows of this process.
@@ -101,13 +136,13 @@ async fn run(
     run_dir: &RunDir,
     mut request: SupervisorRequest,
     mut report: ReportWriter,
-    orders: Orders,
+    orders: &Orders,
 ) -> Result<(), Failure> {
     let runner = HookRunner::new(process, request.config.clone())?;
     if !request.is_rest {
         report.write(&Record::Begun { version: VERSION })?;
     }
-    let Orders { cancel, broken_off } = &orders;
+    let Orders { cancel, broken_off } = orders;
     let watch = Reporter::new(report, cancel.clone());
     let plan = std::mem::take(&mut request.plan);
     let part = runner.run(plan, &request.call, &request.request, &watch, cancel).await;
@@ -121,8 +156,9 @@ async fn run(
         RunPart::LeftBehind(rest) => {
             request.plan = rest;
             request.is_rest = true;
+            writer.signal();
             let next = request.start(run_dir, writer.wake())?;
-            return Ok(wait_for(next, &orders).await?);
+            return Ok(wait_for(next, orders).await?);
         }
     };
     let HookResult { scripts: _, skipped, failure: of_run, global_post_absent } = result;
@@ -218,6 +254,6 @@ impl RunWatch for Reporter {
     }
 
     fn ended(&self, result: &ScriptResult) {
-        self.tell(&Record::Ended(result.clone()));
+        self.tell(&Record::Ended(Box::new(result.clone())));
     }
 }

@@ -9,6 +9,7 @@ use muster_host::{NewerFormat, ProcessId, failed};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::pool::NEWS;
 use super::request::VERSION;
 use super::run_dir::{RunDir, SupervisorError};
 
@@ -22,7 +23,7 @@ pub(super) enum Record {
     },
     /// A script's process, so that what is left of it can be ended should the supervisor die.
     Started(ProcessId),
-    Ended(ScriptResult),
+    Ended(Box<ScriptResult>),
     /// The run has ended; with the results before it this is the whole answer.
     Done {
         skipped: Vec<Skipped>,
@@ -40,6 +41,8 @@ pub(super) struct ReportWriter {
     wake: File,
     /// Length of the whole records.
     whole_bytes: u64,
+    /// The daemon has not been woken for the last result.
+    has_news: bool,
 }
 
 impl ReportWriter {
@@ -47,7 +50,7 @@ impl ReportWriter {
     pub(super) fn new(run_dir: &RunDir, file: File, wake: File) -> Result<Self, SupervisorError> {
         let path = run_dir.report_path();
         let whole_bytes = file.metadata().map_err(failed("read", &path))?.len();
-        Ok(ReportWriter { path, file, wake, whole_bytes })
+        Ok(ReportWriter { path, file, wake, whole_bytes, has_news: false })
     }
 
     /// Where the daemon is woken.
@@ -55,7 +58,16 @@ impl ReportWriter {
         &self.wake
     }
 
-    /// Adds a record, and wakes the daemon where that is a result. After an error the report is as it was before.
+    /// Wakes the daemon if the report has a result that it has not been woken for.
+    pub(super) fn signal(&mut self) {
+        if std::mem::take(&mut self.has_news) {
+            // Where the socket is full the daemon has been woken often enough; where it is closed nobody listens.
+            let _may_be_full = self.wake.write(&[NEWS]);
+        }
+    }
+
+    /// Adds a record. The daemon is woken for a result when the next script has started or the run has ended, which keeps
+    /// its work out of their way. After an error the report is as it was before.
     pub(super) fn write(&mut self, record: &Record) -> Result<(), SupervisorError> {
         let mut line = serde_json::to_vec(record)
             .map_err(|source| SupervisorError::Record { path: self.path.clone(), source })?;
@@ -66,13 +78,9 @@ impl ReportWriter {
             return Err(failed("write", &self.path)(error).into());
         }
         self.whole_bytes += u64::try_from(line.len()).expect("a line fits into memory");
-        match record {
-            // Of use only when this process is gone.
-            Record::Begun { .. } | Record::Started(_) => {}
-            Record::Ended(_) | Record::Done { .. } => {
-                // Where the pipe is full the daemon has been woken often enough; where it is closed nobody listens.
-                let _may_be_full = self.wake.write(b"\n");
-            }
+        self.has_news |= matches!(record, Record::Ended(_) | Record::Done { .. });
+        if matches!(record, Record::Started(_) | Record::Done { .. }) {
+            self.signal();
         }
         Ok(())
     }
@@ -113,11 +121,12 @@ impl<F: Read> ReportReader<F> {
 
     fn record(&self, line: &[u8]) -> Result<Record, SupervisorError> {
         let damaged = |source| SupervisorError::Record { path: self.path.clone(), source };
-        let record: Value = serde_json::from_slice(line).map_err(damaged)?;
         // The first record has the version, which is read before anything else.
-        if let Some(version) = record.pointer("/begun/version") {
-            NewerFormat::check(self.path.display(), u32::deserialize(version).map_err(damaged)?, VERSION)?;
+        if line.starts_with(b"{\"begun\"") {
+            let record: Value = serde_json::from_slice(line).map_err(damaged)?;
+            let version = u32::deserialize(&record["begun"]["version"]).map_err(damaged)?;
+            NewerFormat::check(self.path.display(), version, VERSION)?;
         }
-        Record::deserialize(record).map_err(damaged)
+        serde_json::from_slice(line).map_err(damaged)
     }
 }

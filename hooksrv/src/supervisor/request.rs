@@ -17,8 +17,7 @@ use crate::run::{HookRequest, Plan, RunnerConfig};
 
 /// Format of the request and the report.
 pub(super) const VERSION: u32 = 1;
-/// The argument that makes a daemon's program a supervisor. It keeps the old name "keeper" because a running older daemon
-/// uses it.
+/// The argument that makes a daemon's program a supervisor. Operators know the processes by it.
 pub(super) const ARGUMENT: &str = "hook-keeper";
 /// The program of this process, also where an upgrade has replaced its file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
@@ -78,7 +77,7 @@ pub(super) struct SupervisorRequest {
 }
 
 impl SupervisorRequest {
-    /// Reads the request of this process.
+    /// Reads the request of a supervisor that was started for one run.
     pub(super) fn read() -> io::Result<Self> {
         let mut text = Vec::new();
         io::stdin().lock().read_to_end(&mut text)?;
@@ -87,10 +86,21 @@ impl SupervisorRequest {
         Ok(serde_json::from_slice(&text)?)
     }
 
+    /// Encodes the request as one line.
+    pub(super) fn line(&self) -> io::Result<Vec<u8>> {
+        let mut line = serde_json::to_vec(self)?;
+        line.push(b'\n');
+        Ok(line)
+    }
+
+    pub(super) fn run_dir(&self) -> RunDir {
+        RunDir::new(self.config.output_dir.join(self.call.file_name()))
+    }
+
     /// The request as a file in memory.
-    pub(super) fn file(&self) -> io::Result<File> {
+    fn file(&self) -> io::Result<File> {
         let mut file = File::from(memfd_create("hook-request", MemfdFlags::CLOEXEC)?);
-        file.write_all(&serde_json::to_vec(self)?)?;
+        file.write_all(&self.line()?)?;
         file.rewind()?;
         Ok(file)
     }

@@ -54,8 +54,8 @@ impl Node {
         self.root.join(name)
     }
 
-    fn journal_files(&self) -> usize {
-        fs::read_dir(self.root.join("state/calls")).unwrap().count()
+    fn journal_bytes(&self) -> usize {
+        fs::read(self.root.join("state/calls/journal")).unwrap().len()
     }
 }
 
@@ -133,7 +133,7 @@ async fn nothing_is_written_where_no_script_would_run() {
     node.script("bad.name", "exit 1");
     let (events, answer) = items(node.run("17/pre/1", 17, "x").await.unwrap()).await;
     assert_eq!((events.len(), answer.unwrap().skipped.len()), (0, 1));
-    assert_eq!(node.journal_files(), 0);
+    assert_eq!(node.journal_bytes(), 0);
     assert!(!node.file("state/hook-output").exists());
 }
 

@@ -29,7 +29,8 @@ pub(crate) struct Daemon {
 }
 
 fn spawn(file: &std::path::Path) -> Child {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_muster-hooksrv"));
+    let mut command = Command::new("env");
+    command.args(["--ignore-signal=XFSZ", env!("CARGO_BIN_EXE_muster-hooksrv")]);
     command.arg("--config").arg(file).stdin(Stdio::null()).spawn().unwrap()
 }
 
@@ -52,6 +53,12 @@ impl Daemon {
 
     async fn serves(&self) {
         wait_for(async || connect_unix(&self.config.node_socket()).await.ok()).await;
+    }
+
+    /// Makes all its writes to files fail from now on.
+    pub(crate) fn fail_writes(&self) {
+        let (pid, limit) = (self.process.id().to_string(), "--fsize=0");
+        assert!(Command::new("prlimit").args(["--pid", &pid, limit]).status().unwrap().success());
     }
 
     /// Kills it and starts it again.

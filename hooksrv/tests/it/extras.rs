@@ -55,12 +55,12 @@ async fn files_are_there_for_the_run_and_gone_after_it() {
     let hooks = Hooks::new();
     hooks.script("10-cat", "echo $GANETI_ERROR_MESSAGE_PATH; cat $GANETI_ERROR_MESSAGE_PATH");
     let mut asked = request(Env::new(), HookPolicy::default());
-    asked.extras.files.insert("ERROR_MESSAGE_PATH".to_owned(), b"denied: \xff\n".to_vec());
+    asked.extras.files.insert("ERROR_MESSAGE_PATH".to_owned(), "denied: é\n".to_owned());
     let result = run(&hooks, &asked).await;
     assert_eq!(result.failure, None);
     let said = result.scripts[0].stdout.head.clone();
     let end = said.iter().position(|byte| *byte == b'\n').unwrap();
-    assert_eq!(said[end + 1..], *b"denied: \xff\n");
+    assert_eq!(said[end + 1..], *"denied: é\n".as_bytes());
     let path = std::path::PathBuf::from(String::from_utf8(said[..end].to_vec()).unwrap());
     assert!(path.is_absolute() && !path.exists(), "{}", path.display());
 }

@@ -126,7 +126,7 @@ async fn what_runs_ends_also_where_nothing_can_be_withdrawn() {
     client.hello(hello(1, 1, &[1])).await.unwrap();
     let stream = run(&daemon, request("1/pre/1", 1, 1)).await.unwrap();
     wait_for(async || ran.exists().then_some(())).await;
-    fs::create_dir_all(daemon.config.node_dir().join("calls/hooks/1.pre.2.call")).unwrap();
+    daemon.fail_writes();
     let call_ids = vec!["1/pre/2".to_owned()];
     client.end_job(v1::EndJobRequest { context: context(1, 1), job_id: 1, call_ids }).await.unwrap_err();
     let outcome = result(&events(stream).await).scripts[0].outcome.clone().unwrap().kind;

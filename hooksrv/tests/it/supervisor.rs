@@ -122,8 +122,8 @@ fn a_run_that_ended_while_no_daemon_was_there_is_answered_as_its_supervisor_saw_
         let answer = answer.expect("an answer");
         is_whole(&answer);
         let text = serde_json::to_string(&answer).unwrap();
-        let journaled = fs::read_to_string(root.path().join("state/calls/17.pre.1.call")).unwrap();
-        assert_eq!(journaled.lines().nth(1), Some(&*text));
+        let journaled = fs::read_to_string(root.path().join("state/calls/journal")).unwrap();
+        assert!(journaled.contains(&format!(" answer {ID} {text}\n")), "{journaled}");
         let (_, again) = items(Node::start(root.path()).await.run(ID, 17, "x").await.unwrap()).await;
         assert_eq!(serde_json::to_string(&again.unwrap()).unwrap(), text, "the same to the byte");
         assert_eq!(starts(root.path()), (1, 1));
@@ -247,18 +247,30 @@ fn children(parent: i32) -> Vec<i32> {
 }
 
 #[test]
-fn nothing_is_left_of_supervisors_that_have_ended_nor_of_who_starts_them() {
-    const TEST: &str = "supervisor::nothing_is_left_of_supervisors_that_have_ended_nor_of_who_starts_them";
+fn a_supervisor_serves_the_next_run_and_exits_with_its_daemon() {
+    const TEST: &str = "supervisor::a_supervisor_serves_the_next_run_and_exits_with_its_daemon";
     crate::support::in_own_process(TEST, &[], |root| {
         let own = std::process::id().try_into().unwrap();
         block_on(async {
             let node = Node::start(root).await;
-            node.script("10-x", "true");
-            assert!(items(node.run(ID, 17, "x").await.unwrap()).await.1.is_some());
-            let [starter] = children(own)[..] else { panic!("one process starts supervisors") };
-            wait_for("the supervisor's end", || children(starter).is_empty());
+            node.script("10-parent", "echo $PPID");
+            let parent = async |job: u64| {
+                let answer = items(node.run(&format!("{job}/pre/1"), job, "x").await.unwrap()).await.1;
+                // It is idle a moment after the answer.
+                tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+                stdout(&answer.unwrap().scripts[0]).trim().parse::<i32>().unwrap()
+            };
+            let mut parents = Vec::new();
+            for job in 1..=8 {
+                parents.push(parent(job).await);
+            }
+            assert!(parents.windows(2).any(|pair| pair[0] == pair[1]), "{parents:?}");
+            // A supervisor that is killed while it is idle costs no run.
+            children(own).into_iter().for_each(kill);
+            wait_for("their end", || !parents.iter().any(|pid| is_alive(*pid)));
+            assert!(!parents.contains(&parent(9).await));
             drop(node);
-            wait_for("the end of who started it", || children(own).is_empty());
+            wait_for("the supervisor's end", || !children(own).into_iter().any(is_alive));
         });
     });
 }

@@ -1,5 +1,5 @@
-//! The master's periodic tasks: retrying pending cleanups, renewing certificates that are due, repairing mirrors and
-//! restarting guests.
+//! The master's periodic tasks: retrying cleanups, missed post runs and deferred jobs, renewing certificates that are due,
+//! repairing mirrors and restarting guests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,6 +26,8 @@ use crate::{
 const CLEANUP_PERIOD: Duration = Duration::from_secs(30);
 /// Between two times: nodes that come back one after the other are served together.
 const CLEANUP_PAUSE: Duration = Duration::from_millis(500);
+/// How often the engine looks for deferred jobs that are due.
+const TICK_PERIOD: Duration = Duration::from_secs(1);
 /// A master that stops waits no longer for the note.
 const ALIVE_LIMIT: Duration = Duration::from_secs(1);
 /// How often certificates are looked at.
@@ -50,6 +52,7 @@ pub(crate) fn start(master: &Master) {
     until_stopped(handle, events::keep(events.clone(), handle.clone()));
     until_stopped(handle, every(Duration::from_millis(ALIVE_PERIOD_MS), term.clone(), note_alive));
     until_stopped(handle, every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address));
+    until_stopped(handle, every(TICK_PERIOD, term.clone(), tick));
     until_stopped(handle, every(RENEW_PERIOD, term.clone(), renew_due));
     until_stopped(handle, every(OWN_PERIOD, term.clone(), renew_own));
 }
@@ -98,6 +101,10 @@ pub(crate) async fn note_alive(term: Arc<LeaderState>) {
     if !matches!(tokio::time::timeout(ALIVE_LIMIT, noted).await, Ok(Ok(()))) {
         tracing::debug!("could not record that the master is running");
     }
+}
+
+async fn tick(term: Arc<LeaderState>) {
+    term.handle.answer(Input::Tick).await;
 }
 
 async fn keep_address(term: Arc<LeaderState>) {

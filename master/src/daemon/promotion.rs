@@ -42,8 +42,8 @@ use crate::{
     },
     pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyManager},
     store::{
-        Batch, MasterStore, Records, Store, StoreError, ValueError, cluster_from, decode, encode, jobs_from,
-        keys,
+        Batch, MasterStore, Records, Store, StoreError, ValueError, backlog_from, cluster_from, decode,
+        encode, jobs_from, keys,
     },
 };
 
@@ -80,6 +80,8 @@ impl Promotion<'_> {
         // The configuration says so with the first commit.
         let shown = cluster.clone().map(|cluster| Cluster { master: self.config.name.clone(), ..cluster });
         let view = Arc::new(View::new(shown, jobs.clone(), &finished));
+        let backlog = backlog_from(&records)?;
+        view.publish_backlog(backlog.clone());
         let (commands, waiting) = Commands::new(driver_thread::COMMANDS_MAX);
         let term = Arc::new(self.term(view, commands, &records, cluster.as_ref())?);
         let mut stale = Vec::new();
@@ -91,7 +93,7 @@ impl Promotion<'_> {
         let noted_ms: u64 = optional_record(&records, keys::ALIVE)?;
         // It was noted once in a while.
         let alive_ms = if noted_ms == 0 { 0 } else { noted_ms + ALIVE_PERIOD_MS };
-        let loaded = Loaded { cluster: cluster.clone(), jobs, finished, queue, next_job, alive_ms };
+        let loaded = Loaded { cluster: cluster.clone(), jobs, finished, backlog, queue, next_job, alive_ms };
         let local = self.config.name.clone();
         let driver = Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
         let job_log =

@@ -81,7 +81,7 @@ impl Failpoints {
 /// which is a place of its own.
 pub fn place(phase: &JobPhase, moment: &str) -> Option<String> {
     let name = match phase {
-        JobPhase::Waiting => return None,
+        JobPhase::Waiting | JobPhase::Deferred { .. } => return None,
         JobPhase::Working { stage, .. } => match stage {
             Stage::PreHooks => "pre-hooks",
             Stage::Step { .. } => "step",

@@ -85,6 +85,7 @@ fn without_output(script: &ScriptResult) -> ScriptResult {
         stdout: Captured::default(),
         stderr: Captured::default(),
         notes: Vec::new(),
+        same_as: None,
     }
 }
 

@@ -31,7 +31,7 @@ use std::{
 
 use muster_core::{
     edit::ConfigPart,
-    engine::{Effect, Engine, Input, Job, JobBrief, Now, Stage, WaitReason},
+    engine::{Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, Now, Stage, Stored, WaitReason},
     model::Cluster,
     names::NodeName,
 };
@@ -39,7 +39,7 @@ use uuid::Uuid;
 
 use crate::{
     driver::failpoint::{Failpoints, place},
-    store::{Batch, Store, StoreError, encode, keys, records_of},
+    store::{Batch, Store, StoreError, backlog_records, encode, keys, records_of},
 };
 
 /// The driver's source of time.
@@ -56,7 +56,7 @@ pub trait Ids {
 
 /// A callback for a submission's job id once it is durable, or for its refusal.
 pub type SubmitReply = Box<dyn FnOnce(Result<u64, SubmitRefusal>) + Send>;
-/// A callback for the result of a cancel, or the reason why it did nothing.
+/// A callback for the result of a cancel or a retry, or the reason why it did nothing.
 pub type CancelReply = Box<dyn FnOnce(Result<String, String>) + Send>;
 /// A callback for a write that has become durable.
 pub type WriteReply = Box<dyn FnOnce() + Send>;
@@ -80,6 +80,12 @@ pub enum Command {
     Submit(Box<Request>, SubmitReply),
     /// A client wants a job to stop, or (`true`) to be killed.
     Cancel(u64, bool, CancelReply),
+    /// A user wants a deferred job's scripts to run again now.
+    RetryJob {
+        job: u64,
+        user: String,
+        reply: CancelReply,
+    },
     /// A job's script wants to wait for a job's end.
     Follow {
         parent: u64,
@@ -110,6 +116,8 @@ pub struct Released {
     pub cluster: Option<Cluster>,
     /// The parts of it that changed.
     pub touched: BTreeSet<ConfigPart>,
+    /// The backlog of post runs as it is now on disk, where it changed.
+    pub backlog: Option<Backlog>,
     /// More changed than notes on what is still to be destroyed.
     pub is_news: bool,
     pub effects: Vec<Effect>,
@@ -132,6 +140,7 @@ pub struct Loaded {
     pub cluster: Option<Cluster>,
     pub jobs: Vec<Job>,
     pub finished: Vec<Arc<JobBrief>>,
+    pub backlog: Backlog,
     /// What an operator said of the queue.
     pub queue: QueueState,
     /// The number that the next job gets at least.
@@ -155,6 +164,7 @@ pub struct Driver<S, C, I> {
     submitted: bool,
     changed_jobs: BTreeSet<u64>,
     changed_config: BTreeSet<ConfigPart>,
+    changed_backlog: BTreeSet<BacklogPart>,
     writes: Batch,
     released: Released,
 }
@@ -162,15 +172,15 @@ pub struct Driver<S, C, I> {
 impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// A driver over what the store holds; what was going goes on with the first flush.
     pub fn new(local: NodeName, loaded: Loaded, store: S, clock: C, ids: I, failpoints: Failpoints) -> Self {
-        let Loaded { cluster, jobs, finished, queue, next_job, alive_ms } = loaded;
+        let Loaded { cluster, jobs, finished, backlog, queue, next_job, alive_ms } = loaded;
         let named = jobs.iter().map(|job| (&job.submission.request_id, job.id()));
         let named: Vec<(&String, u64)> =
             named.chain(finished.iter().map(|job| (&job.request_id, job.id))).collect();
         let next_job = next_job.max(named.iter().map(|(_, id)| *id).max().unwrap_or(0) + 1);
         let named = named.into_iter().filter(|(request, _)| !request.is_empty());
         let requests = named.map(|(request, id)| (request.clone(), id)).collect();
-        let (engine, output) =
-            Engine::recover(local, cluster, jobs, finished, queue.paused, alive_ms, clock.now());
+        let stored = Stored { cluster, jobs, finished, backlog, paused: queue.paused, alive_ms };
+        let (engine, output) = Engine::recover(local, stored, clock.now());
         let mut driver = Driver {
             engine,
             store,
@@ -184,6 +194,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             submitted: false,
             changed_jobs: BTreeSet::new(),
             changed_config: BTreeSet::new(),
+            changed_backlog: BTreeSet::new(),
             writes: Batch::default(),
             released: Released::default(),
         };
@@ -202,6 +213,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             Command::Input(input) => self.input(input),
             Command::Submit(request, reply) => self.submit(*request, reply),
             Command::Cancel(job, kill, reply) => self.cancel(job, kill, reply),
+            Command::RetryJob { job, user, reply } => self.retry_job(job, user, reply),
             Command::Follow { parent, job, reply } => {
                 let answer = self.follow(parent, job);
                 self.released.replies.push(Box::new(move || reply(answer)));
@@ -238,6 +250,8 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         let config = std::mem::take(&mut self.changed_config);
         let mut batch = std::mem::take(&mut self.writes);
         let jobs = self.write_jobs(&mut batch);
+        let backlog = std::mem::take(&mut self.changed_backlog);
+        batch.extend(backlog_records(self.engine.backlog(), &backlog));
         batch.extend(records_of(self.engine.cluster(), &config));
         if !batch.is_empty() {
             self.pass(&jobs, !config.is_empty(), "before");
@@ -254,6 +268,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         if !config.is_empty() {
             released.cluster = self.engine.cluster().cloned();
         }
+        released.backlog = (!backlog.is_empty()).then(|| self.engine.backlog().clone());
         released.jobs = jobs;
         released.touched = config;
         Ok(released)
@@ -304,11 +319,24 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     fn take(&mut self, output: muster_core::engine::Output) {
         self.changed_jobs.extend(output.changes.jobs);
         self.changed_config.extend(output.changes.config);
+        self.changed_backlog.extend(output.changes.backlog);
         self.released.is_news |= output.changes.is_news;
         self.released.effects.extend(output.effects);
         for asked in output.follow_ups {
             self.submit_follow_ups(asked);
         }
+    }
+
+    fn retry_job(&mut self, job: u64, user: String, reply: CancelReply) {
+        let answer = match (self.engine.knows(job), self.engine.retry_refused(job)) {
+            (false, _) => Err(format!("there is no job {job}")),
+            (true, Some(why)) => Err(why),
+            (true, None) => {
+                self.input(Input::RetryJob { job, user });
+                Ok(format!("job {job} is being retried"))
+            }
+        };
+        self.released.replies.push(Box::new(move || reply(answer)));
     }
 
     fn cancel(&mut self, job: u64, kill: bool, reply: CancelReply) {

@@ -8,11 +8,12 @@ use std::{
 
 use muster_core::{
     calls::AliveJobs,
-    engine::{Job, JobBrief},
+    engine::{Backlog, Job, JobBrief},
     hooks::HookPhase,
     locks::Locks,
     model::Cluster,
     names::NodeName,
+    ops::Op,
 };
 use muster_host::{lock_read, lock_write};
 use muster_proto::v1;
@@ -89,6 +90,7 @@ impl Changes {
 pub struct View {
     cluster: RwLock<Option<Arc<Cluster>>>,
     jobs: RwLock<Jobs>,
+    backlog: RwLock<Backlog>,
     changes: Changes,
 }
 
@@ -165,10 +167,29 @@ impl View {
         alive
     }
 
-    /// What jobs lock, or wait to lock; one that was killed and is blocked too.
-    pub fn locks(&self) -> Vec<Locks> {
+    /// Returns the jobs whose runs a node keeps at a handshake.
+    pub fn alive_on(&self, node: &NodeName) -> AliveJobs {
+        // In this order: a run is in the backlog before its job has ended.
+        let alive = self.alive();
+        alive.with_backlog(lock_read(&self.backlog).jobs_of(node))
+    }
+
+    /// What jobs lock, or wait to lock; one that was killed and is blocked too. A deferred job counts only if `counts` says
+    /// so: a reconciler must not repeat its own, and must not wait for those of others.
+    pub fn locks(&self, counts: impl Fn(&Op) -> bool) -> Vec<Locks> {
         let jobs = self.jobs().into_iter().map(|view| view.job);
-        jobs.filter(|job| !job.is_unlocked()).map(|job| job.submission.locks()).collect()
+        let jobs =
+            jobs.filter(|job| !job.is_unlocked() && (!job.is_deferred() || counts(&job.submission.op)));
+        jobs.map(|job| job.submission.locks()).collect()
+    }
+
+    pub fn backlog(&self) -> Backlog {
+        lock_read(&self.backlog).clone()
+    }
+
+    /// Shows the backlog of post runs as it was just made durable.
+    pub fn publish_backlog(&self, backlog: Backlog) {
+        *lock_write(&self.backlog) = backlog;
     }
 
     /// The instances that have ever moved, with their generations. A guest of an earlier one is of the past: a node kills it when it is greeted, also where
@@ -186,7 +207,11 @@ impl View {
             let id = job.id();
             let job = Arc::new(job);
             match jobs.present.get(&id) {
-                Some(sender) => sender.send_modify(|view| (view.job, view.progress) = (job, None)),
+                Some(sender) => sender.send_modify(|view| {
+                    // The next round of a deferred job starts afresh.
+                    view.hooks.take_if(|_| job.is_deferred());
+                    (view.job, view.progress) = (job, None);
+                }),
                 None => {
                     let view = JobView { job, progress: None, hooks: None };
                     jobs.present.insert(id, watch::Sender::new(view));

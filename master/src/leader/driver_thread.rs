@@ -106,6 +106,9 @@ fn release(mut released: Released, master: &Arc<Master>, runtime: &Handle, effec
         master.term.handle.view.publish_cluster(released.cluster.take());
         runtime.block_on(commits::follow(master, &released.touched, released.is_news));
     }
+    if let Some(backlog) = released.backlog.take() {
+        master.term.handle.view.publish_backlog(backlog);
+    }
     released.jobs.iter().for_each(|job| images::discard_if_not_added(&master.term.handle, job, runtime));
     publish(&master.term.handle.view, &master.job_log, std::mem::take(&mut released.jobs));
     master.term.handle.view.finish_jobs(std::mem::take(&mut released.finished));

@@ -17,8 +17,9 @@ use muster_host::lock;
 use muster_proto::progress::Estimator;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
 
-use super::{cluster_handle::ClusterHandle, master_calls, state::LeaderState};
+use super::{cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     nodes::{OnHookUpdate, OnProgress, RunHooks},
@@ -91,6 +92,9 @@ impl Effects {
         let handle = term.handle.clone();
         match effect {
             Effect::RunHooks(call) => drop(self.runtime.spawn(run_hooks(handle, self.ends.clone(), *call))),
+            Effect::Redeliver { job_uuid, call } => {
+                drop(self.runtime.spawn(redeliver(handle, job_uuid, *call)))
+            }
             Effect::Execute { id, call } => drop(self.runtime.spawn(execute(term, own_calls, id, call))),
             Effect::ExecuteAfter { id, call, job, calls } => {
                 drop(self.runtime.spawn(execute_after(term, own_calls, id, call, job, calls)));
@@ -114,30 +118,33 @@ impl Effects {
 /// A call's id on the wire. The job's uuid stands in it: a number can be given twice when a master takes its office back
 /// or goes on from an older store, and a node would then repeat the answer to another job's call.
 fn wire_id(handle: &ClusterHandle, id: &CallId) -> String {
-    match handle.view.job_uuid(id.job) {
-        Some(uuid) => format!("{}-{}/{}/{}", id.job, uuid.simple(), id.step, id.attempt),
-        None => id.to_string(),
+    handle.view.job_uuid(id.job).map_or_else(|| id.to_string(), |uuid| wire_id_with(uuid, id))
+}
+
+fn wire_id_with(job_uuid: Uuid, id: &CallId) -> String {
+    format!("{}-{}/{}/{}", id.job, job_uuid.simple(), id.step, id.attempt)
+}
+
+/// Delivers a missed post run. Its job may be archived, so the results go to the daemon's log.
+async fn redeliver(handle: ClusterHandle, job_uuid: Uuid, call: HooksCall) {
+    let (id, node) = (call.id, call.node.clone());
+    let run = RunHooks::of(wire_id_with(job_uuid, &id), call);
+    let report = handle.nodes.run_hooks(&node, &run, None).await;
+    if !matches!(report.answer, NodeAnswer::NotReached { .. }) {
+        let what = format!("redelivery of {} for job {}", run.phase.directory(&run.prefix), id.job);
+        events::log_report(&what, &report, |outcome| run.policy.class(outcome));
     }
+    handle.answer(Input::Redelivered(id.job, report)).await;
 }
 
 async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall) {
-    let id = call.id;
-    let run = RunHooks {
-        call_id: wire_id(&handle, &id),
-        job: id.job,
-        phase: call.phase,
-        prefix: call.prefix,
-        env: call.env,
-        policy: call.policy,
-        probe: call.probe,
-        global: call.global,
-        files: call.files,
-    };
+    let (id, node) = (call.id, call.node.clone());
+    let run = RunHooks::of(wire_id(&handle, &id), call);
     if id.tells_of_end() {
         let told = async {
             // Where many jobs end at once, as a canceled chain does, their scripts must not all run at once.
             let _permit = ends.acquire().await;
-            tell_end(&handle, &call.node, &run).await
+            tell_end(&handle, &node, &run).await
         };
         return tokio::select! {
             report = told => handle.answer(Input::HooksAnswered(id, report)).await,
@@ -146,11 +153,11 @@ async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall)
         };
     }
     let on_news: OnHookUpdate = {
-        let (view, job, phase, node) = (handle.view.clone(), id.job, call.phase, call.node.clone());
+        let (view, job, phase, node) = (handle.view.clone(), id.job, run.phase, node.clone());
         Arc::new(move |news| view.hooks(job, phase, &node, news))
     };
     tokio::select! {
-        report = handle.nodes.run_hooks(&call.node, &run, Some(&on_news)) => {
+        report = handle.nodes.run_hooks(&node, &run, Some(&on_news)) => {
             on_news(HookUpdate::Over(&report));
             handle.answer(Input::HooksAnswered(id, report)).await;
         }

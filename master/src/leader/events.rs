@@ -152,15 +152,20 @@ async fn run(handle: &ClusterHandle, event: Event) {
         files: event.files,
     };
     let report = handle.nodes.run_hooks(handle.nodes.local().name(), &run, None).await;
-    tell(event.prefix, &report, |outcome| policy.class(outcome));
+    log_report(event.prefix, &report, |outcome| policy.class(outcome));
 }
 
-fn tell(event: &str, report: &NodeReport, class: impl Fn(&muster_core::hooks::ScriptOutcome) -> Class) {
+/// Logs the results of a run that no job waits for.
+pub(super) fn log_report(
+    event: &str,
+    report: &NodeReport,
+    class: impl Fn(&muster_core::hooks::ScriptOutcome) -> Class,
+) {
     for script in report.scripts() {
         let line = script.line(&report.node);
         match class(&script.outcome) {
             Class::Success => tracing::info!(event, "{line}"),
-            Class::Warning | Class::Error => {
+            Class::Warning | Class::Deferred | Class::Error => {
                 let said = script.stderr.visible();
                 tracing::warn!(event, said = said.trim_end(), "{line}");
             }
@@ -169,7 +174,7 @@ fn tell(event: &str, report: &NodeReport, class: impl Fn(&muster_core::hooks::Sc
     match &report.answer {
         NodeAnswer::Answered(result) => {
             if let Some(failure) = &result.failure {
-                tracing::warn!(event, failure, "could not run the hooks of an event");
+                tracing::warn!(event, node = %report.node, failure, "could not run hooks");
             }
         }
         NodeAnswer::NotReached { why, .. } => {
@@ -179,7 +184,9 @@ fn tell(event: &str, report: &NodeReport, class: impl Fn(&muster_core::hooks::Sc
                 "could not run the hooks of an event: the local node is unreachable"
             );
         }
-        NodeAnswer::Lost => tracing::warn!(event, "the outcome of an event's hooks is unknown"),
+        NodeAnswer::Lost => {
+            tracing::warn!(event, node = %report.node, "the outcome of a hook run is unknown")
+        }
     }
 }
 

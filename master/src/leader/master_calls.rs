@@ -29,7 +29,7 @@ use crate::{
 
 /// How long a new node may take to fetch its certificate and serve with it.
 const DELIVER_LIMIT: Duration = Duration::from_secs(30);
-/// How often it is tried meanwhile.
+/// The longest pause between attempts meanwhile. Most nodes serve within a few milliseconds.
 const DELIVER_PAUSE: Duration = Duration::from_millis(50);
 /// How long a new node may take to tell what its host has.
 const HOST_LIMIT: Duration = Duration::from_secs(5);
@@ -284,12 +284,14 @@ async fn pending_deliver(
     let fingerprints: [Fingerprint; 1] = [signed.fingerprint.to_string()];
     let client = term.handle.nodes.provisional(node.clone(), address, signed.node, &fingerprints);
     let wait = async {
+        let mut pause = DELIVER_PAUSE / 32;
         loop {
+            tokio::time::sleep(pause).await;
+            pause = (pause * 3 / 2).min(DELIVER_PAUSE);
             match client.hello(true).await {
                 Ok(_) => return,
                 Err(error) => tracing::debug!(%node, %error, "is not serving with its certificate yet"),
             }
-            tokio::time::sleep(DELIVER_PAUSE).await;
         }
     };
     match tokio::time::timeout(DELIVER_LIMIT, wait).await {

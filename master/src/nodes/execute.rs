@@ -83,7 +83,10 @@ impl NodeClient {
             {
                 return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), &what)));
             }
-            match self.execute_once(&link, request.clone(), on_progress).await {
+            match link
+                .watched(&self.inner.shared, self.execute_once(&link, request.clone(), on_progress))
+                .await
+            {
                 Err(CallError::NotReached(reason)) => {
                     self.lost(&link, &reason);
                     tries.lost(&link, reason)?;

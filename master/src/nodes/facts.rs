@@ -11,11 +11,19 @@ use muster_proto::{convert::hooks::version_to_wire, v1};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{client::NodeClient, error::CallError, link::Link};
+use super::{
+    client::{FACTS_UNKNOWN, NodeClient},
+    error::CallError,
+    link::Link,
+    watch::name_hash,
+};
 
 /// Between two pushes in the background there is so many times what the first one took: the more there is to be sent, the more
 /// commits one push stands for.
 const PUSH_PAUSE: u32 = 10;
+/// Background pushes are spread over this much time for each node. The facts list all nodes, so pushing each commit to each
+/// node at once would cost the square of their number. A change of the accepted clients does not wait.
+const SPREAD_PER_NODE: Duration = Duration::from_millis(20);
 /// Pause before facts that a connected node did not take are sent again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -71,7 +79,13 @@ impl NodeClient {
     pub(super) async fn push_facts(self, stop: CancellationToken) {
         let mut facts = self.inner.shared.facts_serial.subscribe();
         let mut ups = self.inner.ups.subscribe();
+        let mut urgent = self.inner.shared.urgent_facts.subscribe();
         loop {
+            tokio::select! {
+                () = stop.cancelled() => return,
+                _ = urgent.changed() => {}
+                () = sleep(self.push_delay()) => {}
+            }
             // Looked at after the marks were set: what changes from now on wakes this up again.
             facts.mark_unchanged();
             ups.mark_unchanged();
@@ -90,6 +104,17 @@ impl NodeClient {
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = sleep_until(pause_ends) => {}
+            }
+        }
+    }
+
+    /// Returns this node's place in the time over which background pushes are spread. A node without facts does not wait.
+    fn push_delay(&self) -> Duration {
+        let nodes = self.inner.shared.settings.view.cluster().map_or(0, |cluster| cluster.nodes.len());
+        match self.inner.facts_acked.load(Ordering::Acquire) {
+            0 | FACTS_UNKNOWN => Duration::ZERO,
+            _ => {
+                SPREAD_PER_NODE * (name_hash(self.name().as_str()) % u32::try_from(nodes).unwrap_or(1).max(1))
             }
         }
     }

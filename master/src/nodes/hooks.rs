@@ -7,7 +7,7 @@ use std::{
 };
 
 use muster_core::{
-    engine::GlobalRun,
+    engine::{GlobalRun, HooksCall},
     hooks::{
         Env, HookPhase, HookPolicy, HookResult, NodeAnswer, NodeOutput, NodeReport, NotReached, SCRIPTS_MAX,
         ScriptResult, VARIABLE_PREFIX,
@@ -68,6 +68,12 @@ fn wire_name(name: &str) -> String {
 }
 
 impl RunHooks {
+    /// Describes a call of the engine, with its ID on the wire.
+    pub fn of(call_id: String, call: HooksCall) -> Self {
+        let HooksCall { id, node: _, phase, prefix, env, policy, probe, global, files } = call;
+        RunHooks { call_id, job: id.job, phase, prefix, env, policy, probe, global, files }
+    }
+
     pub(super) fn request(&self) -> v1::RunHooksRequest {
         let global = self.global.as_ref().map(|global| v1::GlobalRun {
             phase: v1::HookPhase::from(global.phase).into(),
@@ -98,6 +104,8 @@ struct Collected<'a> {
     scripts: Vec<ScriptResult>,
     output: NodeOutput,
     on_news: Option<&'a OnHookUpdate>,
+    /// Whether the node has begun to answer the call.
+    is_taken: bool,
 }
 
 impl Collected<'_> {
@@ -113,6 +121,8 @@ impl Collected<'_> {
                 format!("the node ran more than {SCRIPTS_MAX} scripts, the limit for one hook directory");
             return Err(CallError::refused(Code::Internal, text));
         }
+        // Only the master may say that.
+        script.same_as = None;
         self.output.limit(&mut script);
         self.tell(HookUpdate::Ended(&script));
         self.scripts.push(script);
@@ -142,7 +152,8 @@ impl NodeClient {
     /// A daemon that was reached and answers with an error could not run the scripts: its result is a failure.
     pub async fn run_hooks(&self, run: &RunHooks, on_news: Option<&OnHookUpdate>) -> NodeReport {
         let start = Instant::now();
-        let mut collected = Collected { scripts: Vec::new(), output: NodeOutput::default(), on_news };
+        let mut collected =
+            Collected { scripts: Vec::new(), output: NodeOutput::default(), on_news, is_taken: false };
         let answered = tokio::select! {
             answered = self.run_hooks_tries(run, &mut collected) => answered,
             too_long = self.run_too_long(run) => Err(too_long),
@@ -157,6 +168,13 @@ impl NodeClient {
                 let partial = received(None);
                 let reason = format!("{reason}{}", self.missed_guards(run, &partial));
                 NodeAnswer::NotReached { why: NotReached { reason }, partial }
+            }
+            // It may take the call after an upgrade, from the next master, or when its disk has room (hook rule B1).
+            Err(error) if run.policy.redeliver && !collected.is_taken && may_pass(&error) => {
+                NodeAnswer::NotReached {
+                    why: NotReached { reason: error.to_string() },
+                    partial: received(None),
+                }
             }
             Err(CallError::Refused { message, .. } | CallError::Incompatible(message)) => {
                 NodeAnswer::Answered(received(Some(message)))
@@ -197,7 +215,10 @@ impl NodeClient {
         let mut tries = Attempts::new(run.probe);
         loop {
             let link = self.ready(&mut tries).await?;
-            match self.run_hooks_once(&link, request.clone(), collected).await {
+            match link
+                .watched(&self.inner.shared, self.run_hooks_once(&link, request.clone(), collected))
+                .await
+            {
                 Err(CallError::NotReached(reason)) => {
                     self.lost(&link, &reason);
                     tries.lost(&link, reason)?;
@@ -224,6 +245,7 @@ impl NodeClient {
                 return Err(CallError::NotReached("connection lost: the response was cut off".to_owned()));
             };
             link.answered();
+            collected.is_taken |= !matches!(event.event, Some(Event::FactsWanted(_)));
             match event.event {
                 Some(Event::Script(script)) => collected.add(script.try_into().map_err(unreadable)?)?,
                 Some(Event::Result(result)) => {
@@ -270,6 +292,12 @@ impl NodeClient {
         tracing::warn!(node = %self.name(), reason = trouble, "running hooks with stale facts in DATA_DIR");
         0
     }
+}
+
+/// Whether a node's refusal is about its own state, and not about this call.
+fn may_pass(error: &CallError) -> bool {
+    let about_the_call = [Code::AlreadyExists, Code::NotFound, Code::InvalidArgument, Code::DeadlineExceeded];
+    !matches!(error, CallError::Refused { code, .. } if about_the_call.contains(code))
 }
 
 pub(super) fn unreadable(error: HookWireError) -> CallError {

@@ -5,6 +5,9 @@ use std::time::Duration;
 use muster_core::text;
 use muster_proto::transport::{CONNECT_LIMIT, Keepalive, NODE_RECONNECT_LIMIT, PROBE_LIMIT};
 
+/// The most nodes that are pinged every second.
+pub(super) const SMALL_CLUSTER_NODES_MAX: usize = 100;
+
 /// All timeouts for calls to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -57,6 +60,16 @@ impl Default for Limits {
             end_job: Duration::from_secs(20),
             watch_pause: (Duration::from_secs(1), Duration::from_secs(10)),
         }
+    }
+}
+
+impl Limits {
+    /// Returns the limits for a cluster of more than [`SMALL_CLUSTER_NODES_MAX`] nodes. A ping to each node every second
+    /// would keep an idle master busy, and one before each call would double a fan-out. The state that a node sends every
+    /// 10 s shows that it is there.
+    pub(super) fn for_large_cluster(self) -> Self {
+        let keepalive = Keepalive { interval: self.keepalive.interval * 12, ..self.keepalive };
+        Limits { keepalive, fresh: keepalive.interval, ..self }
     }
 }
 

@@ -15,21 +15,21 @@ use muster_core::names::NodeName;
 use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
     transport::{
-        CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, PROTOCOLS, PingError, Pins, TlsState,
-        check_protocols, common_protocol, connect_tls_once, connect_unix_once, describe, ping,
+        CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, Keepalive, PROTOCOLS, PingError, Pins,
+        TlsState, check_protocols, common_protocol, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
         node_command_service_client::NodeCommandServiceClient, node_service_client::NodeServiceClient,
     },
 };
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::{Code, transport::Channel};
 use uuid::Uuid;
 
 use super::{
     error::{CallError, epoch_seen},
-    limits::words,
+    limits::{Limits, words},
     paced_channel::PacedChannel,
     shared::Shared,
 };
@@ -95,6 +95,7 @@ pub(super) struct Link {
     answered: Mutex<Instant>,
     /// The highest number of a state that came on it.
     newest_state: AtomicU64,
+    has_slow_keepalive: bool,
 }
 
 impl Link {
@@ -130,6 +131,31 @@ impl Link {
 
     pub(super) fn age(&self) -> Duration {
         self.since.elapsed()
+    }
+
+    /// Runs a call, and fails it if the daemon stops answering. In a large cluster the connection's own keep-alive is too slow
+    /// for that (hook rule R3), so the call pings as often as that of a small one.
+    pub(super) async fn watched<T>(
+        &self,
+        shared: &Shared,
+        call: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let Keepalive { interval, limit } = shared.settings.limits.keepalive;
+        let silent = async {
+            loop {
+                sleep(interval).await;
+                if self.idle() >= interval
+                    && let Err(error) = self.ping(shared, limit).await
+                {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = call => answer,
+            error = silent, if self.has_slow_keepalive => Err(error),
+        }
     }
 
     /// Asks whether the daemon is there; any answer will do.
@@ -196,13 +222,14 @@ async fn greeted(
     own: Option<&TlsState>,
     heard: &FirstByte,
 ) -> Result<Link, NotGreeted> {
-    let limit = shared.limits().connect;
+    let Limits { connect: limit, keepalive, .. } = *shared.limits();
+    let has_slow_keepalive = keepalive != shared.settings.limits.keepalive;
     let channel = if limit < CONNECT_LIMIT {
         let silent = |_| CallError::NotReached(format!("no answer within {}", words(limit)));
-        timeout(limit, connect(shared, name, target, own, heard)).await.map_err(silent)??
+        timeout(limit, connect(keepalive, name, target, own, heard)).await.map_err(silent)??
     } else {
         // The transport's own limit also tells what was being waited for.
-        connect(shared, name, target, own, heard).await?
+        connect(keepalive, name, target, own, heard).await?
     };
     let since = Instant::now();
     let channel =
@@ -212,17 +239,16 @@ async fn greeted(
         check_not_before_raft(shared, name, &channel).await?;
     }
     let answered = Mutex::new(Instant::now());
-    Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0) })
+    Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0), has_slow_keepalive })
 }
 
 async fn connect(
-    shared: &Shared,
+    keepalive: Keepalive,
     name: &NodeName,
     target: &Target,
     own: Option<&TlsState>,
     heard: &FirstByte,
 ) -> Result<Channel, NotGreeted> {
-    let keepalive = shared.limits().keepalive;
     let dialled = match target {
         Target::Unix(path) => connect_unix_once(path, keepalive, heard).await,
         Target::Tls { address, node, accepted } => {
@@ -271,7 +297,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     let sent_ms = now_ms();
     let view = &shared.settings.view;
     // A node ends the runs of all other jobs.
-    let alive = view.alive();
+    let alive = view.alive_on(name);
     let trust = shared.trust.load_full().map(|trust| v1::Trust::clone(&trust));
     let master_key = trust.as_ref().map(|trust| trust.master_key.clone()).unwrap_or_default();
     let request = v1::HelloRequest {

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, RwLock},
+    sync::{Arc, RwLock, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use super::{
     BeforeHooks, CallError, Leadership, NodeClient, NodeInfo, OnHookUpdate, OnProgress, RunHooks, Settings,
-    copy::copy_image, facts::facts_of, link::Target, shared::Shared,
+    copy::copy_image, facts::facts_of, limits::SMALL_CLUSTER_NODES_MAX, link::Target, shared::Shared,
 };
 
 /// The nodes that the master calls. Cheap to clone; clones share everything. Must be used within a tokio runtime.
@@ -103,6 +103,9 @@ impl NodeRegistry {
         }
         if touched.iter().any(|part| self.inner.shared.is_news(cluster, part)) {
             self.inner.shared.facts_serial.send_replace(cluster.serial);
+        }
+        if touched.iter().any(|part| matches!(part, ConfigPart::Client(_))) {
+            self.inner.shared.urgent_facts.send_replace(());
         }
     }
 
@@ -358,6 +361,11 @@ impl NodeRegistry {
     }
 
     fn update_members(&self, cluster: &Cluster) {
+        let is_large = cluster.nodes.len() > SMALL_CLUSTER_NODES_MAX;
+        if self.inner.shared.is_large.swap(is_large, Ordering::Relaxed) != is_large {
+            // A connection keeps the keep-alive that it was made with.
+            self.reset_all();
+        }
         let mut members = self.members_mut();
         let mut old = std::mem::take(&mut *members);
         // Offline nodes are not contacted (hook rule R6).

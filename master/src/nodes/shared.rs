@@ -3,7 +3,10 @@
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -48,6 +51,9 @@ pub struct Leadership {
 
 pub(super) struct Shared {
     pub(super) settings: Settings,
+    large_limits: Limits,
+    /// Whether the cluster has so many nodes that those limits apply.
+    pub(super) is_large: AtomicBool,
     /// The master's own threads.
     pub(super) runtime: Handle,
     pub(super) office: ArcSwap<Leadership>,
@@ -57,6 +63,8 @@ pub(super) struct Shared {
     pub(super) trust: ArcSwapOption<v1::Trust>,
     /// The serial of the last commit that changed what scripts read; 0 before there is a cluster.
     pub(super) facts_serial: watch::Sender<u64>,
+    /// Signaled when the accepted clients change, which nodes must learn at once.
+    pub(super) urgent_facts: watch::Sender<()>,
     /// What was sent last.
     facts: Mutex<Option<Arc<v1::Facts>>>,
     /// Told when a node says something new of mirrors.
@@ -72,12 +80,15 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn new(settings: Settings) -> Arc<Self> {
         Arc::new(Shared {
+            large_limits: settings.limits.for_large_cluster(),
+            is_large: AtomicBool::new(false),
             settings,
             runtime: Handle::current(),
             office: ArcSwap::default(),
             tls: ArcSwap::default(),
             trust: ArcSwapOption::empty(),
             facts_serial: watch::Sender::new(0),
+            urgent_facts: watch::Sender::new(()),
             facts: Mutex::default(),
             mirrors_changed: Notify::new(),
             guest_changes: watch::Sender::new(0),
@@ -87,7 +98,7 @@ impl Shared {
     }
 
     pub(super) fn limits(&self) -> &Limits {
-        &self.settings.limits
+        if self.is_large.load(Ordering::Relaxed) { &self.large_limits } else { &self.settings.limits }
     }
 
     /// Facts that are new enough, made once for all nodes.

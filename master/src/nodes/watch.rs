@@ -206,9 +206,13 @@ fn guests_differ(old: &v1::NodeState, new: &v1::NodeState) -> bool {
 /// that nodes lost together do not all come back at the same moment.
 fn pause(name: &str, failures: u32, (shortest, longest): (Duration, Duration)) -> Duration {
     let doubled = shortest.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    let hash = name.bytes().fold(5381_u32, |hash, byte| hash.wrapping_mul(33) ^ u32::from(byte));
     // 768 to 1279 parts of 1024.
-    doubled.min(longest) * (768 + hash % 512) / 1024
+    doubled.min(longest) * (768 + name_hash(name) % 512) / 1024
+}
+
+/// Hashes a node's name (FNV-1a), to spread the nodes' periodic work over time.
+pub(super) fn name_hash(name: &str) -> u32 {
+    name.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
 #[cfg(test)]

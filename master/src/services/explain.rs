@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use muster_core::{
     calls::Call,
     explain::{ExplainRequest, Explanation, explain as explained},
-    hooks::{Env, HookPhase, HookPolicy, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX, check_script_count},
+    hooks::{
+        Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX,
+        check_script_count,
+    },
     model::Cluster,
     names::NodeName,
     ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Prepared, Refusal, Repair, cluster_for},
@@ -29,6 +32,8 @@ use crate::leader::{cluster_handle::ClusterHandle, master::Master};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";
+/// Stands for the path of a file that exists only during a run.
+const FILE_PLACEHOLDER: &str = "<a temporary file>";
 
 /// Answers from the present configuration, and asks each node of the operation's sets once, side by side.
 pub(super) async fn explain(
@@ -198,7 +203,7 @@ fn add_global(phases: &mut Vec<v1::ExplainedPhase>, own: &v1::NodeHooks, found: 
 
 /// A phase's environment; what only the job knows when it is done has a placeholder.
 fn env_of(phase: HookPhase, found: &Explanation, tells_of_job: bool) -> Env {
-    let mut env = found.prepared.env_in(phase);
+    let mut env = found.prepared.env_in(phase).set(OPERATION_VARIABLE, FILE_PLACEHOLDER);
     if tells_of_job {
         for (name, ..) in AFTER_VARIABLES.iter().filter(|(.., with_success)| *with_success) {
             env = env.set(name, AFTER_PLACEHOLDER);

@@ -227,7 +227,7 @@ mod tests {
         job.started_ms = Some(id * 1_000);
         let result = HookResult { failure: Some(words.to_owned()), ..HookResult::default() };
         let node = NodeName::parse("node1").unwrap();
-        job.pre.push(NodeReport { node, answer: NodeAnswer::Answered(result), duration_ms: 1 });
+        job.pre = vec![NodeReport { node, answer: NodeAnswer::Answered(result), duration_ms: 1 }].into();
         Arc::new(job)
     }
 

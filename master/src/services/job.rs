@@ -1,4 +1,4 @@
-//! The job service: shows, watches, cancels and archives jobs, and controls the queue.
+//! The job service: shows, watches, cancels, retries and archives jobs, and controls the queue.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -6,12 +6,14 @@ use futures::Stream;
 use muster_core::engine::{Job, WaitReason};
 use muster_proto::{
     convert::job as convert,
+    transport::Peer,
     v1::{self, job_event::Event, job_service_server::JobService},
 };
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::caller;
 use crate::{
     driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting, view::JobView},
     leader::cluster_handle::ClusterHandle,
@@ -99,11 +101,16 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::CancelJobResponse>, Status> {
         let v1::CancelJobRequest { id, kill } = request.into_inner();
         let result = self.0.ask(|reply| Command::Cancel(id, kill, reply)).await?;
-        match result {
-            Ok(message) => Ok(Response::new(v1::CancelJobResponse { message })),
-            Err(why) if self.0.view.job_uuid(id).is_none() => Err(Status::not_found(why)),
-            Err(why) => Err(Status::failed_precondition(why)),
-        }
+        Ok(Response::new(v1::CancelJobResponse { message: result.map_err(|why| self.refusal(id, why))? }))
+    }
+
+    async fn retry_job(
+        &self,
+        request: Request<v1::RetryJobRequest>,
+    ) -> Result<Response<v1::RetryJobResponse>, Status> {
+        let (job, user) = (request.get_ref().id, caller::user(Peer::of(&request)?, &self.0.view));
+        let result = self.0.ask(|reply| Command::RetryJob { job, user, reply }).await?;
+        Ok(Response::new(v1::RetryJobResponse { message: result.map_err(|why| self.refusal(job, why))? }))
     }
 
     async fn archive_jobs(
@@ -137,6 +144,13 @@ impl JobService for Jobs {
 }
 
 impl Jobs {
+    fn refusal(&self, id: u64, why: String) -> Status {
+        match self.0.view.job_uuid(id) {
+            None => Status::not_found(why),
+            Some(_) => Status::failed_precondition(why),
+        }
+    }
+
     async fn finished(&self, id: u64) -> Result<Arc<Job>, Status> {
         self.0.finished_job(id).await?.ok_or_else(|| unknown(id))
     }

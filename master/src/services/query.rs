@@ -271,6 +271,10 @@ impl Queries {
             info.host = Some(host_facts(&kept.facts, kept.collected_ms));
             info.host_age_ms = Some(wall_clock_ms().saturating_sub(kept.at_ms));
         }
+        if let Some(backlog) = self.term.handle.view.backlog().nodes.get(&node.name) {
+            info.hook_backlog = u32::try_from(backlog.jobs.len()).unwrap_or(u32::MAX);
+            info.hook_backlog_dropped = backlog.dropped;
+        }
         info.incompatible = self.term.handle.nodes.is_incompatible(&node.name);
         info.not_reached = if node.offline { None } else { self.term.handle.nodes.not_reached(&node.name) };
         info

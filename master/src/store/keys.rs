@@ -80,6 +80,19 @@ pub fn restart(name: &InstanceName) -> String {
     format!("{RESTART}{name}")
 }
 
+/// The prefix of the keys of post runs that nodes have missed.
+pub const MISSED_RUN: &str = "missed_run/";
+/// The prefix of the keys of the nodes' queues of such runs.
+pub const BACKLOG: &str = "backlog/";
+
+pub fn missed_run(job: u64) -> String {
+    format!("{MISSED_RUN}{job:020}")
+}
+
+pub fn backlog(name: &NodeName) -> String {
+    format!("{BACKLOG}{name}")
+}
+
 pub fn node(name: &NodeName) -> String {
     format!("{NODE}{name}")
 }

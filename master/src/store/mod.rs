@@ -12,6 +12,7 @@
 //!
 //! A store error is fatal: the commit in progress may or may not be durable, and only a restart can determine which.
 
+mod backlog;
 mod batch;
 mod cluster;
 mod files;
@@ -52,6 +53,7 @@ pub(crate) use self::{
 pub use muster_replica::CommitError;
 
 pub use self::{
+    backlog::{backlog_from, backlog_records},
     batch::{Batch, Records, Store, StoreError},
     cluster::{ClusterRecordError, cluster_from, jobs_from, records_of},
     history::ArchivedJobs,

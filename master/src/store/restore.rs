@@ -163,6 +163,7 @@ fn migrated(copy: &Path, contents: Contents) -> Result<Contents, StoreError> {
 
 fn read(records: &Records) -> Result<Option<Found>, ClusterRecordError> {
     let Some(cluster) = cluster_from(records)? else { return Ok(None) };
+    super::backlog::backlog_from(records)?;
     Ok(Some((cluster, jobs_from(records)?)))
 }
 

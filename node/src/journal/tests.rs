@@ -17,6 +17,11 @@ impl Node {
         Journal::open(FileStore::open(self.dir.path()).unwrap()).unwrap()
     }
 
+    fn edit(&self, change: impl Fn(&str) -> String) {
+        let path = self.dir.path().join("journal");
+        std::fs::write(&path, change(&std::fs::read_to_string(&path).unwrap())).unwrap();
+    }
+
     fn files(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.dir.path()).unwrap();
         let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
@@ -139,34 +144,80 @@ fn a_lost_call_that_is_withdrawn_is_not_done_again() {
 
 #[test]
 fn a_damaged_record_counts_as_lost() {
+    let call = call("17/pre/1", "x");
+    let is_lost = |node: &Node| {
+        assert_eq!(node.open().begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Lost));
+        assert!(!node.open().resume(&call.id));
+        assert_eq!(node.open().lost()[0].job, None);
+    };
     for damage in ["", "{", "{\"version\":1}", "null"] {
         let node = Node::new();
-        let call = call("17/pre/1", "x");
-        node.open().begin(&call, 1).unwrap();
         std::fs::write(node.dir.path().join("17.pre.1.call"), damage).unwrap();
+        is_lost(&node);
+    }
+    let node = Node::new();
+    node.open().begin(&call, 1).unwrap();
+    node.edit(|text| text.replace("\"at_ms\":1", "\"at_ms\":2"));
+    is_lost(&node);
+}
+
+#[test]
+fn an_answer_that_is_cut_off_or_damaged_is_none_and_later_calls_are_kept() {
+    // The disk was full, or the power failed.
+    let damages: [fn(&str) -> String; 3] = [
+        |text| text.replace("whole\"\n", "wh"),
+        |text| text.replace("whole", "w\0\0le"),
+        |text| text.replace("answer", "\n"),
+    ];
+    for damage in damages {
+        let node = Node::new();
+        let mut journal = node.open();
+        journal.begin(&call("17/pre/1", "x"), 1).unwrap();
+        journal.answer(&id("17/pre/1"), "\"whole\"", 1).unwrap();
+        node.edit(damage);
+        let mut journal = node.open();
+        journal.begin(&call("18/pre/1", "x"), 1).unwrap();
+        journal.answer(&id("18/pre/1"), "1", 1).unwrap();
+        let state = |text| node.open().find(&id(text), None).unwrap().unwrap();
         assert_eq!(
-            node.open().begin(&call, 2).unwrap(),
-            BeginOutcome::Repeated(CallState::Lost),
-            "{damage:?}"
+            [state("17/pre/1"), state("18/pre/1")],
+            [CallState::Lost, CallState::Answered("1".to_owned())]
         );
-        assert!(!node.open().resume(&call.id), "{damage:?}");
-        assert_eq!(node.open().lost()[0].job, None, "{damage:?}");
     }
 }
 
 #[test]
-fn an_answer_that_is_not_whole_is_none() {
-    // The disk was full, or the power failed.
+fn the_file_is_compacted_and_keeps_its_live_calls() {
     let node = Node::new();
-    let call = call("17/pre/1", "x");
-    node.open().begin(&call, 1).unwrap();
-    let path = node.dir.path().join("17.pre.1.call");
-    let begun = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(&path, format!("{begun}\"half")).unwrap();
-    assert_eq!(node.open().begin(&call, 2).unwrap(), BeginOutcome::Repeated(CallState::Lost));
-    std::fs::write(&path, format!("{begun}\"whole\"\n")).unwrap();
-    let answered = BeginOutcome::Repeated(CallState::Answered("\"whole\"".to_owned()));
-    assert_eq!(node.open().begin(&call, 2).unwrap(), answered);
+    let mut journal = node.open();
+    let answer = "a".repeat(100_000);
+    journal.begin(&call("0/pre/1", "x"), 0).unwrap();
+    for job in 1..=100 {
+        let call = call(&format!("{job}/pre/1"), "x");
+        journal.begin(&call, job).unwrap();
+        journal.answer(&call.id, &answer, job).unwrap();
+        journal.prune(ENDED_AGE_MS_MAX + job).unwrap();
+    }
+    assert!(node.dir.path().join("journal").metadata().unwrap().len() < 2 << 20);
+    assert_eq!(node.files(), ["journal"]);
+    for journal in [journal, node.open()] {
+        assert_eq!(journal.entries.keys().map(CallId::as_str).collect::<Vec<_>>(), ["0/pre/1", "100/pre/1"]);
+        assert_eq!(journal.find(&id("100/pre/1"), None).unwrap(), Some(CallState::Answered(answer.clone())));
+    }
+}
+
+#[test]
+fn calls_of_release_8560023_keep_their_state_and_answer() {
+    let node = Node::new();
+    let digest = serde_json::to_string(&RequestDigest::of(b"x")).unwrap();
+    for (job, is_withdrawn, answer) in [(1, false, "\"first\"\n"), (2, false, "\"half"), (3, true, "")] {
+        let fields = format!(
+            r#""at_ms":1,"job":{job},"digest":{digest},"output_dir":null,"is_withdrawn":{is_withdrawn}"#
+        );
+        let text = format!("{{\"version\":1,{fields}}}\n{answer}");
+        std::fs::write(node.dir.path().join(format!("{job}.pre.1.call")), text).unwrap();
+    }
+    has_the_old_calls(&node);
 }
 
 #[test]
@@ -180,7 +231,7 @@ fn old_calls_are_forgotten_and_begun_ones_never() {
     journal.begin(&call("4/pre/1", "x"), 0).unwrap();
     journal.answer(&id("4/pre/1"), "1", 1).unwrap();
     journal.prune(ENDED_AGE_MS_MAX + 1).unwrap();
-    assert_eq!(node.files(), ["2.pre.1.call", "4.pre.1.call"]);
+    assert_eq!(node.open().entries.keys().map(CallId::as_str).collect::<Vec<_>>(), ["2/pre/1", "4/pre/1"]);
 }
 
 #[test]
@@ -198,11 +249,13 @@ fn clearing_forgets_all_but_what_runs() {
 #[test]
 fn a_record_of_a_newer_release_is_refused_and_kept() {
     let node = Node::new();
-    let path = node.dir.path().join("17.pre.1.call");
-    std::fs::write(&path, "{\"version\":2,\"state\":\"begun\"}\n").unwrap();
-    let error = Journal::open(FileStore::open(node.dir.path()).unwrap()).unwrap_err().to_string();
-    assert!(error.starts_with("the record of call 17/pre/1 has format version 2, "), "{error}");
-    assert!(std::fs::read_to_string(path).unwrap().contains("begun"));
+    for (name, what) in [("17.pre.1.call", "the record of call 17/pre/1"), ("journal", "journal")] {
+        let path = node.dir.path().join(name);
+        std::fs::write(&path, "{\"version\":2,\"state\":\"begun\"}\nmore").unwrap();
+        let error = FileStore::open(node.dir.path()).unwrap_err().to_string();
+        assert!(error.contains(&format!("{what} has format version 2, ")), "{error}");
+        assert!(std::fs::read_to_string(path).unwrap().ends_with("more"));
+    }
 }
 
 #[test]
@@ -216,12 +269,16 @@ fn calls_of_release_5759b74_keep_their_state_and_answer() {
     }
     write("1.pre.1.answer", r#""first""#);
     write("2.pre.1.process", "{}");
+    has_the_old_calls(&node);
+}
+
+fn has_the_old_calls(node: &Node) {
     for _ in 0..2 {
         let journal = node.open();
         let state = |text| journal.find(&id(text), Some(&RequestDigest::of(b"x"))).unwrap().unwrap();
         assert_eq!(state("1/pre/1"), CallState::Answered(r#""first""#.to_owned()));
         assert_eq!([state("2/pre/1"), state("3/pre/1")], [CallState::Lost, CallState::Withdrawn]);
         assert_eq!(journal.lost()[0].job, Some(2), "it is not taken for damaged");
-        assert_eq!(node.files(), ["1.pre.1.call", "2.pre.1.call", "3.pre.1.call"]);
+        assert_eq!(node.files(), ["journal"]);
     }
 }

@@ -12,8 +12,19 @@ use crate::v1;
 
 impl From<DirectoryPolicy> for v1::HookPolicy {
     fn from(policy: DirectoryPolicy) -> Self {
-        let DirectoryPolicy { exit_codes, on_error, unreachable, timeout, warn_ms, kill_ms, budget_ms } =
-            policy;
+        let DirectoryPolicy {
+            exit_codes,
+            on_error,
+            unreachable,
+            timeout,
+            warn_ms,
+            kill_ms,
+            budget_ms,
+            defer,
+            defer_interval_ms,
+            defer_deadline_ms,
+            redeliver,
+        } = policy;
         let exit_codes = match exit_codes {
             None => v1::ExitCodes::Unspecified,
             Some(ExitCodes::Strict) => v1::ExitCodes::Strict,
@@ -42,6 +53,10 @@ impl From<DirectoryPolicy> for v1::HookPolicy {
             warn_ms,
             kill_ms,
             budget_ms,
+            defer,
+            defer_interval_ms,
+            defer_deadline_ms,
+            redeliver,
             ..v1::HookPolicy::default()
         }
     }
@@ -76,8 +91,19 @@ impl TryFrom<&v1::HookPolicy> for DirectoryPolicy {
             Ok(v1::AllowDeny::Deny) => Some(OnTimeout::Deny),
             Err(_) => return Err(wrong("timeout", wire.timeout)),
         };
-        let (warn_ms, kill_ms, budget_ms) = (wire.warn_ms, wire.kill_ms, wire.budget_ms);
-        Ok(DirectoryPolicy { exit_codes, on_error, unreachable, timeout, warn_ms, kill_ms, budget_ms })
+        Ok(DirectoryPolicy {
+            exit_codes,
+            on_error,
+            unreachable,
+            timeout,
+            warn_ms: wire.warn_ms,
+            kill_ms: wire.kill_ms,
+            budget_ms: wire.budget_ms,
+            defer: wire.defer,
+            defer_interval_ms: wire.defer_interval_ms,
+            defer_deadline_ms: wire.defer_deadline_ms,
+            redeliver: wire.redeliver,
+        })
     }
 }
 
@@ -100,6 +126,17 @@ pub(super) fn table(
     wire.iter().map(|(directory, policy)| Ok((directory.clone(), policy.try_into()?))).collect()
 }
 
+/// Names the fields that are set, of those that only a directory can have.
+pub(super) fn per_directory_fields(policy: &v1::HookPolicy) -> Vec<&'static str> {
+    let fields = [
+        ("defer", policy.defer.is_some()),
+        ("defer_interval", policy.defer_interval_ms.is_some()),
+        ("defer_deadline", policy.defer_deadline_ms.is_some()),
+        ("redeliver", policy.redeliver.is_some()),
+    ];
+    fields.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect()
+}
+
 /// Reads what a request to modify the cluster changes of limits and of single directories.
 ///
 /// # Errors
@@ -108,6 +145,9 @@ pub(super) fn limits_change(
     hooks: &v1::HookPolicy,
     rows: &[v1::HookPolicyRow],
 ) -> Result<HookLimitsChange, HookWireError> {
+    if !per_directory_fields(hooks).is_empty() {
+        return Err(HookWireError::PerDirectory);
+    }
     let row = |row: &v1::HookPolicyRow| {
         let set = row.set.as_ref().map(DirectoryPolicy::try_from).transpose()?.unwrap_or_default();
         if row.set.as_ref().is_some_and(|wire| *wire != v1::HookPolicy::from(set.clone())) {
@@ -144,6 +184,10 @@ mod tests {
             warn_ms: Some(1),
             kill_ms: Some(2),
             budget_ms: Some(3),
+            defer: Some(true),
+            defer_interval_ms: Some(4),
+            defer_deadline_ms: Some(5),
+            redeliver: Some(false),
         };
         for policy in [all, DirectoryPolicy::default()] {
             let wire = v1::HookPolicy::from(policy.clone());

@@ -31,6 +31,7 @@ impl From<Class> for v1::ScriptClass {
         match class {
             Class::Success => v1::ScriptClass::Success,
             Class::Warning => v1::ScriptClass::Warning,
+            Class::Deferred => v1::ScriptClass::Deferred,
             Class::Error => v1::ScriptClass::Error,
         }
     }

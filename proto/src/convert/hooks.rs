@@ -19,6 +19,9 @@ pub enum HookWireError {
     /// A setting that one directory cannot have.
     #[error("master_required, timeout_max_ms, version and directories cannot be set per directory")]
     ClusterWide,
+    /// A setting that the cluster cannot have.
+    #[error("defer, defer_interval_ms, defer_deadline_ms and redeliver can only be set per directory")]
+    PerDirectory,
     /// A number outside its range.
     #[error("{field} is {value}, which is not between {low} and {high}")]
     Range {
@@ -121,7 +124,7 @@ impl From<v1::Captured> for core::Captured {
 
 impl From<core::ScriptResult> for v1::ScriptResult {
     fn from(result: core::ScriptResult) -> Self {
-        let core::ScriptResult { name, outcome, duration_ms, stdout, stderr, notes } = result;
+        let core::ScriptResult { name, outcome, duration_ms, stdout, stderr, notes, same_as } = result;
         v1::ScriptResult {
             name,
             outcome: Some(outcome.into()),
@@ -129,6 +132,7 @@ impl From<core::ScriptResult> for v1::ScriptResult {
             stdout: Some(stdout.into()),
             stderr: Some(stderr.into()),
             notes,
+            same_as: same_as.map(|node| node.to_string()),
         }
     }
 }
@@ -144,6 +148,7 @@ impl TryFrom<v1::ScriptResult> for core::ScriptResult {
             stdout: wire.stdout.unwrap_or_default().into(),
             stderr: wire.stderr.unwrap_or_default().into(),
             notes: wire.notes,
+            same_as: wire.same_as.and_then(|node| muster_core::names::NodeName::parse(&node).ok()),
         })
     }
 }
@@ -244,6 +249,11 @@ impl From<core::HookPolicy> for v1::HookPolicy {
             budget_ms: policy.budget_ms,
             directories: super::hook_policy::table_to_wire(policy.directories),
             version: Some(version_to_wire(policy.version)),
+            // Absent when off, so that a request is encoded as before the upgrade and a node recognises its repeat.
+            defer: policy.defer.then_some(true),
+            defer_interval_ms: None,
+            defer_deadline_ms: None,
+            redeliver: policy.redeliver.then_some(true),
         }
     }
 }
@@ -308,6 +318,8 @@ pub fn policy_changed(
             false => super::hook_policy::table(&change.directories)?,
         },
         version: version.unwrap_or(base.version),
+        defer: change.defer.unwrap_or(base.defer),
+        redeliver: change.redeliver.unwrap_or(base.redeliver),
     })
 }
 
@@ -380,6 +392,7 @@ mod tests {
                     stdout: captured("out"),
                     stderr: captured("err"),
                     notes: vec!["slow".to_owned()],
+                    same_as: None,
                 })
                 .to_vec(),
             skipped: reasons.map(|reason| core::Skipped { name: "a.b".to_owned(), reason }).to_vec(),
@@ -430,6 +443,8 @@ mod tests {
             )]
             .into(),
             version: core::HooksVersion::V2,
+            defer: Default::default(),
+            redeliver: false,
         };
         assert_eq!(core::HookPolicy::try_from(v1::HookPolicy::from(base.clone())), Ok(base.clone()));
         let change = v1::HookPolicy { timeout_max_ms: Some(6), ..v1::HookPolicy::default() };

@@ -2,12 +2,13 @@
 
 use muster_core::{
     engine::{
-        ErrorKind, FailedUndo, Job, JobBrief, JobError, JobPhase, Level, LogEntry, LogLine, RUNNING_MAX,
-        RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
+        Deferral, ErrorKind, FailedUndo, Job, JobBrief, JobError, JobPhase, Level, LogEntry, LogLine,
+        RUNNING_MAX, RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
     },
     hooks::{HookPhase, NodeAnswer, NodeReport, Objection},
     locks::LockWait,
     model::{CleanupId, Cluster},
+    name_ranges::name_ranges,
     names::NodeName,
     text::{hooks_line, on_node},
     uuids::with_names,
@@ -76,6 +77,18 @@ impl From<&NodeReport> for v1::NodeReport {
             not_reached,
             lost,
             duration_ms: report.duration_ms,
+        }
+    }
+}
+
+impl From<&Deferral> for v1::Deferral {
+    fn from(deferral: &Deferral) -> Self {
+        v1::Deferral {
+            reason: deferral.reason.clone(),
+            since_ms: deferral.since_ms,
+            retry_ms: deferral.retry_ms,
+            deadline_ms: deferral.deadline_ms,
+            retried_by: deferral.retried_by.clone(),
         }
     }
 }
@@ -157,7 +170,10 @@ impl From<&FailedUndo> for v1::FailedUndo {
 
 /// What a waiting job waits for, in words.
 fn waiting_for(job: &Job, reason: Option<&WaitReason>) -> String {
-    if !matches!(job.phase, JobPhase::Waiting) {
+    if let (Some(deferral), true, None) = (&job.deferral, job.is_deferred(), reason) {
+        return deferral.reason.clone();
+    }
+    if !matches!(job.phase, JobPhase::Waiting) && !job.is_deferred() {
         return String::new();
     }
     match reason {
@@ -193,10 +209,7 @@ fn locked(lock: &str) -> String {
 /// What a job that has begun and is not over is doing, in words.
 fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> String {
     let on = match reason {
-        Some(WaitReason::Hooks(nodes)) => {
-            let nodes: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
-            format!(" on {}", nodes.join(", "))
-        }
+        Some(WaitReason::Hooks(nodes)) => format!(" on {}", name_ranges(nodes.iter().map(NodeName::as_str))),
         Some(WaitReason::Job(_) | WaitReason::Lock(_) | WaitReason::Node(_) | WaitReason::Paused) | None => {
             String::new()
         }
@@ -226,6 +239,7 @@ fn phase_text(job: &Job, reason: Option<&WaitReason>) -> &'static str {
         JobPhase::Waiting if reason.is_none() => "queued",
         JobPhase::Waiting if !matches!(reason, Some(WaitReason::Lock(_))) => "waiting",
         phase @ (JobPhase::Waiting
+        | JobPhase::Deferred { .. }
         | JobPhase::Working { .. }
         | JobPhase::Ending { .. }
         | JobPhase::Done { .. }) => phase.as_str(),
@@ -278,6 +292,7 @@ pub fn job_brief(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluste
         waiting_for: waiting_for(job, reason),
         doing: doing(job, reason, cluster),
         blocked: blocked_call(job, cluster),
+        deferral: job.deferral.as_deref().map(Into::into),
         ..job_finished(&job.brief())
     }
 }
@@ -353,6 +368,7 @@ mod tests {
                     },
                     stderr: Captured::default(),
                     notes: Vec::new(),
+                    same_as: None,
                 };
                 NodeAnswer::Answered(HookResult { scripts: vec![script], ..HookResult::default() })
             } else {

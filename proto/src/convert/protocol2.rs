@@ -93,6 +93,12 @@ fn is_set<T: Default + PartialEq>(value: &T) -> bool {
     *value != T::default()
 }
 
+fn new_policy_fields(op: &v1::Operation) -> Vec<&'static str> {
+    let Some(v1::operation::Operation::ClusterModify(op)) = &op.operation else { return Vec::new() };
+    let policies = op.hook_policy.iter().filter_map(|row| row.set.as_ref());
+    policies.flat_map(super::hook_policy::per_directory_fields).collect()
+}
+
 /// Declares the fields that were added to the operations of that release.
 macro_rules! new_fields {
     ($($name:ident { $($field:ident),+ })+) => {
@@ -102,6 +108,7 @@ macro_rules! new_fields {
             $(if let Some(v1::operation::Operation::$name(op)) = &op.operation {
                 fields.extend([$(is_set(&op.$field).then_some(stringify!($field))),+].into_iter().flatten());
             })+
+            fields.extend(new_policy_fields(op));
             fields
         }
     };

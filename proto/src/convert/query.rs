@@ -96,6 +96,8 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         blocked_by: None,
         host: None,
         host_age_ms: None,
+        hook_backlog: 0,
+        hook_backlog_dropped: 0,
     }
 }
 

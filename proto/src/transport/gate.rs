@@ -397,6 +397,7 @@ fn purpose(path: &str) -> Option<&'static str> {
         "TokenService/RejectPending" => "rejecting a join request",
         "OperationService/Submit" => "submitting an operation",
         "JobService/CancelJob" => "canceling a job",
+        "JobService/RetryJob" => "retrying a job",
         "JobService/ArchiveJobs" => "archiving jobs",
         "JobService/SetQueue" => "changing the job queue",
         "WatcherService/SetWatcher" => "pausing or continuing the watcher",

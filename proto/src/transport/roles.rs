@@ -176,6 +176,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.JobService/ListJobs", Roles::READER),
     ("/muster.v1.JobService/FollowJob", Roles::READER),
     ("/muster.v1.JobService/CancelJob", Roles::OPERATOR),
+    ("/muster.v1.JobService/RetryJob", Roles::OPERATOR),
     ("/muster.v1.JobService/ArchiveJobs", Roles::OPERATOR),
     ("/muster.v1.JobService/GetQueue", Roles::READER),
     ("/muster.v1.JobService/SetQueue", Roles::ADMIN),

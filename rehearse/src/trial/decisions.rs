@@ -243,5 +243,5 @@ impl Tally {
 }
 
 fn passes(policy: &HookPolicy, outcome: &ScriptOutcome) -> bool {
-    policy.class(outcome) != Class::Error
+    policy.class(outcome) <= Class::Warning
 }

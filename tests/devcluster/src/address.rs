@@ -18,7 +18,8 @@ pub(super) struct Claim {
     pub(super) lock: UnixListener,
 }
 
-/// Second numbers to try; far away from 127.0, where everything else lives.
+/// Second numbers to try; far away from 127.0, where everything else lives. A cluster of more than 250 nodes also uses
+/// those that are higher by a multiple of 32.
 const SECOND: std::ops::RangeInclusive<u8> = 64..=95;
 const THIRD: std::ops::RangeInclusive<u8> = 0..=255;
 /// A master's and a node's port: no stranger may listen there.

@@ -8,7 +8,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use muster_host::error_chain;
 
 use crate::error::DevclusterError;
-use crate::layout::{Daemon, Layout};
+use crate::layout::{Daemon, Layout, NODES_PER_NET};
 use crate::up::{NODES_MAX, UpOptions};
 use crate::{down, holder, up, verbs};
 
@@ -27,7 +27,7 @@ struct Args {
 enum Verb {
     /// Start the master and node daemons, create the cluster `dev`, and write DIR/env.
     Up {
-        /// Number of nodes, node1 to nodeN.
+        /// Number of nodes, node1 to nodeN; at most 1000.
         #[arg(long, default_value_t = 3)]
         nodes: u32,
         /// Hypervisor that runs the instances.
@@ -39,6 +39,9 @@ enum Verb {
         /// Give each daemon the host name of its node, for scripts that check it. Requires root.
         #[arg(long)]
         isolate: bool,
+        /// Run muster-hooksrv on every node: hooks and no instances. Use it for clusters of hundreds of nodes.
+        #[arg(long)]
+        hooks_only: bool,
         /// Start the daemons without creating a cluster.
         #[arg(long)]
         bare: bool,
@@ -122,11 +125,12 @@ fn run(args: Args) -> Result<String, DevclusterError> {
     let open = || Layout::open(&args.dir);
     let done = |result: Result<(), DevclusterError>| result.map(|()| String::new());
     match args.verb {
-        Verb::Up { nodes, hypervisor, masters, isolate, bare, ganeti_os, hosts, owner } => {
-            check(nodes, masters)?;
+        Verb::Up { nodes, hypervisor, masters, isolate, hooks_only, bare, ganeti_os, hosts, owner } => {
+            check(nodes, masters, if hosts.is_some() { NODES_PER_NET } else { NODES_MAX })?;
             let hypervisor = hypervisor.word();
             let hosts = hosts.as_deref();
-            let wanted = UpOptions { nodes, masters, isolate, hypervisor, bare, ganeti_os, hosts, owner };
+            let wanted =
+                UpOptions { nodes, masters, isolate, hooks_only, hypervisor, bare, ganeti_os, hosts, owner };
             let layout = up::up(&args.dir, wanted)?;
             let what = if bare { "daemons are running" } else { "cluster dev is up" };
             Ok(format!("{what} in {0}; to use it: . {0}/env\n", layout.dir().display()))
@@ -141,12 +145,12 @@ fn run(args: Args) -> Result<String, DevclusterError> {
     }
 }
 
-fn check(nodes: u32, masters: u32) -> Result<(), DevclusterError> {
+fn check(nodes: u32, masters: u32, nodes_max: u32) -> Result<(), DevclusterError> {
     let range = |what, from, to, got| {
         let fine = (from..=to).contains(&got);
         if fine { Ok(()) } else { Err(DevclusterError::Number { what, from, to, got }) }
     };
-    range("--nodes", 1, NODES_MAX, nodes)?;
+    range("--nodes", 1, nodes_max, nodes)?;
     range("--masters", 1, nodes, masters)
 }
 
@@ -163,10 +167,10 @@ mod tests {
 
     #[test]
     fn numbers_out_of_range_are_refused() {
-        assert!(check(3, 1).is_ok());
-        assert!(check(3, 3).is_ok());
-        for (nodes, masters) in [(0, 1), (251, 1), (4, 5), (1, 2), (3, 0)] {
-            assert!(check(nodes, masters).is_err(), "{nodes} {masters}");
+        assert!(check(3, 1, NODES_MAX).is_ok());
+        assert!(check(3, 3, NODES_MAX).is_ok());
+        for (nodes, masters) in [(0, 1), (1001, 1), (4, 5), (1, 2), (3, 0)] {
+            assert!(check(nodes, masters, NODES_MAX).is_err(), "{nodes} {masters}");
         }
     }
 }

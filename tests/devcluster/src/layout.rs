@@ -56,11 +56,31 @@ pub(super) struct Record {
     /// Each daemon has the host name of its node.
     #[serde(default)]
     pub(super) isolate: bool,
+    /// The nodes run `muster-hooksrv`.
+    #[serde(default)]
+    pub(super) hooks_only: bool,
 }
 
+/// The nodes in one network of 256 addresses.
+pub(super) const NODES_PER_NET: u32 = 250;
+/// The number of values that the second number of a claimed network can have.
+const BLOCK_STEP: u32 = 32;
+
 impl Record {
+    /// Returns a node's address. Beyond the first network, the second number grows in steps that no other cluster claims.
     pub(super) fn address(&self, node: u32) -> String {
-        format!("{}.{node}", self.net)
+        let (block, last) = ((node - 1) / NODES_PER_NET, (node - 1) % NODES_PER_NET + 1);
+        match self.net.split('.').map(str::parse::<u32>).collect::<Vec<_>>()[..] {
+            [Ok(first), Ok(second), Ok(third)] => {
+                format!("{first}.{}.{third}.{last}", second + block * BLOCK_STEP)
+            }
+            _ => format!("{}.{node}", self.net),
+        }
+    }
+
+    /// Returns the name of the node daemons' program.
+    pub(super) fn node_program(&self) -> &'static str {
+        if self.hooks_only { "muster-hooksrv" } else { "muster-noded" }
     }
 
     /// All daemons, in the order they are started in.
@@ -228,6 +248,14 @@ mod tests {
         for text in ["", "node", "node0", "node01", "node-1", "master0", "master1", "masterx", "web1"] {
             assert!(text.parse::<Daemon>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_thousand_nodes_have_distinct_addresses() {
+        let record =
+            Record { net: "127.95.9".to_owned(), nodes: 1000, masters: 1, isolate: false, hooks_only: true };
+        let addresses = [1, 250, 251, 1000].map(|node| record.address(node));
+        assert_eq!(addresses, ["127.95.9.1", "127.95.9.250", "127.127.9.1", "127.191.9.250"]);
     }
 
     #[test]

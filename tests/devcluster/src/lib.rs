@@ -8,6 +8,7 @@ mod args;
 mod down;
 mod env_file;
 mod error;
+mod form;
 mod holder;
 mod layout;
 mod leftovers;

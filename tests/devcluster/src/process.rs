@@ -112,8 +112,9 @@ const CLOSE_RANGE_CLOEXEC: libc::c_int = 1 << 2;
 
 /// Starts a daemon in its own session, logging to its log file, and writes its pid file.
 pub(super) fn spawn(layout: &Layout, daemon: Daemon) -> Result<Child, DevclusterError> {
+    let record = layout.record()?;
     let program = program(match daemon {
-        Daemon::Node(_) => "muster-noded",
+        Daemon::Node(_) => record.node_program(),
         Daemon::Master(_) => "muster-masterd",
     })?;
     let log_path = layout.log(daemon);
@@ -125,7 +126,7 @@ pub(super) fn spawn(layout: &Layout, daemon: Daemon) -> Result<Child, Devcluster
     command.stdin(Stdio::null()).stdout(out).stderr(err);
     let (Daemon::Node(number) | Daemon::Master(number)) = daemon;
     enter_network(layout, number, &mut command)?;
-    if layout.record()?.isolate {
+    if record.isolate {
         isolate(&mut command, CString::new(format!("node{number}")).expect("a number holds no NUL"));
     }
     let child = detach(&mut command).spawn().map_err(|source| DevclusterError::Spawn { program, source })?;

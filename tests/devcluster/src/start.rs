@@ -1,4 +1,4 @@
-//! Starts one daemon and waits until it is ready.
+//! Starts daemons and waits until they are ready.
 
 use std::fs;
 use std::process::Child;
@@ -11,6 +11,10 @@ use crate::rpc;
 
 /// A daemon serves within this; a master first hears its nodes, and a busy machine may be ten times slower than a free one.
 const SERVE_LIMIT: Duration = Duration::from_secs(60);
+/// The daemons that start at the same time.
+const AT_ONCE_MAX: usize = 32;
+/// In a larger cluster, the master daemons get a higher CPU priority than the nodes.
+const NODES_AT_EQUAL_PRIORITY_MAX: u32 = 100;
 /// One look at a daemon's health.
 const LOOK_LIMIT: Duration = Duration::from_secs(3);
 
@@ -36,7 +40,29 @@ pub(super) fn start(layout: &Layout, daemon: Daemon) -> Result<Started, Devclust
         fs::remove_file(&socket).map_err(DevclusterError::file("remove", socket))?;
     }
     let child = spawn(layout, daemon)?;
+    if matches!(daemon, Daemon::Master(_)) && layout.record()?.nodes > NODES_AT_EQUAL_PRIORITY_MAX {
+        prefer(&child);
+    }
     Ok(Started { daemon, child })
+}
+
+/// Raises a master daemon's CPU priority, which needs root. The scripts of 1,000 nodes on one machine would otherwise
+/// starve its heartbeats, and cause elections.
+fn prefer(master: &Child) {
+    const NICE: i32 = -20;
+    let _needs_root =
+        rustix::process::setpriority_process(Some(rustix::process::Pid::from_child(master)), NICE);
+    // With autogroups, the scheduler weighs sessions instead.
+    let _may_be_absent = fs::write(format!("/proc/{}/autogroup", master.id()), NICE.to_string());
+}
+
+/// Starts daemons, some at a time, and waits until all serve.
+pub(super) fn all(layout: &Layout, daemons: &[Daemon]) -> Result<(), DevclusterError> {
+    for some in daemons.chunks(AT_ONCE_MAX) {
+        let started: Result<Vec<_>, _> = some.iter().map(|daemon| start(layout, *daemon)).collect();
+        started?.into_iter().try_for_each(|one| wait(layout, one))?;
+    }
+    Ok(())
 }
 
 /// Waits until a started daemon serves.

@@ -1,14 +1,12 @@
-//! `up`: creates the directories and configuration files, starts the daemons, and forms a cluster of all nodes.
+//! `up`: creates the directories and configuration files, and starts the cluster.
 
 use std::fs;
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use crate::error::DevclusterError;
 use crate::layout::{Daemon, Layout, Record};
-use crate::{address, down, env_file, holder, process, start};
+use crate::{address, down, env_file, form, holder, start};
 
 /// The options of `up`.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +15,7 @@ pub(super) struct UpOptions<'a> {
     pub(super) masters: u32,
     /// Give each daemon the host name of its node; for root.
     pub(super) isolate: bool,
+    pub(super) hooks_only: bool,
     pub(super) hypervisor: &'static str,
     /// Start the daemons and make no cluster.
     pub(super) bare: bool,
@@ -28,8 +27,8 @@ pub(super) struct UpOptions<'a> {
     pub(super) owner: Option<u32>,
 }
 
-/// Node numbers are an address's last number.
-pub(super) const NODES_MAX: u32 = 250;
+/// Four networks of addresses. A thousand `muster-hooksrv` daemons with their supervisors take about 4 GiB.
+pub(super) const NODES_MAX: u32 = 1000;
 /// Directories of a node that `up` empties; hooks and OS definitions that somebody put there beforehand stay.
 const NODE_DIRS_FRESH: [&str; 4] = ["state", "run", "storage", "export"];
 const NODE_DIRS_KEPT: [&str; 2] = ["hooks", "os"];
@@ -48,9 +47,9 @@ pub(super) fn up(dir: &Path, wanted: UpOptions<'_>) -> Result<Layout, Devcluster
         return Err(DevclusterError::AlreadyUp(layout.dir().to_owned()));
     }
     let claim = address::claim()?;
-    let UpOptions { nodes, masters, isolate, .. } = wanted;
+    let UpOptions { nodes, masters, isolate, hooks_only, .. } = wanted;
     let net = wanted.hosts.unwrap_or(&claim.net).to_owned();
-    let record = Record { net, nodes, masters, isolate };
+    let record = Record { net, nodes, masters, isolate, hooks_only };
     layout.record_write(&record)?;
     holder::start(&layout, claim, wanted.owner)?;
     let made = make(&layout, &record, wanted);
@@ -82,12 +81,11 @@ fn make(layout: &Layout, record: &Record, wanted: UpOptions<'_>) -> Result<(), D
         prepare(layout, daemon, &config(layout, record, daemon, wanted))?;
     }
     env_file::write(layout, record.masters)?;
-    let started: Result<Vec<_>, _> =
-        record.daemons().into_iter().map(|daemon| start::start(layout, daemon)).collect();
-    for one in started? {
-        start::wait(layout, one)?;
+    if wanted.bare {
+        start::all(layout, &record.daemons())
+    } else {
+        form::cluster(layout, record, wanted.hypervisor)
     }
-    if wanted.bare { Ok(()) } else { make_cluster(layout, record, wanted.hypervisor) }
 }
 
 /// Guests are users of their own, and their files lie below.
@@ -161,55 +159,6 @@ fn config(layout: &Layout, record: &Record, daemon: Daemon, wanted: UpOptions<'_
     table
 }
 
-/// Initialises the cluster and adds all other nodes.
-fn make_cluster(layout: &Layout, record: &Record, hypervisor: &str) -> Result<(), DevclusterError> {
-    gnt(layout, &["cluster", "init", "--hypervisor", hypervisor, "dev"])?;
-    for number in 2..=record.nodes {
-        let name = format!("node{number}");
-        let token = gnt(layout, &["node", "token", "create"])?;
-        join(layout, number, &token)?;
-        gnt(layout, &["node", "add", &name])?;
-        if number <= record.masters {
-            gnt(layout, &["node", "modify", "--master-candidate", "yes", &name])?;
-        }
-    }
-    Ok(())
-}
-
-/// Runs `gnt` against the first master and gives its stdout.
-fn gnt(layout: &Layout, args: &[&str]) -> Result<String, DevclusterError> {
-    let mut command = Command::new(process::program("gnt")?);
-    command.args(args).env("MUSTER_SOCKET", layout.master_socket(1));
-    run(command, format!("gnt {}", args.join(" ")), "")
-}
-
-/// Gives a token to a node's daemon.
-fn join(layout: &Layout, number: u32, token: &str) -> Result<String, DevclusterError> {
-    let mut command = Command::new(process::program("muster-noded")?);
-    command.arg("join").arg("--config").arg(layout.config(Daemon::Node(number))).args(["--token-file", "-"]);
-    process::enter_network(layout, number, &mut command)?;
-    run(command, format!("muster-noded join (node{number})"), token)
-}
-
-/// Runs a command to its end, with `input` on its stdin.
-fn run(mut command: Command, line: String, input: &str) -> Result<String, DevclusterError> {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let program = command.get_program().into();
-    let mut child = command.spawn().map_err(|source| DevclusterError::Spawn { program, source })?;
-    // A command that ends without reading tells why by its status.
-    let _ = child.stdin.take().expect("stdin was asked for").write_all(input.as_bytes());
-    let output = child.wait_with_output().map_err(DevclusterError::file("wait for", &line))?;
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    if output.status.success() {
-        return Ok(out.into_owned());
-    }
-    Err(DevclusterError::Command {
-        command: line,
-        status: output.status.to_string(),
-        output: format!("{out}{err}"),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,11 +167,13 @@ mod tests {
     fn a_configuration_names_the_daemons_own_places() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path()).unwrap();
-        let record = Record { net: "127.64.9".to_owned(), nodes: 3, masters: 1, isolate: false };
+        let record =
+            Record { net: "127.64.9".to_owned(), nodes: 3, masters: 1, isolate: false, hooks_only: false };
         let wanted = UpOptions {
             nodes: 3,
             masters: 1,
             isolate: false,
+            hooks_only: false,
             hypervisor: "fake",
             bare: false,
             ganeti_os: false,

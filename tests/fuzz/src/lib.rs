@@ -13,6 +13,7 @@ mod group;
 mod guest_input;
 mod images;
 mod journal;
+mod journal_file;
 mod master;
 mod mounts;
 mod node_requests;
@@ -49,7 +50,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -58,6 +59,7 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
     Target { name: "images", read: images::read, seeds: images::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
+    Target { name: "journal-file", read: journal_file::read, seeds: journal_file::seeds },
     Target { name: "mounts", read: mounts::read, seeds: mounts::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },

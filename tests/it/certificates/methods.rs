@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 85] = [
+const TABLE: [(&str, Callers); 86] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -40,6 +40,7 @@ const TABLE: [(&str, Callers); 85] = [
     ("/muster.v1.JobService/ListJobs", READERS),
     ("/muster.v1.JobService/FollowJob", READERS),
     ("/muster.v1.JobService/CancelJob", OPERATORS),
+    ("/muster.v1.JobService/RetryJob", OPERATORS),
     ("/muster.v1.JobService/ArchiveJobs", OPERATORS),
     ("/muster.v1.JobService/GetQueue", READERS),
     ("/muster.v1.JobService/SetQueue", ADMINS),

@@ -309,7 +309,8 @@ fn no_run_beside_its_repetition(seen: &Seen) -> Vec<String> {
 }
 
 /// Variables that differ between nodes.
-const OF_THE_NODE: [&str; 3] = ["GANETI_HOST_NAME", "GANETI_HOST_TYPE", "GANETI_DATA_DIR"];
+const OF_THE_NODE: [&str; 4] =
+    ["GANETI_HOST_NAME", "GANETI_HOST_TYPE", "GANETI_DATA_DIR", "GANETI_OPERATION_PATH"];
 /// All scripts of a job have one environment, also in repetitions; between the phases only its name differs.
 fn one_environment(seen: &Seen) -> Vec<String> {
     let mut first: BTreeMap<u64, (&Run, BTreeMap<&str, &str>)> = BTreeMap::new();

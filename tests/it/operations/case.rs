@@ -131,6 +131,8 @@ impl Case<'_> {
             let mut env = dump.env.clone();
             let user = env.remove("GANETI_JOB_USER").expect("JOB_USER is set");
             assert!(!user.is_empty());
+            let file = env.remove("GANETI_OPERATION_PATH").unwrap();
+            assert!(file.contains(&format!("/{node}/state/node/runs/{job_id}-")), "{file}");
             if self.row.object == "NODE" {
                 take_node_facts(&mut env);
             }

@@ -15,10 +15,8 @@ fn json_of(cluster: &Cluster, line: &str) -> Value {
 
 /// Whether node2 has begun the step of a job.
 fn has_begun(cluster: &Cluster, id: u64) -> bool {
-    let calls = fs::read_dir(cluster.node_dir(2).join("state/node/calls/node"));
-    let mut names =
-        calls.into_iter().flatten().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    names.any(|name| name.starts_with(&format!("{id}-")))
+    let journal = fs::read_to_string(cluster.node_dir(2).join("state/node/calls/node/journal"));
+    journal.is_ok_and(|text| text.contains(&format!(" record {id}-")))
 }
 
 /// A job that starts web1 on node2, which stands still: it was killed, and the job is blocked.

@@ -1,14 +1,18 @@
-//! The hook rules R1-R10 and E1-E5 of `docs/hooks/rules.md`, each shown on real daemons. (D and X are shown where scripts are run, in hooksrv.)
+//! The hook rules R, E, W, B and X10 of `docs/hooks/rules.md`, each shown on real daemons. (D and the rest of X are shown where scripts are run, in hooksrv.)
 //!
 //! The operation is mostly `instance modify` of a mirrored instance: its set is master, primary and secondary, and it asks nothing
 //! of the nodes themselves, so that what is seen comes from hooks alone.
 
+mod deferral;
 mod denials;
 mod environment;
 mod graded;
+mod many_nodes;
 mod office;
+mod operation_file;
 mod post;
 mod reach;
+mod redelivery;
 mod restart;
 
 use crate::cluster::{Cluster, Output};
@@ -45,4 +49,10 @@ fn runs(cluster: &Cluster, mark: &str) {
 /// Lets the scripts of [`waiting_script`] end.
 fn open_gate(cluster: &Cluster, mark: &str) {
     std::fs::write(cluster.dir().join(format!("{mark}.gate")), "").unwrap();
+}
+
+/// Returns the lines of a file in the cluster's directory; none if it is missing.
+fn lines(cluster: &Cluster, name: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(cluster.dir().join(name)).unwrap_or_default();
+    text.lines().map(str::to_owned).collect()
 }

@@ -38,6 +38,9 @@ fn exported(version: HooksVersion, phase: HookPhase) -> BTreeMap<&'static str, V
             }
             let env = prepared.env_in(phase).on_node("node1", Some("/d")).for_script(1);
             let mut names: Vec<String> = env.iter().map(|(name, _)| name.to_owned()).collect();
+            names.push("OPERATION_PATH".to_owned());
+            // Set in some runs only, like DRY_RUN.
+            names.extend(dry_run.then(|| "HOOKS_DELAY_S".to_owned()));
             if version.tells_of_job(phase) {
                 let after = AFTER_VARIABLES.iter().filter(|(.., with_success)| *with_success);
                 names.extend(after.map(|(name, ..)| (*name).to_owned()));

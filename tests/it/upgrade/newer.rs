@@ -24,6 +24,7 @@ fn a_daemon_does_not_start_on_a_newer_file() {
         ("noded", "node/facts.json", NEWER),
         ("noded", "node/calls/hooks/99.pre.1.call", NEWER),
         ("noded", "node/calls/node/99.0.1.call", NEWER),
+        ("noded", "node/calls/hooks/journal", NEWER),
         ("noded", &format!("node/qemu/{UUID}/guest.json"), NEWER),
         ("noded", &format!("node/mirrors/{UUID}.json"), NEWER),
         ("noded", &format!("node/serving/{UUID}/serving.json"), NEWER),

@@ -8,7 +8,7 @@ mod console;
 mod filters;
 mod ganeti;
 mod masters;
-mod metrics;
+pub(crate) mod metrics;
 mod parameters;
 mod reload;
 mod requests;

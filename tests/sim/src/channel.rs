@@ -34,7 +34,8 @@ impl Simulation {
             return Ok(false);
         }
         self.connections += 1;
-        let greeted = target.greet(process.incarnation, self.connections, &process.alive, &mut self.context);
+        let alive = process.alive_on(&target.name);
+        let greeted = target.greet(process.incarnation, self.connections, &alive, &mut self.context);
         if let Err(why) = greeted {
             if self.context.mutated(Mutation::EndsAtRefusal) {
                 self.kill_master(&why);
@@ -99,6 +100,7 @@ impl Simulation {
         let Some(process) = &mut self.process else { return };
         let Some(task) = process.tasks.get_mut(&task_id) else { return };
         if let Work::Hooks(call) = &task.work
+            && !crate::witness::is_late(call)
             && !process.alive.spares(call.id.job, call.id.tells_of_end())
         {
             // The job ended while the connection was waited for.

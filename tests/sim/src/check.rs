@@ -36,7 +36,7 @@ pub enum Checker {
     /// No script runs on a reachable node under a job that is over.
     /// A request to run scripts must end with its job, or it could reach a node that was briefly unreachable.
     NoScriptUnderFinishedJob,
-    /// A job that is over has no lock and waits for none.
+    /// A job that is over has no lock and waits for none. A deferred job has no lock.
     FinishedJobHoldsNoLock,
     /// No guest runs on two nodes.
     GuestRunsOnce,
@@ -65,6 +65,10 @@ pub enum Checker {
     ArchiveKeepsResult,
     /// What a repair has done is not left undone any more.
     RepairLeavesNothing,
+    /// In the end every online node has run the redelivered post directories of all jobs, and none was cut short.
+    MissedPostRunIsDelivered,
+    /// A node starts such a run only after those of all jobs that had finished before its commit.
+    PostRunsKeepTheirOrder,
     /// In the end nodes hold what the configuration says, but for what failed undos and cleanups name.
     NodesHoldWhatIsConfigured,
     /// In the end a running guest has exactly its configured disks open, with the same exceptions.

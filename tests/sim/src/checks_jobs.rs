@@ -23,7 +23,7 @@ use super::{
     event::{Delivery, Request},
     process::node_id,
     tracks::{Track, is_committed, is_partly_done, outcome},
-    witness::Said,
+    witness::{Said, pre_step},
     world::Simulation,
 };
 
@@ -63,8 +63,10 @@ impl Simulation {
         let locks = process.driver.engine().locks();
         let ended = self.tracks.jobs.iter().filter(|(_, track)| track.ended.is_some());
         let holder = ended.map(|(id, _)| *id).find(|id| locks.holds(*id) || locks.waits_for(*id).is_some());
-        if let Some(id) = holder {
-            self.context.violate(Checker::FinishedJobHoldsNoLock, format!("job {id} is over and has locks"));
+        let mut deferred = process.driver.engine().jobs().filter(|job| job.is_deferred()).map(Job::id);
+        if let Some(id) = holder.or_else(|| deferred.find(|id| locks.holds(*id))) {
+            let what = format!("job {id} is over or deferred, and has locks");
+            self.context.violate(Checker::FinishedJobHoldsNoLock, what);
         }
     }
 
@@ -73,7 +75,7 @@ impl Simulation {
         let now = self.context.now();
         for node in self.nodes.iter().filter(|node| node.reachable() && !node.lies) {
             let Some(link) = process.links.get(&node.id) else { continue };
-            for (job, call) in node.scripts() {
+            for (job, call) in node.scripts().filter(|(job, _)| !process.backlog.has(&node.name, *job)) {
                 let ended = self.tracks.jobs.get(&job).and_then(|track| track.ended.as_ref());
                 let Some((_, ended_ms)) = ended else { continue };
                 if now > link.since_ms.max(node.reachable_since_ms).max(*ended_ms) + ENDED_WITHIN_MS {
@@ -152,6 +154,7 @@ impl Simulation {
         let now = self.context.now();
         let id = job.id();
         self.track_undos(job);
+        self.track_waits(job);
         let ended = outcome(job);
         let (asked, asked_depends) = self.clients.asked_for(job);
         let track = self.tracks.jobs.entry(id).or_insert_with(|| Track {
@@ -168,7 +171,7 @@ impl Simulation {
             depends: asked_depends,
         });
         track.has_begun = job.started_ms.is_some() && !job.is_unlocked();
-        if job.started_ms.is_some() {
+        if job.started_ms.is_some() || job.deferral.is_some() {
             track.begun_ms.get_or_insert(now);
         }
         if job.stage() == Some(&Stage::PreHooks) {
@@ -234,7 +237,7 @@ impl Simulation {
                 // It may have told the next master something else.
                 continue;
             }
-            let place = (job.id(), "pre".to_owned(), node);
+            let place = (job.id(), pre_step(job.deferral.as_ref().map_or(0, |it| it.round)), node);
             let is_required = Some(name) == master.as_ref() && prepared.policy.master_required;
             let may_be_silent = prepared.policy.unreachable == OnUnreachable::Allow && !is_required;
             let is_silent = self.context.witness.unreached.contains(&place);

@@ -9,7 +9,7 @@
 //! - `process`, `stops`, `office`, `channel`: the master daemon around the real driver. `disk`: under its store.
 //! - `node`, `scripts`, `holdings`, `call_store`: a node around the real journals.
 //! - `clients`, `operators`, `workload`, `faults`: what acts from outside.
-//! - `tracks`, `witness`, `checks_jobs`, `checks_queue`, `checks_config`: the checkers and what they know.
+//! - `tracks`, `witness`, `checks_jobs`, `checks_queue`, `checks_waits`, `checks_config`: the checkers and what they know.
 
 mod call_store;
 mod channel;
@@ -17,6 +17,7 @@ mod check;
 mod checks_config;
 mod checks_jobs;
 mod checks_queue;
+mod checks_waits;
 mod clients;
 mod disk;
 mod edges;

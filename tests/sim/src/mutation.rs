@@ -69,10 +69,16 @@ pub enum Mutation {
     EndsAtRefusal,
     /// A new master takes jobs that ask their scripts for its own.
     MissesElection,
+    /// The master takes a deferring script's result for a success.
+    IgnoresDeferrals,
+    /// A restarted master forgets the post runs that nodes have missed.
+    ForgetsBacklog,
+    /// A restarted master delivers them newest first.
+    ReversesBacklog,
 }
 
 /// Every mutation, with the checker that must see it.
-pub const MUTATIONS: [(Mutation, Checker); 33] = [
+pub const MUTATIONS: [(Mutation, Checker); 36] = [
     (Mutation::AnswersForNodes, Checker::CommitFollowsVerdict),
     (Mutation::SkipsSteps, Checker::CommitFollowsSteps),
     (Mutation::ChangesEnvironment, Checker::RepeatHasSameEnvironment),
@@ -106,4 +112,7 @@ pub const MUTATIONS: [(Mutation, Checker); 33] = [
     (Mutation::SyncsNothing, Checker::CallTakesEffectOnce),
     (Mutation::EndsAtRefusal, Checker::MasterGoesOn),
     (Mutation::MissesElection, Checker::MasterWasAsked),
+    (Mutation::IgnoresDeferrals, Checker::CommitFollowsVerdict),
+    (Mutation::ForgetsBacklog, Checker::MissedPostRunIsDelivered),
+    (Mutation::ReversesBacklog, Checker::PostRunsKeepTheirOrder),
 ];

@@ -277,7 +277,7 @@ impl SimNode {
 
     fn script_ended(&self, run: &Run, context: &mut Context) {
         if let Work::Hooks(call, _) = &run.work {
-            let place = (call.id.job, call.id.step.to_string(), self.id);
+            let place = crate::witness::place_of(call, self.id);
             if context.witness.running.get(&place).is_some_and(|wire| wire == run.id.as_str()) {
                 context.witness.running.remove(&place);
             }

@@ -9,7 +9,7 @@ use muster_core::{
 };
 use muster_master::{
     driver::{Command, Driver, Loaded, QueueState, Released, failpoint::Failpoints},
-    store::{Batch, Records, Store, cluster_from, decode, encode, jobs_from, keys},
+    store::{Batch, Records, Store, backlog_from, cluster_from, decode, encode, jobs_from, keys},
 };
 
 use super::{
@@ -79,10 +79,12 @@ impl Simulation {
         let (jobs, finished) = self.mutate_jobs(jobs, finished);
         let is_forgotten = self.context.mutated(Mutation::ForgetsQueue);
         let queue = if is_forgotten { QueueState::default() } else { record(records, keys::QUEUE) };
+        let backlog = self.mutate_backlog(backlog_from(records).expect("the store holds a backlog"));
         let loaded = Loaded {
             cluster: cluster.clone(),
             jobs,
             finished,
+            backlog: backlog.clone(),
             queue,
             next_job: record(records, keys::NEXT_JOB),
             alive_ms: u64::MAX,
@@ -91,7 +93,7 @@ impl Simulation {
             Driver::new(local, loaded, store, clock, self.ids.clone(), Failpoints::default());
         let mut process = Process::new(driver, self.master, incarnation, cluster);
         process.alive = alive;
-        process.uuids = uuids;
+        (process.uuids, process.backlog) = (uuids, backlog);
         self.process = Some(process);
         for node in 0..self.nodes.len() {
             self.watch(node);
@@ -244,6 +246,9 @@ impl Simulation {
                 }
             }
         }
+        if let Some(backlog) = &released.backlog {
+            process.backlog = backlog.clone();
+        }
         if released.touched.is_empty() {
             return;
         }
@@ -306,6 +311,9 @@ impl Simulation {
         let Some(process) = &mut self.process else { return };
         let incarnation = process.incarnation;
         process.send(Command::Input(Input::Retry), &mut self.context);
+        if self.options.waits {
+            self.wake_deferred();
+        }
         if !self.context.faults_on {
             self.give_up_blocked();
             self.cut_off_liar();

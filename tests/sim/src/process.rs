@@ -7,8 +7,8 @@ use std::{
 
 use muster_core::{
     calls::{AliveJobs, Call, CallAnswer, MasterCall, NodeCall},
-    engine::{CallId, Effect, HooksCall, Input},
-    hooks::{HookResult, NodeAnswer, NodeReport, NotReached},
+    engine::{Backlog, CallId, Effect, HooksCall, Input},
+    hooks::{EXIT_DEFER, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome},
     model::Cluster,
     names::NodeName,
 };
@@ -21,6 +21,7 @@ use super::{
     event::{Answer, Context, Event, NodeId},
     mutation::Mutation,
     stops::Stop,
+    witness::{is_late, place_of},
 };
 
 /// The real driver over simulated edges.
@@ -71,6 +72,7 @@ pub(crate) struct Process {
     pub(crate) cluster: Option<Cluster>,
     /// Jobs that are not over, as published.
     pub(crate) alive: AliveJobs,
+    pub(crate) backlog: Backlog,
     pub(crate) uuids: BTreeMap<u64, Uuid>,
     pub(crate) inbox: Vec<Command>,
     pub(crate) flush_due: bool,
@@ -99,6 +101,7 @@ impl Process {
             incarnation,
             cluster,
             alive: AliveJobs::default(),
+            backlog: Backlog::default(),
             uuids: BTreeMap::new(),
             inbox: Vec::new(),
             flush_due: false,
@@ -128,6 +131,11 @@ impl Process {
         node == self.host || nodes.into_iter().any(|member| node_id(&member.name) == node && !member.offline)
     }
 
+    /// Returns the jobs whose runs a node keeps at a handshake.
+    pub(crate) fn alive_on(&self, node: &NodeName) -> AliveJobs {
+        self.alive.clone().with_backlog(self.backlog.jobs_of(node))
+    }
+
     pub(super) fn wire(&self, id: &CallId) -> String {
         match self.uuids.get(&id.job) {
             Some(uuid) => format!("{}-{}/{}/{}", id.job, uuid.simple(), id.step, id.attempt),
@@ -146,6 +154,11 @@ impl Process {
                 if context.mutated(Mutation::ChangesEnvironment) {
                     call.env = call.env.set("ATTEMPT", call.id.attempt.to_string());
                 }
+                let (node, wire) = (node_id(&call.node), self.wire(&call.id));
+                self.begin(node, wire, Work::Hooks(Rc::new(*call)), context);
+            }
+            Effect::Redeliver { job_uuid, call } => {
+                self.uuids.insert(call.id.job, job_uuid);
                 let (node, wire) = (node_id(&call.node), self.wire(&call.id));
                 self.begin(node, wire, Work::Hooks(Rc::new(*call)), context);
             }
@@ -200,8 +213,7 @@ impl Process {
         context.log(|| format!("master {} task {id}: not reached: {why}", self.incarnation));
         match task.work {
             Work::Hooks(call) => {
-                let place = (call.id.job, call.id.step.to_string(), task.node);
-                context.witness.unreached.insert(place);
+                context.witness.unreached.insert(place_of(&call, task.node));
                 let why = NotReached { reason: why.to_owned() };
                 let answer = NodeAnswer::NotReached { why, partial: HookResult::default() };
                 self.hooks_answered(&call, answer, context);
@@ -222,7 +234,15 @@ impl Process {
         let Some(task) = self.tasks.remove(&id) else { return };
         match (task.work, answer) {
             (Work::Hooks(call), Answer::Hooks(answer)) => {
-                context.witness.unreached.remove(&(call.id.job, call.id.step.to_string(), task.node));
+                context.witness.unreached.remove(&place_of(&call, task.node));
+                self.hooks_answered(&call, answer, context);
+            }
+            // The node has not taken the call, for a reason of its own.
+            (Work::Hooks(call), Answer::Refused(reason))
+                if call.policy.redeliver && !reason.contains("withdrawn") =>
+            {
+                let answer =
+                    NodeAnswer::NotReached { why: NotReached { reason }, partial: HookResult::default() };
                 self.hooks_answered(&call, answer, context);
             }
             (Work::Hooks(call), Answer::Refused(why)) => {
@@ -247,9 +267,17 @@ impl Process {
         }
     }
 
-    fn hooks_answered(&mut self, call: &HooksCall, answer: NodeAnswer, context: &mut Context) {
+    fn hooks_answered(&mut self, call: &HooksCall, mut answer: NodeAnswer, context: &mut Context) {
+        if let (NodeAnswer::Answered(result), true) =
+            (&mut answer, context.mutated(Mutation::IgnoresDeferrals))
+        {
+            result.scripts.retain(|script| script.outcome != ScriptOutcome::Failed { code: EXIT_DEFER });
+        }
         let report = NodeReport { node: call.node.clone(), answer, duration_ms: 1 };
-        self.answer(Input::HooksAnswered(call.id, report), context);
+        match is_late(call) {
+            true => self.answer(Input::Redelivered(call.id.job, report), context),
+            false => self.answer(Input::HooksAnswered(call.id, report), context),
+        }
     }
 
     /// Tells the driver; the answer may come twice.

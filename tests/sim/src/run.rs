@@ -32,6 +32,8 @@ pub struct Options {
     pub ordered_calls: bool,
     /// One node, drawn from the seed, answers what it likes.
     pub one_lies: bool,
+    /// Every directory that can has the policy `defer` or `redeliver`.
+    pub waits: bool,
     /// What is broken on purpose.
     pub mutation: Option<Mutation>,
 }
@@ -44,6 +46,7 @@ impl Default for Options {
             faults_permille: 150,
             ordered_calls: true,
             one_lies: false,
+            waits: false,
             mutation: None,
         }
     }
@@ -56,7 +59,7 @@ pub struct Report {
     /// Events that happened, both phases together.
     pub events: u64,
     pub jobs: u64,
-    /// How they ended: operation and outcome, with their number.
+    /// How they ended: operation and outcome, with their number. Also counts "deferred" rounds and "redelivered" runs.
     pub outcomes: BTreeMap<String, u64>,
     /// Runs of the master daemon.
     pub masters: u64,
@@ -107,7 +110,9 @@ pub fn replay(seed: u64, options: &Options) -> Report {
 /// The first of these seeds in which the checker sees the mutation.
 pub fn first_caught(mutation: Mutation, checker: Checker, from: u64, count: u64) -> Option<Report> {
     let one_lies = mutation == Mutation::EndsAtRefusal;
-    let options = Options { mutation: Some(mutation), one_lies, ..Options::default() };
+    let waits =
+        [Mutation::IgnoresDeferrals, Mutation::ForgetsBacklog, Mutation::ReversesBacklog].contains(&mutation);
+    let options = Options { mutation: Some(mutation), one_lies, waits, ..Options::default() };
     let seen =
         |report: &Report| report.violation.as_ref().is_some_and(|violation| violation.checker == checker);
     (from..from + count).map(|seed| run_seed(seed, &options)).find(seen)

@@ -28,6 +28,7 @@ fn script(index: u64, outcome: ScriptOutcome, duration_ms: u64) -> ScriptResult 
         stdout: Captured::default(),
         stderr: Captured::default(),
         notes: Vec::new(),
+        same_as: None,
     }
 }
 

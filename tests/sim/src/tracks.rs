@@ -1,6 +1,6 @@
 //! What the checkers know of each job: what was published of it, and when.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     calls::Call,
@@ -55,6 +55,8 @@ pub(crate) struct Tracks {
     pub(crate) offline_ms: BTreeMap<NodeName, u64>,
     /// How jobs ended: operation and outcome, with their number.
     pub(crate) outcomes: BTreeMap<String, u64>,
+    /// The jobs that are deferred.
+    pub(crate) deferred: BTreeSet<u64>,
     /// Something was made durable since the last check.
     pub(crate) is_changed: bool,
 }

@@ -2,12 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_core::hooks::Env;
+use muster_core::{
+    engine::{HooksCall, ROUND_ATTEMPTS},
+    hooks::{DELAY_VARIABLE, Env, HookPhase},
+};
+use uuid::Uuid;
 
-use super::event::NodeId;
+use super::{
+    check::Checker,
+    event::{Context, NodeId},
+};
 
 /// A phase of a job on a node, all attempts together: job, step, node.
 pub(crate) type Place = (u64, String, NodeId);
+
+/// Returns the place of a hook call. Each round of a deferred job has its own.
+pub(crate) fn place_of(call: &HooksCall, node: NodeId) -> Place {
+    let is_pre = call.phase == HookPhase::Pre;
+    let step =
+        if is_pre { pre_step((call.id.attempt - 1) / ROUND_ATTEMPTS) } else { call.id.step.to_string() };
+    (call.id.job, step, node)
+}
+
+pub(crate) fn pre_step(round: u32) -> String {
+    format!("pre of round {round}")
+}
+
+/// Whether a call is the redelivery of a missed run.
+pub(crate) fn is_late(call: &HooksCall) -> bool {
+    call.env.get(DELAY_VARIABLE).is_some()
+}
+
+/// Returns a call's environment without the variable that may differ in a repeat.
+pub(crate) fn fixed_env(call: &HooksCall) -> Env {
+    call.env.clone().set(DELAY_VARIABLE, "")
+}
 
 /// What a node said of a job's pre phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +64,32 @@ pub(crate) struct Witness {
     pub(crate) done: BTreeSet<(u64, String)>,
     /// Calls that a node has confirmed not to begin any more.
     pub(crate) withdrawn: BTreeSet<(NodeId, String)>,
+    /// The redelivered post runs that a node must get: by job and node, with the node's UUID and the time of the job's end.
+    pub(crate) owed: BTreeMap<(u64, NodeId), (Uuid, u64)>,
+    /// When the commit of a job was first seen.
+    pub(crate) committed_ms: BTreeMap<u64, u64>,
+    /// The number of late runs that have started.
+    pub(crate) redelivered: u64,
     /// When the end of a job was published.
     pub(crate) ended_ms: BTreeMap<u64, u64>,
+}
+
+/// Whether a node has run a job's post directory to its end, or has lost the run.
+pub(crate) fn has_run(witness: &Witness, job: u64, node: NodeId) -> bool {
+    witness.said.get(&(job, "post".to_owned(), node)).is_some_and(|said| *said != Said::Denied)
+}
+
+/// Checks a run that starts on a node against the runs that the node is owed.
+pub(crate) fn check_order(call: &HooksCall, node: NodeId, context: &mut Context) {
+    let witness = &context.witness;
+    let Some(committed_ms) = witness.committed_ms.get(&call.id.job).filter(|_| call.policy.redeliver) else {
+        return;
+    };
+    let mut older =
+        witness.owed.iter().filter(|((_, of), (_, ended_ms))| *of == node && ended_ms < committed_ms);
+    if let Some(((job, _), _)) = older.find(|((job, _), _)| !has_run(witness, *job, node)) {
+        let what =
+            format!("node{} starts the post run of job {} before that of job {job}", node + 1, call.id.job);
+        context.violate(Checker::PostRunsKeepTheirOrder, what);
+    }
 }

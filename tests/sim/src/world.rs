@@ -1,8 +1,18 @@
 //! A simulation: everything of one seed, and its loop over events.
 
-use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
-use muster_core::{edit::ConfigPart, model::Cluster, names::NodeName, ops::examples};
+use muster_core::{
+    edit::ConfigPart,
+    hooks::{DirectoryPolicy, HookPhase, HooksVersion},
+    model::Cluster,
+    names::NodeName,
+    ops::{examples, used_directories},
+};
 use muster_master::store::records_of;
 use uuid::Uuid;
 
@@ -27,6 +37,23 @@ const HOSTS: usize = 5;
 const LIVENESS_EVENTS_MAX: u64 = 30_000;
 /// Simulated time of the liveness phase: beyond every limit that a job may wait for.
 const LIVENESS_MS_MAX: u64 = 3 * 3_600_000;
+
+/// Returns policies with which every operation can be deferred and is redelivered.
+fn waiting_policies() -> BTreeMap<String, DirectoryPolicy> {
+    let policy = |directory: String| {
+        let policy = match HookPhase::of_directory(&directory) {
+            Some((_, HookPhase::Pre)) => DirectoryPolicy {
+                defer: Some(true),
+                defer_interval_ms: Some(10_000),
+                defer_deadline_ms: Some(100_000),
+                ..DirectoryPolicy::default()
+            },
+            Some(_) | None => DirectoryPolicy { redeliver: Some(true), ..DirectoryPolicy::default() },
+        };
+        (directory, policy)
+    };
+    used_directories(HooksVersion::default()).map(policy).collect()
+}
 
 /// Everything of one seed.
 pub(crate) struct Simulation {
@@ -56,7 +83,10 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     pub(crate) fn new(seed: u64, options: Options, with_trace: bool) -> Self {
-        let cluster = examples::cluster();
+        let mut cluster = examples::cluster();
+        if options.waits {
+            cluster.hooks.directories = waiting_policies();
+        }
         let mut records = muster_master::store::Records::new();
         records.extend(records_of(Some(&cluster), [&ConfigPart::All]).puts);
         let node = |id: usize| {
@@ -98,6 +128,9 @@ impl Simulation {
         if self.context.violation.is_none() {
             self.heal_all();
             self.run_to_end();
+        }
+        if self.options.waits {
+            self.tracks.outcomes.insert("redelivered".to_owned(), self.context.witness.redelivered);
         }
         Report {
             seed,
@@ -201,6 +234,7 @@ impl Simulation {
         }
         if self.context.violation.is_none() {
             self.check_rest();
+            self.check_delivered();
         }
     }
 
@@ -240,7 +274,10 @@ impl Simulation {
                     let node = call.node().and_then(|node| cluster.nodes.get(node));
                     node.is_none_or(|node| node.offline || self.nodes[node_id(&node.name)].lies)
                 };
+                let mut online =
+                    cluster.nodes.values().filter(|it| !it.offline && !self.nodes[node_id(&it.name)].lies);
                 cluster.cleanups.values().all(|cleanup| is_away(&cleanup.call))
+                    && online.all(|node| process.backlog.jobs_of(&node.name).is_empty())
             })
     }
 

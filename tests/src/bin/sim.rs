@@ -36,6 +36,9 @@ struct Args {
     /// One node answers what it likes.
     #[arg(long)]
     one_lies: bool,
+    /// Pre scripts defer jobs, and missed post runs are redelivered.
+    #[arg(long)]
+    waits: bool,
     /// Prints how many jobs ended how.
     #[arg(long)]
     outcomes: bool,
@@ -55,6 +58,7 @@ fn main() -> io::Result<ExitCode> {
         faults_permille: args.faults,
         ordered_calls: !args.unordered_calls,
         one_lies: args.one_lies,
+        waits: args.waits,
         mutation: None,
     };
     let mut out = io::stdout().lock();

@@ -7,7 +7,7 @@ use muster_core::params::{BeParams, HvParams};
 use muster_host::hex_of;
 use muster_proto::v1::{
     CancelJobRequest, InstanceFailover, InstanceMigrate, InstanceReboot, InstanceRemove, InstanceShutdown,
-    InstanceStart, NodeAdd, NodeEvacuate, NodeModify, SubmitRequest, operation::Operation,
+    InstanceStart, NodeAdd, NodeEvacuate, NodeModify, RetryJobRequest, SubmitRequest, operation::Operation,
 };
 use sha2::{Digest, Sha256};
 
@@ -485,6 +485,11 @@ pub(crate) async fn submit(
     }
     if let ["jobs", id, "cancel"] = path {
         return cancel(visit, id).await;
+    }
+    if let ["jobs", id, "retry"] = path {
+        let id = job::find(visit, id).await?.id;
+        muster_client::answer(visit.master.jobs().retry_job(RetryJobRequest { id })).await?;
+        return Ok(redirect(&format!("/console/jobs/{id}"), None));
     }
     let asked_for = find(path)?;
     match carry_out(visit, &asked_for).await {

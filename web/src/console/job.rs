@@ -1,6 +1,7 @@
 //! The page of a single job: its progress, the results of its hook scripts, and the reasons for a denial.
 
 use maud::{Markup, html};
+use muster_client::words::{is_deferred, scripts::merged};
 use muster_client::{
     ask,
     words::{
@@ -85,6 +86,15 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
             @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }
         }
         @if let Some(step) = &job.progress { (progress(step)) }
+        @if let Some(deferral) = job.deferral.as_ref().filter(|_| is_deferred(job)) {
+            p {
+                "Deferred since " (moment(deferral.since_ms)) ". The hooks run again at " (moment(deferral.retry_ms))
+                ", and the job fails at " (moment(deferral.deadline_ms)) " (UTC)."
+            }
+        }
+        @if visit.may_change() && is_deferred(job) {
+            form .actions method="post" action={ "/console/jobs/" (id) "/retry" } { button { "Retry now" } }
+        }
         @if visit.may_change() && is_going(job) {
             p .actions { a .button .danger href={ "/console/jobs/" (id) "/cancel" } { "Cancel job" } }
         }
@@ -151,8 +161,8 @@ fn waits_for(job: &Job) -> Option<u64> {
 fn denial(job: &Job) -> Markup {
     let Some(error) = &job.error else { return html! {} };
     html! {
-        @for objection in &error.objections {
-            article .objection { (why(objection)) }
+        @for objection in merged(&error.objections) {
+            article .objection { (why(&objection)) }
         }
         @if error.kind() == ErrorKind::Denied && error.objections.is_empty() {
             p .error { (visible_line(&error.message)) }
@@ -222,6 +232,7 @@ fn about(job: &Job) -> Markup {
         ("Started (UTC)", job.started_ms.map(moment)),
         ("Duration", took.map(|ms| html! { (duration(ms)) })),
         ("Locks held", job.blocked.as_ref().and_then(|call| text(call.locks.join(", ")))),
+        ("Retried by", job.deferral.as_ref().and_then(|deferral| text(deferral.retried_by.join(", ")))),
         ("Depends on", jobs(&depends)),
         ("Parent job", jobs(&parent)),
         ("Child jobs", jobs(&job.child_jobs)),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use muster_client::words::{
-    scripts::{outcome_cell, outcome_text, passed, remark},
+    scripts::{merged_reports, outcome_cell, outcome_text, passed, remark},
     text::{counted, duration, visible_line},
 };
 use muster_proto::v1::{HookPhase, HooksGoing, Job, NodeReport, ScriptResult};
@@ -54,6 +54,15 @@ impl<'a> Row<'a> {
         Row { node, scripts, ended, time: None, remark, is_over, running_ms }
     }
 
+    fn is_silent(&self) -> bool {
+        self.scripts.is_empty() && self.remark.is_empty()
+    }
+
+    /// Whether it stands for several nodes. No node's name has these characters.
+    fn is_merged(&self) -> bool {
+        self.node.contains(['[', ','])
+    }
+
     /// What there is to say of a script: `None` if the node does not run it.
     fn cell(&self, name: &str) -> Option<Cell<'a>> {
         if let Some(script) = self.ended.iter().find(|script| script.name == name) {
@@ -81,12 +90,15 @@ pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
         HookPhase::Failed | HookPhase::Unspecified => return html! {},
     };
     let going = job.hooks.as_ref().filter(|going| reports.is_empty() && going.phase() == phase);
+    let has_content = |report: &&NodeReport| !Row::of_report(report).is_silent();
+    let shown: Vec<NodeReport> = reports.iter().filter(has_content).cloned().collect();
+    let merged = merged_reports(&shown);
     let rows: Vec<Row<'_>> = match going {
         Some(going) => nodes.iter().map(|node| Row::going(node, going)).collect(),
-        None => reports.iter().map(Row::of_report).collect(),
+        None => merged.iter().map(Row::of_report).collect(),
     };
-    let (told, silent): (Vec<_>, Vec<_>) =
-        rows.into_iter().partition(|row| !row.scripts.is_empty() || !row.remark.is_empty());
+    let (silent, told): (Vec<_>, Vec<_>) = rows.into_iter().partition(Row::is_silent);
+    let silent = silent.len() + reports.len() - shown.len();
     // In the order in which any node would run them.
     let names: BTreeSet<&str> = told.iter().flat_map(|row| row.scripts.iter().copied()).collect();
     let has_times = told.iter().any(|row| row.time.is_some());
@@ -97,7 +109,7 @@ pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
                 thead { tr { th scope="col" { "Node" } @for name in &names { th scope="col" { (visible_line(name)) } } th scope="col" { @if has_times { "Total" } } } }
                 tbody { @for row in &told {
                     tr {
-                        th scope="row" { (link("nodes", row.node)) }
+                        th scope="row" { @if row.is_merged() { (row.node) } @else { (link("nodes", row.node)) } }
                         @for name in &names { (cell(job, phase, row, name)) }
                         @match row.time {
                             Some(time) if row.remark.is_empty() => td .remark data-title="Total" { (duration(time)) },
@@ -106,7 +118,7 @@ pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
                     }
                 } }
             } }
-            @if !silent.is_empty() { p .more { "And " (counted(silent.len(), "node")) " without scripts" } }
+            @if silent > 0 { p .more { "And " (counted(silent, "node")) " without scripts" } }
         }
     }
 }
@@ -117,7 +129,7 @@ fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Markup {
     };
     match cell {
         Cell::Ended(script) => {
-            let mood = mood(job, phase, row.node, script);
+            let mood = mood(job, phase, row, script);
             let time = duration(script.duration_ms);
             html! { td .(mood.class()) data-title=(visible_line(name)) title={ (visible_line(&outcome_text(script))) ", after " (time) } {
                 b { (outcome_cell(script)) } " " small { (time) }
@@ -133,16 +145,16 @@ fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Markup {
 }
 
 /// A script that did not succeed is one of the reasons of a denial, or only worth a warning.
-fn mood(job: &Job, phase: HookPhase, node: &str, script: &ScriptResult) -> Severity {
+fn mood(job: &Job, phase: HookPhase, row: &Row<'_>, script: &ScriptResult) -> Severity {
     if passed(script) {
         return Severity::Good;
     }
     let objections = job.error.iter().flat_map(|error| &error.objections);
-    let objects = |name: &str| name == script.name;
+    let objects = |other: &ScriptResult| other.name == script.name && other.outcome == script.outcome;
     let denied = phase == HookPhase::Pre
         && objections
-            .filter(|objection| objection.node == node)
-            .any(|objection| objection.script.as_ref().is_some_and(|script| objects(&script.name)));
+            .filter(|objection| row.is_merged() || objection.node == row.node)
+            .any(|objection| objection.script.as_ref().is_some_and(objects));
     // While a phase goes on, nobody has decided yet.
     if denied { Severity::Bad } else { Severity::Warning }
 }

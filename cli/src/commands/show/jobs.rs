@@ -19,8 +19,13 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: JobQuery) -> Result
     };
     match query {
         JobQuery::List { ids, states, list } => {
-            let (master, selection) = table.open(connection, &list, &[]).await?;
+            let (master, mut selection) = table.open(connection, &list, &[]).await?;
             let mut jobs = summaries(&master, &ids, states).await?;
+            if list.output.is_none() && !list.json && jobs.iter().any(muster_client::words::is_deferred) {
+                // One more column, for the scripts' reasons.
+                let list = crate::args::ListFlags { output: Some("+waiting_for".to_owned()), ..list };
+                selection = table.open(connection, &list, &[]).await?.1;
+            }
             if selection.needs_context() {
                 jobs = details(&master, &jobs.iter().map(|job| job.id).collect::<Vec<_>>()).await?;
             }

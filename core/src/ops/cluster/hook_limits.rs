@@ -6,11 +6,19 @@ use crate::{
     hooks::{
         BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, WARN_DEFAULT_MS,
     },
-    ops::{Refusal, SYNC_PREFIX, UnusedDirectory, hook_directories},
+    ops::{
+        ClusterDestroy, ClusterInit, ClusterVerify, GLOBAL_PREFIX, Operation, Refusal, SYNC_PREFIX,
+        UnusedDirectory, hook_directories, used_directories,
+    },
 };
 
 /// The longest limit that can be set: seven days, as of `hook_timeout_max`.
 const LIMIT_MS_MAX: u64 = 7 * 24 * 3_600_000;
+
+/// The engine looks at deferred jobs once a second.
+const DEFER_MS_MIN: u64 = 1_000;
+/// The longest deferral, which reaches the next monthly maintenance window.
+const DEFER_MS_MAX: u64 = 35 * 24 * 3_600_000;
 
 /// A change of one directory's policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +118,8 @@ impl HookLimitsChange {
         for change in &self.directories {
             check_directory(policy.version, &change.directory)?;
             check_unreachable(&change.directory, &change.set)?;
+            check_defer(&change.directory, &change.set)?;
+            check_redeliver(&change.directory, &change.set)?;
             let budget_ms = change.set.budget_ms.filter(|ms| *ms > 0);
             let bounded = DirectoryPolicy { budget_ms, ..change.set.clone() };
             check_limits(["warn_limit", "kill_limit", "phase_budget"], &bounded, max_ms)?;
@@ -136,6 +146,38 @@ fn check_directory(version: HooksVersion, name: &str) -> Result<(), Refusal> {
     });
     let hint = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
     Err(Refusal(format!("{name:?} is not a hook directory used by any operation or event{hint}")))
+}
+
+/// Whether an operation runs the directory on its own nodes, in any interface version.
+fn is_of_operation(directory: &str, phase: HookPhase) -> bool {
+    HookPhase::of_directory(directory).is_some_and(|(_, of)| of == phase)
+        && HooksVersion::ALL.into_iter().flat_map(used_directories).any(|used| used == directory)
+}
+
+fn check_defer(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal> {
+    let is_set = set.defer.is_some() || set.defer_interval_ms.or(set.defer_deadline_ms).is_some();
+    let is_global = directory == HookPhase::Pre.directory(GLOBAL_PREFIX);
+    if is_set && !is_global && !is_of_operation(directory, HookPhase::Pre) {
+        return Err(Refusal(format!(
+            "`defer` has no effect in {directory}: only an operation's -pre.d directory and global-pre.d can defer a job"
+        )));
+    }
+    check_range("defer_interval", set.defer_interval_ms, DEFER_MS_MIN, DEFER_MS_MAX)?;
+    check_range("defer_deadline", set.defer_deadline_ms, DEFER_MS_MIN, DEFER_MS_MAX)
+}
+
+fn check_redeliver(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal> {
+    // A verification needs its results at once, and the other two have no cluster that could keep a backlog.
+    let rows = [ClusterVerify::ROW, ClusterInit::ROW, ClusterDestroy::ROW];
+    let prefixes = HooksVersion::ALL.into_iter().flat_map(|version| rows.map(|row| row.prefix_in(version)));
+    let is_exempt = prefixes.flatten().any(|prefix| HookPhase::Post.directory(prefix) == directory);
+    match set.redeliver {
+        Some(_) if is_exempt || !is_of_operation(directory, HookPhase::Post) => Err(Refusal(format!(
+            "`redeliver` has no effect in {directory}: only the -post.d directory of an operation that changes a running \
+             cluster can be delivered later"
+        ))),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Only a node that is asked before an operation can be waited for in vain.

@@ -192,8 +192,7 @@ impl Keeper {
         if found.is_empty() {
             return;
         }
-        let busy = BusyInstances::of(&handle.view.locks());
-        let free = found.into_iter().filter(|need| !busy.contains(&need.name));
+        let free = without_busy(handle, found).into_iter();
         let (syncs, settles): (Vec<Need>, Vec<Need>) = free.partition(Need::is_sync);
         // A silent node of copies must not hold up what is to be settled.
         self.act(handle, &settles).await;
@@ -219,8 +218,7 @@ impl Keeper {
         let found: Vec<Need> = needs(&picture, &mut self.memory, now).into_iter().filter(same).collect();
         drop(picture);
         drop(cluster);
-        let busy = BusyInstances::of(&handle.view.locks());
-        for need in found.iter().filter(|need| !busy.contains(&need.name)) {
+        for need in without_busy(handle, found) {
             let Some((op, reason)) = need.op() else { continue };
             if self.submitter.submit(handle, op, reason).await.is_none() {
                 return;
@@ -228,6 +226,14 @@ impl Keeper {
             self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
         }
     }
+}
+
+/// Leaves out the instances that a job works on. A deferred sync holds up only another sync.
+fn without_busy(handle: &ClusterHandle, mut needs: Vec<Need>) -> Vec<Need> {
+    let busy = BusyInstances::of(&handle.view.locks(|_| false));
+    let busy_for_sync = BusyInstances::of(&handle.view.locks(|op| matches!(op, Op::MirrorsSync(_))));
+    needs.retain(|need| !if need.is_sync() { &busy_for_sync } else { &busy }.contains(&need.name));
+    needs
 }
 
 fn picture<'a>(handle: &ClusterHandle, cluster: &'a Cluster, holds_resync: &'a HoldsResync) -> Picture<'a> {

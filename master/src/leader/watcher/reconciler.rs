@@ -140,7 +140,7 @@ impl Reconciler {
     fn observe(&mut self) -> Option<Snapshot> {
         let view = self.handle.view.clone();
         self.record_outcomes();
-        let busy = BusyInstances::of(&view.locks());
+        let busy = BusyInstances::of(&view.locks(is_restart));
         let cluster = view.cluster()?;
         let unheard = self.unheard(&cluster);
         let states = fresh_states(&self.handle.nodes, &cluster);
@@ -205,7 +205,9 @@ impl Reconciler {
     /// Counts the unfinished restart jobs on each node, including those that an earlier master submitted.
     fn starting(&self, cluster: &Cluster) -> BTreeMap<NodeName, usize> {
         let mut counts = BTreeMap::new();
-        for view in self.handle.view.jobs().iter().filter(|view| !view.job.is_unlocked()) {
+        for view in
+            self.handle.view.jobs().iter().filter(|view| !view.job.is_unlocked() && !view.job.is_deferred())
+        {
             if let Op::InstanceStart(InstanceStart { instance, restart_generation: Some(_), .. }) =
                 &view.job.submission.op
                 && let Some(instance) = cluster.instances.get(instance)
@@ -284,6 +286,10 @@ impl Reconciler {
         self.watcher.restarts().change(name, submitted);
         Some(job)
     }
+}
+
+fn is_restart(op: &Op) -> bool {
+    matches!(op, Op::InstanceStart(InstanceStart { restart_generation: Some(_), .. }))
 }
 
 /// Forgets the histories that have ended, and notices guests that an operator has started during their pause.

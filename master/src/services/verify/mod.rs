@@ -12,6 +12,7 @@
 //! | `recovery` | guests that are paused by I/O errors, automatic restarts, the watcher |
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
+mod backlog;
 mod busy;
 mod certificates;
 mod cluster;

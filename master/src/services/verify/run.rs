@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use muster_host::wall_clock_ms;
 use muster_proto::v1;
 use tonic::Status;
 
 use super::{
+    backlog::backlog_findings,
     busy::Busy,
     cluster::{advice, cluster_findings},
     findings::Findings,
@@ -53,6 +55,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     cluster_findings(term, &cluster, &mut findings);
     watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
     hook_set_findings(&cluster, &sets, &mut findings);
+    backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
     for node in cluster.nodes.values().filter(|node| node.offline) {
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
         findings.warning("node", &node.name, "ENODEOFFLINE", text);

@@ -176,6 +176,7 @@ impl Message for ClusterModify {
             warn_ms: op.hook_limits.warn_ms,
             kill_ms: op.hook_limits.kill_ms,
             budget_ms: op.hook_limits.budget_ms,
+            ..DirectoryPolicy::default()
         };
         let hooks = v1::HookPolicy {
             master_required: op.master_required,

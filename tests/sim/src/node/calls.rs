@@ -5,7 +5,7 @@ use std::rc::Rc;
 use muster_core::{
     calls::{CallAnswer, NodeCall},
     engine::HooksCall,
-    hooks::{Class, HookPhase, HookResult, NodeAnswer},
+    hooks::{Class, EXIT_DEFER, HookPhase, HookResult, NodeAnswer, ScriptOutcome},
     ops::GLOBAL_PREFIX,
 };
 use muster_node::{BeginOutcome, Call, CallId, CallState, Journal, JournalError, OnLost, RequestDigest};
@@ -17,7 +17,7 @@ use crate::{
     event::{Answer, Caller, Context, Event},
     mutation::Mutation,
     scripts,
-    witness::Said,
+    witness::{Said, fixed_env, is_late, place_of},
 };
 
 /// A script that was asked for before its job's end may begin this long after it, in milliseconds: the way of the end to
@@ -34,7 +34,7 @@ impl SimNode {
         context: &mut Context,
     ) {
         let id = CallId::parse(wire).expect("wire ids are call ids");
-        let own = (&asked.prefix, asked.phase, &asked.env, &asked.policy);
+        let own = (&asked.prefix, asked.phase, fixed_env(&asked), &asked.policy);
         let content = format!("{own:?} {:?} {:?}", asked.global, asked.files);
         let call = Call {
             id: id.clone(),
@@ -62,7 +62,7 @@ impl SimNode {
             Ok(Some(_)) => Ok(BeginOutcome::New),
             Ok(None) => journal.begin(&call, context.now()),
         };
-        let place = (asked.id.job, asked.id.step.to_string(), self.id);
+        let place = place_of(&asked, self.id);
         match begun {
             Err(error) => self.refuse(caller, &error, context),
             Ok(BeginOutcome::Repeated(CallState::Answered(text))) => {
@@ -83,6 +83,9 @@ impl SimNode {
                 let faults_on = context.faults_on;
                 let (mut result, takes_ms) = scripts::fate(&mut context.random, scripts, faults_on);
                 result.global_post_absent = global_post_absent;
+                if asked.policy.defer && own > 0 && context.random.permille(200) {
+                    result.scripts[0].outcome = ScriptOutcome::Failed { code: EXIT_DEFER };
+                }
                 self.begin(id, asked.id.job, Work::Hooks(asked, result), caller, takes_ms, context);
             }
         }
@@ -90,13 +93,14 @@ impl SimNode {
 
     /// A directory's scripts start: what must hold at this moment.
     fn script_begins(&self, wire: &str, call: &HooksCall, context: &mut Context) {
-        let place = (call.id.job, call.id.step.to_string(), self.id);
+        let place = place_of(call, self.id);
         if context.witness.withdrawn.contains(&(self.id, wire.to_owned())) {
             let what = format!("{}: {wire} starts, and was confirmed never to start", self.name);
             context.violate(Checker::NoScriptBeginsAfterEnd, what);
         }
         if let Some(ended_ms) = context.witness.ended_ms.get(&call.id.job).copied()
             && context.now() > ended_ms + BEGINS_WITHIN_MS
+            && !call.policy.redeliver
         {
             let what = format!("{}: {wire} starts, and its job is over since {ended_ms}", self.name);
             context.violate(Checker::NoScriptBeginsAfterEnd, what);
@@ -105,7 +109,7 @@ impl SimNode {
             let what = format!("{}: {wire} starts while {first} still runs", self.name);
             context.violate(Checker::SecondRunWaitsForFirst, what);
         }
-        let env = call.env.clone();
+        let env = fixed_env(call);
         // A new master's node hears of an operation's failure first, and runs the global directory after that.
         let directory = (place.0, format!("{} {:?}", place.1, call.phase), place.2);
         let first = context.witness.environments.entry(directory).or_insert_with(|| env.clone());
@@ -114,6 +118,8 @@ impl SimNode {
                 format!("{}: {wire} has the environment {env:?}, its first run had {first:?}", self.name);
             context.violate(Checker::RepeatHasSameEnvironment, what);
         }
+        context.witness.redelivered += u64::from(is_late(call));
+        crate::witness::check_order(call, self.id, context);
         context.witness.running.insert(place, wire.to_owned());
     }
 
@@ -230,7 +236,7 @@ impl SimNode {
                 if journaled.is_err() {
                     journal.lose(&run.id);
                 }
-                let place = (call.id.job, call.id.step.to_string(), self.id);
+                let place = place_of(call, self.id);
                 context.witness.said.insert(place, said(call, result));
                 (Answer::Hooks(NodeAnswer::Answered(result.clone())), journaled)
             }
@@ -332,6 +338,8 @@ fn encode<T: serde::Serialize>(value: &T) -> String {
 fn said(call: &HooksCall, result: &HookResult) -> Said {
     let denies = call.phase == HookPhase::Pre
         && (result.failure.is_some()
-            || result.scripts.iter().any(|script| call.policy.class(&script.outcome) == Class::Error));
-    if denies { Said::Denied } else { Said::Allowed }
+            || result.scripts.iter().any(|script| call.policy.class(&script.outcome) >= Class::Deferred));
+    // For a post run, that it was cut short.
+    let is_ended = result.scripts.iter().any(|script| script.outcome == ScriptOutcome::Ended);
+    if denies || is_ended { Said::Denied } else { Said::Allowed }
 }

@@ -66,10 +66,15 @@ pub(crate) fn modify(number: u32, round: u32) -> Operation {
 
 impl Client {
     pub(crate) async fn connect(layout: &Layout) -> Result<Self, Failure> {
-        Ok(Client(connect_unix(&layout.master_socket(1)).await?))
+        Self::connect_to(layout, 1).await
     }
 
-    async fn submit(&self, operation: Operation, dry_run: bool) -> Result<u64, Failure> {
+    /// Connects to the master daemon of one candidate.
+    pub(crate) async fn connect_to(layout: &Layout, node: u32) -> Result<Self, Failure> {
+        Ok(Client(connect_unix(&layout.master_socket(node)).await?))
+    }
+
+    pub(crate) async fn submit(&self, operation: Operation, dry_run: bool) -> Result<u64, Failure> {
         let request = v1::SubmitRequest {
             operation: Some(v1::Operation { operation: Some(operation) }),
             reason: REASON.to_owned(),
@@ -143,6 +148,21 @@ impl Client {
     pub(crate) async fn node_count(&self) -> Result<usize, Failure> {
         let request = v1::ListNodesRequest::default();
         Ok(QueryServiceClient::new(self.0.clone()).list_nodes(request).await?.into_inner().nodes.len())
+    }
+
+    /// Returns the number of the node that is the master.
+    pub(crate) async fn master(&self) -> Result<u32, Failure> {
+        let request = v1::GetClusterRequest::default();
+        let cluster = QueryServiceClient::new(self.0.clone()).get_cluster(request).await?.into_inner();
+        Ok(cluster.master.trim_start_matches("node").parse()?)
+    }
+
+    /// Returns when the jobs that added the nodes ended, in order.
+    pub(crate) async fn nodes_added_ms(&self) -> Result<Vec<u64>, Failure> {
+        let mut jobs = JobServiceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
+        let listed = jobs.list_jobs(v1::ListJobsRequest { active: false }).await?.into_inner().jobs;
+        let added = listed.iter().filter(|job| job.op_id == "OP_ADD_NODE").filter_map(|job| job.ended_ms);
+        Ok(added.collect())
     }
 
     /// Where a node's daemon listens.

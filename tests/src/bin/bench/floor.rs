@@ -1,14 +1,11 @@
-//! Servers that do the least of what a node does for a hook run, and their client.
+//! Servers that only answer empty gRPC calls, and their client.
 
 use std::{
-    fs::OpenOptions,
     io::{BufRead, BufReader, Write},
-    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
-use clap::ValueEnum;
 use muster_devcluster::Layout;
 use muster_proto::v1::{
     SubmitRequest, SubmitResponse,
@@ -22,41 +19,20 @@ use tonic::{
 
 use crate::Failure;
 
-/// What a server does with a call.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum Work {
-    Answer,
-    /// Writes a record that is durable, and runs `true`.
-    RecordAndRun,
-}
-
-struct Serving {
-    work: Work,
-    log: PathBuf,
-}
+struct Serving;
 
 #[tonic::async_trait]
 impl OperationService for Serving {
     async fn submit(&self, _request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
-        if matches!(self.work, Work::RecordAndRun) {
-            let log = self.log.clone();
-            let done = tokio::task::spawn_blocking(move || {
-                let mut file = OpenOptions::new().create(true).append(true).open(log)?;
-                file.write_all(&[b'x'; 200])?;
-                file.sync_data()?;
-                Command::new("/bin/true").status()
-            });
-            done.await.map_err(|error| Status::internal(error.to_string()))??;
-        }
         Ok(Response::new(SubmitResponse { job_id: 1 }))
     }
 }
 
 /// Serves on a free port, which is written to standard output, until it is killed.
-pub(crate) async fn serve(work: Work, log: &Path) -> Result<(), Failure> {
+pub(crate) async fn serve() -> Result<(), Failure> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     writeln!(std::io::stdout(), "{}", listener.local_addr()?)?;
-    let service = OperationServiceServer::new(Serving { work, log: log.to_owned() });
+    let service = OperationServiceServer::new(Serving);
     let connections = tokio_stream::wrappers::TcpListenerStream::new(listener);
     Ok(Server::builder().add_service(service).serve_with_incoming(connections).await?)
 }
@@ -68,14 +44,12 @@ pub(crate) struct Floor {
 }
 
 impl Floor {
-    pub(crate) async fn start(layout: &Layout, work: Work, count: u32) -> Result<Self, Failure> {
+    pub(crate) async fn start(layout: &Layout, count: u32) -> Result<Self, Failure> {
         let mut floor = Floor { servers: Vec::new(), channels: Vec::new() };
-        let name = work.to_possible_value().expect("no value is skipped").get_name().to_owned();
-        for number in 0..count {
-            let log = layout.dir().join(format!("bench-floor-{number}"));
+        for _ in 0..count {
             let mut server = Command::new(std::env::current_exe()?)
-                .args(["--floor", &name, "--dir"])
-                .arg(log)
+                .args(["--floor", "--dir"])
+                .arg(layout.dir())
                 .stdout(Stdio::piped())
                 .spawn()?;
             let mut address = String::new();

@@ -15,7 +15,7 @@ use crate::{
     Failure,
     client::{Client, modify},
     figures::{Figures, Times},
-    floor::{Floor, Work},
+    floor::Floor,
     machine,
 };
 
@@ -138,7 +138,7 @@ fn restart_node(layout: &Layout, preload: &str) -> Result<(), Failure> {
     machine::devcluster(layout, "start", Daemon::Node(1), preload)
 }
 
-/// No script and one on every node but one, beside calls to as many servers that do the same.
+/// No script and one on every node but one, beside `xargs` running as many.
 pub(crate) async fn many_nodes(
     layout: &Layout,
     client: &Client,
@@ -151,23 +151,33 @@ pub(crate) async fn many_nodes(
     }
     let asked = nodes - 1;
     let last = || Operation::NodeRemove(NodeRemove { name: format!("node{nodes}") });
-    for (scripts, work) in [(0, Work::Answer), (1, Work::RecordAndRun)] {
-        for node in 1..=nodes {
-            put(layout, node, MANY, Path::new("/bin/true"), 0)?;
-            if scripts == 1 {
-                let folder = layout.node(node).join("hooks").join(MANY);
-                std::os::unix::fs::symlink("/bin/true", folder.join(format!("000-{NAME}")))?;
-            }
-        }
-        let servers = Floor::start(layout, work, asked).await?;
-        let (mut jobs, mut floor) = (Times::default(), Times::default());
-        for _ in 0..rounds {
-            jobs.add(client.pre_phase(last()).await?);
-            floor.add(servers.call_all().await?);
-        }
-        let what = format!("{scripts} scripts on each of {asked} nodes");
-        figures.times(&what, &jobs, Some(("bare calls that do the same", &floor)))?;
-        remove_scripts(layout)?;
+    let servers = Floor::start(layout, asked).await?;
+    let (mut jobs, mut floor) = (Times::default(), Times::default());
+    for _ in 0..rounds {
+        jobs.add(client.pre_phase(last()).await?);
+        floor.add(servers.call_all().await?);
     }
-    Ok(())
+    drop(servers);
+    figures.times(
+        &format!("no script on each of {asked} nodes"),
+        &jobs,
+        Some(("bare gRPC calls", &floor)),
+    )?;
+
+    let (script, list) = (layout.dir().join("bench-exit"), layout.dir().join("bench-list"));
+    fs::write(&script, "#!/bin/sh\nexit 0\n")?;
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
+    fs::write(&list, "x\n".repeat(usize::try_from(asked)?))?;
+    (1..=nodes).try_for_each(|node| put(layout, node, MANY, &script, 1).map(drop))?;
+    // The first run on a node starts its supervisor.
+    client.pre_phase(last()).await?;
+    let (mut jobs, mut floor) = (Times::default(), Times::default());
+    for _ in 0..rounds {
+        jobs.add(client.pre_phase(last()).await?);
+        let began = Instant::now();
+        Command::new("xargs").args(["-P2", "-n1", "-a"]).arg(&list).arg(&script).status()?;
+        floor.add(began.elapsed());
+    }
+    figures.times(&format!("one script on each of {asked} nodes"), &jobs, Some(("xargs -P2", &floor)))?;
+    remove_scripts(layout)
 }

@@ -11,7 +11,7 @@ use muster_devcluster::Layout;
 
 use crate::{
     Arguments, Failure,
-    client::{Client, modify, name},
+    client::{Client, add, modify, name},
     figures::{Figures, Times},
     machine,
 };
@@ -76,6 +76,16 @@ pub(crate) async fn together(
     figures.times("fdatasync of one record", &disk, None)?;
 
     let used = machine::processor_time(layout)?;
+    let (times, rate) = side_by_side(client, arguments).await?;
+    figures.times(&format!("a job beside {} others", arguments.clients - 1), &times, None)?;
+    figures.number(&format!("jobs of {} clients", arguments.clients), rate, "a second")?;
+    let count = f64::from(arguments.clients) * f64::from(arguments.jobs);
+    let used = machine::processor_time(layout)?.saturating_sub(used);
+    figures.number("processor time of all daemons", used.as_secs_f64() * 1e3 / count, "ms a job")
+}
+
+/// Runs the jobs of all clients; returns their times, and how many ended per second.
+async fn side_by_side(client: &Client, arguments: &Arguments) -> Result<(Times, f64), Failure> {
     let began = Instant::now();
     let clients = (0..arguments.clients).map(|number| async move {
         let mut times = Vec::new();
@@ -88,14 +98,27 @@ pub(crate) async fn together(
     for done in futures::future::join_all(clients).await {
         done?.into_iter().for_each(|time| times.add(time));
     }
-    let count = f64::from(arguments.clients) * f64::from(arguments.jobs);
-    let took = began.elapsed();
-    figures.times(&format!("a job beside {} others", arguments.clients - 1), &times, None)?;
-    figures.number(
-        &format!("jobs of {} clients", arguments.clients),
-        count / took.as_secs_f64(),
-        "a second",
-    )?;
-    let used = machine::processor_time(layout)?.saturating_sub(used);
-    figures.number("processor time of all daemons", used.as_secs_f64() * 1e3 / count, "ms a job")
+    Ok((times, f64::from(arguments.clients) * f64::from(arguments.jobs) / began.elapsed().as_secs_f64()))
+}
+
+/// Measures the job rate of two clusters in turns, and reports the means.
+pub(crate) async fn rate_beside(
+    client: &Client,
+    baseline: &Layout,
+    arguments: &Arguments,
+    figures: &mut Figures,
+) -> Result<(), Failure> {
+    const TURNS: u32 = 5;
+    let other = Client::connect(baseline).await?;
+    other.clean_up().await?;
+    other.jobs((0..arguments.clients).map(|number| add(number, "node1"))).await?;
+    let mut means = [0.0; 2];
+    for _ in 0..TURNS {
+        for (mean, client) in means.iter_mut().zip([client, &other]) {
+            client.archive().await?;
+            *mean += side_by_side(client, arguments).await?.1 / f64::from(TURNS);
+        }
+    }
+    other.clean_up().await?;
+    figures.ratio("jobs, in turns with the baseline", means[0], "a second", ("the baseline", means[1]))
 }

@@ -56,6 +56,11 @@ pub(crate) fn processor_time(layout: &Layout) -> Result<Duration, Failure> {
     Ok(all)
 }
 
+/// Returns the CPU time that a daemon has used.
+pub(crate) fn used_by(layout: &Layout, daemon: Daemon) -> Result<Duration, Failure> {
+    used(&pid(layout, daemon)?)
+}
+
 /// Processor time that a process has used.
 pub(crate) fn used(pid: &str) -> Result<Duration, Failure> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;

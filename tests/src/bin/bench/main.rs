@@ -18,6 +18,7 @@ mod guest;
 mod hooks;
 mod hostile;
 mod jobs;
+mod large;
 mod machine;
 mod nbd;
 mod restarts;
@@ -71,12 +72,18 @@ struct Arguments {
     /// Only measure plain and mirrored disks, on a cluster with `--hypervisor qemu`; combines with --restarts
     #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances"])]
     disks: bool,
+    /// Only measure what depends on the number of nodes; the takeover needs a cluster with `--masters 3`
+    #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks"])]
+    many_nodes: bool,
+    /// A second cluster as the baseline: another release for the job rate, or a small cluster with --many-nodes
+    #[arg(long, value_name = "DIR")]
+    baseline: Option<PathBuf>,
     /// One JSON document
     #[arg(long)]
     json: bool,
     /// Serve as a floor: what a node does at the least (used by the program itself)
     #[arg(long, hide = true)]
-    floor: Option<floor::Work>,
+    floor: bool,
     /// Run beside jobs (used by the program itself)
     #[arg(long, hide = true, requires = "count")]
     beside: Option<beside::Beside>,
@@ -100,8 +107,8 @@ fn main() -> ExitCode {
 }
 
 async fn run(arguments: &Arguments) -> Result<(), Failure> {
-    if let Some(work) = arguments.floor {
-        return floor::serve(work, &arguments.dir).await;
+    if arguments.floor {
+        return floor::serve().await;
     }
     let layout = Layout::open(&arguments.dir)?;
     if let (Some(beside), Some(count)) = (arguments.beside, arguments.count) {
@@ -114,6 +121,8 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
         measured = measure(&layout, &client, arguments, &mut figures) => measured,
         Ok(()) = tokio::signal::ctrl_c() => Err("interrupted".into()),
     };
+    // The master may have been restarted.
+    let client = Client::connect(&layout).await?;
     clean_up(&layout, &client).await?;
     measured?;
     if let Some(instances) = arguments.instances {
@@ -142,6 +151,10 @@ async fn measure(
     if let Some(seconds) = arguments.hostile {
         return hostile::measure(layout, client, seconds, arguments.clients, figures).await;
     }
+    let baseline = arguments.baseline.as_deref().map(Layout::open).transpose()?;
+    if arguments.many_nodes {
+        return large::measure(layout, baseline.as_ref(), arguments.rounds, figures).await;
+    }
     if arguments.restarts {
         restarts::measure(layout, client, arguments.rounds, figures).await?;
     }
@@ -162,5 +175,9 @@ async fn measure(
     hooks::many_nodes(layout, client, arguments.rounds, figures).await?;
     jobs::commands(layout, arguments.rounds, figures)?;
     jobs::after_commit(client, arguments.rounds, figures).await?;
-    jobs::together(layout, client, arguments, figures).await
+    jobs::together(layout, client, arguments, figures).await?;
+    match baseline {
+        Some(baseline) => jobs::rate_beside(client, &baseline, arguments, figures).await,
+        None => Ok(()),
+    }
 }

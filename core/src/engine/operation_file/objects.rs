@@ -1,0 +1,251 @@
+//! The objects of the operation file. They list their fields explicitly, so that neither a change of the stored model nor a
+//! secret in it reaches scripts.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+};
+
+use serde::Serialize;
+use uuid::Uuid;
+
+use crate::{
+    devices::{DeviceName, Mac},
+    edit::Edit,
+    groups::Group,
+    model::{Cluster, Disk, Instance, Nic, Node},
+    names::{GroupName, InstanceName, NetworkName, NodeName},
+    networks::{Connection, Network, Subnet, Subnet6},
+    ops::{ObjectKind, Op, TagsDel, TagsSet},
+    params::Params,
+    tags::{TagObject, Tags},
+};
+
+/// The object that an operation names.
+pub(super) struct Target {
+    pub(super) kind: ObjectKind,
+    name: String,
+}
+
+impl Target {
+    pub(super) fn of(op: &Op) -> Self {
+        let (Op::TagsSet(TagsSet { object, .. }) | Op::TagsDel(TagsDel { object, .. })) = op else {
+            return Target { kind: op.row().object, name: op.target() };
+        };
+        let kind = match object {
+            TagObject::Cluster => ObjectKind::Cluster,
+            TagObject::Node(_) => ObjectKind::Node,
+            TagObject::Instance(_) => ObjectKind::Instance,
+            TagObject::Group(_) => ObjectKind::Group,
+            TagObject::Network(_) => ObjectKind::Network,
+        };
+        Target { kind, name: object.name().to_owned() }
+    }
+
+    /// Looks the object up by name. `known` has its UUID before some edits, by which it is found after a rename.
+    pub(super) fn find<'a>(
+        &self,
+        cluster: &'a Cluster,
+        known: Option<(Uuid, &[Edit])>,
+    ) -> Option<Object<'a>> {
+        let (name, uuid) = (self.name.as_str(), known.map(|(uuid, _)| uuid));
+        Some(match self.kind {
+            ObjectKind::Cluster => cluster_object(cluster),
+            ObjectKind::Node => node_object(cluster, cluster.nodes.get(&NodeName::parse(name).ok()?)?),
+            ObjectKind::Instance => {
+                let renamed = known.and_then(|(uuid, edits)| new_name(uuid, edits));
+                let name = renamed.or_else(|| InstanceName::parse(name).ok())?;
+                instance_object(cluster, cluster.instances.get(&name)?)
+            }
+            ObjectKind::Group => group_object(match uuid {
+                Some(uuid) => cluster.groups.get(&uuid)?,
+                None => cluster.group_named(&GroupName::parse(name).ok()?)?,
+            }),
+            ObjectKind::Network => network_object(
+                cluster,
+                match uuid {
+                    Some(uuid) => cluster.networks.get(&uuid)?,
+                    None => cluster.network_named(&NetworkName::parse(name).ok()?)?,
+                },
+            ),
+        })
+    }
+}
+
+fn new_name(uuid: Uuid, edits: &[Edit]) -> Option<InstanceName> {
+    edits.iter().rev().find_map(|edit| {
+        let Edit::InstancePut { instance } = edit else { return None };
+        (instance.uuid == uuid).then(|| instance.name.clone())
+    })
+}
+
+/// An object of any kind.
+#[derive(Serialize)]
+pub(super) struct Object<'a> {
+    name: &'a str,
+    uuid: Uuid,
+    tags: &'a Tags,
+    #[serde(flatten)]
+    fields: Fields<'a>,
+}
+
+impl Object<'_> {
+    pub(super) fn uuid(&self) -> Uuid {
+        self.uuid
+    }
+}
+
+type ParamMap = BTreeMap<String, String>;
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Fields<'a> {
+    Cluster {
+        master: &'a NodeName,
+        master_ip: Option<IpAddr>,
+        be_params: ParamMap,
+        hv_params: ParamMap,
+    },
+    Node {
+        primary_ip: IpAddr,
+        secondary_ip: IpAddr,
+        group: Option<&'a GroupName>,
+        offline: bool,
+        drained: bool,
+        master_candidate: bool,
+        hooks_only: bool,
+    },
+    Instance {
+        primary_node: &'a NodeName,
+        secondary_nodes: Vec<NodeName>,
+        admin_state: &'static str,
+        os: &'a str,
+        disk_template: &'static str,
+        memory_mib: u64,
+        vcpus: u32,
+        disks: Vec<DiskObject<'a>>,
+        nics: Vec<NicObject<'a>>,
+        be_params: ParamMap,
+        hv_params: ParamMap,
+        os_params: ParamMap,
+    },
+    Group {
+        alloc_policy: &'static str,
+    },
+    Network {
+        subnet: &'a Subnet,
+        gateway: Option<Ipv4Addr>,
+        subnet6: Option<&'a Subnet6>,
+        gateway6: Option<Ipv6Addr>,
+        groups: BTreeMap<&'a str, ConnectionObject<'a>>,
+    },
+}
+
+#[derive(Serialize)]
+struct DiskObject<'a> {
+    uuid: Uuid,
+    name: Option<&'a DeviceName>,
+    size_mib: u64,
+}
+
+#[derive(Serialize)]
+struct NicObject<'a> {
+    uuid: Uuid,
+    name: Option<&'a DeviceName>,
+    mac: &'a Mac,
+    ip: Option<IpAddr>,
+    network: Option<&'a NetworkName>,
+    params: BTreeMap<&'static str, String>,
+}
+
+#[derive(Serialize)]
+struct ConnectionObject<'a> {
+    mode: &'static str,
+    link: &'a str,
+    vlan: &'a str,
+}
+
+fn cluster_object(cluster: &Cluster) -> Object<'_> {
+    let fields = Fields::Cluster {
+        master: &cluster.master,
+        master_ip: cluster.master_address.as_ref().map(|address| address.ip.ip()),
+        be_params: cluster.defaults.be.to_map(),
+        hv_params: cluster.defaults.hv.to_map(),
+    };
+    Object { name: cluster.name.as_str(), uuid: cluster.uuid, tags: &cluster.tags, fields }
+}
+
+fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
+    let fields = Fields::Node {
+        primary_ip: node.primary_ip,
+        secondary_ip: node.secondary_ip,
+        group: cluster.group_of(&node.name).map(|group| &group.name),
+        offline: node.offline,
+        drained: node.drained,
+        master_candidate: node.master_candidate,
+        hooks_only: node.hooks_only,
+    };
+    Object { name: node.name.as_str(), uuid: node.uuid, tags: &node.tags, fields }
+}
+
+fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
+    let disk =
+        |disk: &'a Disk| DiskObject { uuid: disk.id, name: disk.name.as_ref(), size_mib: disk.size_mib };
+    let nic = |nic: &'a Nic| NicObject {
+        uuid: nic.id,
+        name: nic.name.as_ref(),
+        mac: &nic.mac,
+        ip: nic.ip,
+        network: cluster.network_of(nic).map(|network| &network.name),
+        params: cluster
+            .nic_params_of(instance, nic)
+            .entries()
+            .map(|(def, value)| (def.name, value))
+            .collect(),
+    };
+    let be = cluster.be_of(instance);
+    let fields = Fields::Instance {
+        primary_node: &instance.primary,
+        secondary_nodes: instance.secondaries(),
+        admin_state: match (instance.offline, instance.up) {
+            (true, _) => "offline",
+            (false, true) => "up",
+            (false, false) => "down",
+        },
+        os: instance.os.as_str(),
+        disk_template: instance.template.as_str(),
+        memory_mib: be.memory_mib(),
+        vcpus: be.vcpus.0,
+        disks: instance.data_disks().iter().map(disk).collect(),
+        nics: instance.nics.iter().map(nic).collect(),
+        be_params: merged(&cluster.defaults.be_layers(instance)),
+        hv_params: merged(&cluster.defaults.hv_layers(instance)),
+        os_params: cluster.os_params_of(instance).to_map(),
+    };
+    Object { name: instance.name.as_str(), uuid: instance.uuid, tags: &instance.tags, fields }
+}
+
+/// Returns the values that any layer sets, without the built-in ones.
+fn merged<T>(layers: &crate::model::Layers<'_, T>) -> ParamMap {
+    layers.iter().flat_map(|(_, layer)| layer.to_map()).collect()
+}
+
+fn group_object(group: &Group) -> Object<'_> {
+    let fields = Fields::Group { alloc_policy: group.alloc_policy.as_str() };
+    Object { name: group.name.as_str(), uuid: group.uuid, tags: &group.tags, fields }
+}
+
+fn network_object<'a>(cluster: &'a Cluster, network: &'a Network) -> Object<'a> {
+    let connection = |(group, it): (&Uuid, &'a Connection)| {
+        let connection = ConnectionObject { mode: it.mode.as_str(), link: &it.link, vlan: &it.vlan };
+        Some((cluster.groups.get(group)?.name.as_str(), connection))
+    };
+    let fields = Fields::Network {
+        subnet: &network.subnet,
+        gateway: network.gateway,
+        subnet6: network.subnet6.as_ref(),
+        gateway6: network.gateway6,
+        groups: network.groups.iter().filter_map(connection).collect(),
+    };
+    Object { name: network.name.as_str(), uuid: network.uuid, tags: &network.tags, fields }
+}

@@ -1,0 +1,91 @@
+//! The outcome of a job: success, cancellation, or an error with its objections.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    hooks::{Objection, summaries},
+    name_ranges::name_ranges,
+};
+
+/// Most that scripts are told of an error, in bytes.
+const ERROR_BYTES_MAX: usize = 256 * 1024;
+
+/// The outcome's kind, stable for callers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ErrorKind {
+    /// Checks said no; nothing was begun.
+    Refused,
+    /// A pre script said no; nothing was changed.
+    Denied,
+    /// Something failed; what was done is undone.
+    Failed,
+    /// Interrupted too often; what was done is undone.
+    Interrupted,
+}
+
+impl ErrorKind {
+    /// As JSON shows it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ErrorKind::Refused => "refused",
+            ErrorKind::Denied => "denied",
+            ErrorKind::Failed => "failed",
+            ErrorKind::Interrupted => "interrupted",
+        }
+    }
+}
+
+/// The reason why a job failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobError {
+    pub kind: ErrorKind,
+    pub message: String,
+    /// Everything that denied (hook rule R1).
+    pub objections: Vec<Objection>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// Done and committed (or checked, in a dry run).
+    Success,
+    /// Ended on request; what was done is undone.
+    Canceled,
+    /// Not done; what was done is undone.
+    Error(JobError),
+}
+
+impl JobError {
+    /// Builds an error whose message is `what` followed by the nodes that objected.
+    pub(super) fn of_hooks(kind: ErrorKind, what: &str, objections: Vec<Objection>) -> Self {
+        let nodes: BTreeSet<&str> = objections.iter().map(|objection| objection.node.as_str()).collect();
+        JobError { kind, message: format!("{what} on {}", name_ranges(nodes)), objections }
+    }
+
+    /// The whole of it, for people: the message, then each objection with the script's output.
+    pub fn text(&self) -> String {
+        let mut text = format!("{}: {}\n", self.kind.as_str(), self.message);
+        let scripts = self.objections.iter().filter_map(|it| Some((&it.node, it.script.as_ref()?)));
+        for (nodes, script) in summaries(scripts) {
+            text.push_str(&script.line(nodes));
+            text.push('\n');
+            for stream in [&script.stdout, &script.stderr] {
+                let output = stream.text();
+                text.push_str(&output);
+                text.push_str(if output.is_empty() || output.ends_with('\n') { "" } else { "\n" });
+            }
+        }
+        for Objection { node, reason, .. } in &self.objections {
+            text.extend(reason.as_ref().map(|reason| format!("{node}: {reason}\n")));
+        }
+        if text.len() > ERROR_BYTES_MAX {
+            let end = (0..=ERROR_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
+            text.truncate(end.unwrap_or_default());
+            text.push_str("\n[cut]\n");
+        }
+        text
+    }
+}
