@@ -168,11 +168,17 @@ def listings(hosts):
     return {command: hosts.gnt(command) for command in commands}
 
 
+def has_call(calls, job):
+    """Releases before 0.2.0 have a file for each call, and later ones a journal."""
+    journal = calls / "journal"
+    return any(calls.glob(f"{job}-*")) or journal.exists() and f" record {job}-" in journal.read_text()
+
+
 def leave_jobs_unfinished(hosts):
     """Leaves a job in a step, and one that waits in a paused queue."""
     hosts.write("node2/state/node/faults.toml", "[guest_reboot]\ndelay_ms = 600000\n")
     job = hosts.gnt("instance reboot --submit --reason unfinished web1")["id"]
-    wait_for("the reboot has reached its node", lambda: any((hosts.node(2) / "state/node/calls/node").glob(f"{job}-*")))
+    wait_for("the reboot has reached its node", lambda: has_call(hosts.node(2) / "state/node/calls/node", job))
     (hosts.node(2) / "state/node/faults.toml").unlink()
     hosts.gnt("cluster queue pause")
     hosts.gnt("cluster add-tags --submit --reason unfinished waited")

@@ -166,7 +166,7 @@ pub(super) fn log_report(
         match class(&script.outcome) {
             Class::Success => tracing::info!(event, "{line}"),
             Class::Warning | Class::Deferred | Class::Error => {
-                let said = script.stderr.visible();
+                let said = script.stdout.visible() + &script.stderr.visible();
                 tracing::warn!(event, said = said.trim_end(), "{line}");
             }
         }

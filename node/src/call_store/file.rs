@@ -141,7 +141,7 @@ impl JournalFile {
         Ok(self.file.set_len(self.end).map_err(failed("truncate", &self.path))?)
     }
 
-    /// Moves the calls of an earlier release into the file. After a crash this starts again.
+    /// Moves the calls of an earlier release into the file. After a crash it adds those that are still missing.
     fn import(&mut self) -> Result<(), StoreError> {
         let files = per_call_files::files(&self.dir)?;
         if files.is_empty() {
@@ -149,8 +149,14 @@ impl JournalFile {
         }
         for path in &files {
             let Some(call) = per_call_files::read(path)? else { continue };
-            self.append(Kind::Record, &call.id, &call.record)?;
-            if let Some(answer) = &call.answer {
+            let text = |span: Option<Span>| span.map(|span| self.text(span)).transpose().map(Option::flatten);
+            let known = self.calls.get(&call.id);
+            let has_record = text(known.map(|it| it.record))?.as_ref() == Some(&call.record);
+            let has_answer = has_record && text(known.and_then(|it| it.answer))? == call.answer;
+            if !has_record {
+                self.append(Kind::Record, &call.id, &call.record)?;
+            }
+            if let Some(answer) = call.answer.as_ref().filter(|_| !has_answer) {
                 self.append(Kind::Answer, &call.id, answer)?;
             }
         }

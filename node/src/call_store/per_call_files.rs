@@ -30,7 +30,7 @@ pub(super) fn files(dir: &Path) -> Result<Vec<PathBuf>, FileError> {
         ["call", "answer", "process"].into_iter().position(|suffix| path.extension() == Some(suffix.as_ref()))
     };
     paths.retain(|path| rank(path).is_some());
-    paths.sort_by_key(rank);
+    paths.sort_by_cached_key(|path| (rank(path), path.clone()));
     Ok(paths)
 }
 

@@ -133,6 +133,18 @@ fn b4_a_run_that_had_started_before_the_node_was_lost_does_not_run_again() {
 }
 
 #[test]
+fn b4_a_late_run_that_fails_is_logged_with_its_output_and_not_repeated() {
+    let cluster = cluster_that_redelivers();
+    cluster.script(3, POST, "20-dns", "echo the name server is down; exit 3");
+    cluster.devcluster(&["kill", "node3"]).exits(0);
+    modified(&cluster, 96);
+    cluster.devcluster(&["start", "node3"]).exits(0);
+    wait_for("the delivery", || backlog(&cluster) == (0, 0));
+    wait_for("the log line", || cluster.log("master").contains("the name server is down"));
+    assert_eq!(lines(&cluster, "got").len(), 1);
+}
+
+#[test]
 fn b5_the_backlog_is_bounded_and_verify_and_the_metrics_show_it() {
     let cluster = cluster_that_redelivers();
     cluster.devcluster(&["kill", "node3"]).exits(0);

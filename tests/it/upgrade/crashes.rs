@@ -37,6 +37,10 @@ fn a_node_of_5759b74_survives_kills_during_its_migration() {
         let mut files = files(directory);
         // A write that was cut short leaves its temporary file.
         files.retain(|name, _| !name.ends_with(".new"));
+        // A journal ends with zeros until it is opened again.
+        for (_, bytes) in files.iter_mut().filter(|(name, _)| name.ends_with("journal")) {
+            bytes.retain(|byte| *byte != 0);
+        }
         files
     });
 }
