@@ -144,7 +144,10 @@ impl Engine {
             let reports = if phase == HookPhase::Pre { &job.pre } else { &job.post };
             let silent =
                 reports.iter().filter(|report| matches!(report.answer, NodeAnswer::NotReached { .. }));
-            let nodes: BTreeSet<NodeName> = silent.map(|report| report.node.clone()).collect();
+            let earlier =
+                job.deferral.iter().filter(|_| phase == HookPhase::Pre).flat_map(|it| &it.unanswered);
+            let nodes: BTreeSet<NodeName> =
+                silent.map(|report| &report.node).chain(earlier).cloned().collect();
             if !nodes.is_empty() {
                 self.end_hooks(id, phase, nodes.into_iter().collect());
             }

@@ -4,6 +4,8 @@
 //! It then begins a new round: the check, the plan and the pre hooks, all from the configuration of that moment. The times
 //! are wall-clock times, because they must survive a change of master.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -11,7 +13,8 @@ use super::{
     Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, operation_file::object_uuid,
 };
 use crate::{
-    hooks::{DeferLimits, HookPhase, Objection, Verdict, summaries, timestamp},
+    hooks::{DeferLimits, HookPhase, NodeAnswer, Objection, Verdict, summaries, timestamp},
+    names::NodeName,
     ops::{GLOBAL_PREFIX, Prepared, Refusal},
     text::duration,
 };
@@ -44,6 +47,9 @@ pub struct Deferral {
     pub is_retry_requested: bool,
     /// The UUID of the operation's object, if it existed in the first round.
     pub object: Option<Uuid>,
+    /// The nodes on which a script of an earlier round may still run. It is ended with the job: an order to end it earlier
+    /// could arrive during the next round.
+    pub unanswered: BTreeSet<NodeName>,
 }
 
 impl Deferral {
@@ -81,6 +87,10 @@ impl Engine {
         let prepared = std::mem::replace(&mut job.phase, JobPhase::Waiting).into_prepared();
         let prepared = prepared.expect("a job in its pre phase is prepared");
         let limits = limits_of(&prepared, &verdict.deferrals);
+        let answered = job.pre.iter().filter(|report| matches!(report.answer, NodeAnswer::Answered(_)));
+        let answered: BTreeSet<&NodeName> = answered.map(|report| &report.node).collect();
+        let asked = prepared.nodes.pre.iter().chain(&job.masters);
+        let unanswered: Vec<NodeName> = asked.filter(|node| !answered.contains(node)).cloned().collect();
         job.phase = JobPhase::Deferred { prepared };
         // Neither will still be true when the job goes on.
         (job.started_ms, job.global_post_absent) = (None, false);
@@ -95,8 +105,10 @@ impl Engine {
                 retried_by: Vec::new(),
                 is_retry_requested: false,
                 object,
+                unanswered: BTreeSet::new(),
             })
         });
+        deferral.unanswered.extend(unanswered);
         let last_interval_ms = deferral.retry_ms.saturating_sub(deferral.deferred_ms);
         let interval_ms = limits.map_or(last_interval_ms, |limits| limits.interval_ms);
         (deferral.deferred_ms, deferral.retry_ms) = (now.wall_ms, now.wall_ms.saturating_add(interval_ms));

@@ -142,6 +142,25 @@ fn w5_a_deferred_job_survives_the_masters_death_and_can_be_canceled() {
 }
 
 #[test]
+fn w5_a_script_that_an_earlier_round_lost_sight_of_ends_with_the_job() {
+    let cluster = cluster_with_web1();
+    window(&cluster, 1, "defer=on defer_interval=1h");
+    cluster.script(3, PRE, "10-hang", &format!("echo $$ >{}/pid; exec sleep 1000", cluster.dir().display()));
+    let id = cluster.submit("instance modify -m 96 web1");
+    wait_for("the script", || !lines(&cluster, "pid").is_empty());
+    cluster.devcluster(&["kill", "node3"]).exits(0);
+    wait_for("the deferral", || cluster.job(id).phase == "deferred");
+    cluster.unscript(3, PRE, "10-hang");
+    cluster.devcluster(&["start", "node3"]).exits(0);
+    cluster.ok("cluster verify");
+    open(&cluster);
+    cluster.ok(&format!("job retry {id}"));
+    assert_eq!(cluster.job_end(id).status(), JobStatus::Success);
+    let process = format!("/proc/{}", lines(&cluster, "pid")[0]);
+    wait_for("the end of the script", || !std::path::Path::new(&process).exists());
+}
+
+#[test]
 fn w6_a_dry_run_does_not_wait_and_a_deferred_job_keeps_its_object() {
     let cluster = cluster_with_web1();
     window(&cluster, 1, "defer=on defer_interval=1h");

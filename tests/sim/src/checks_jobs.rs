@@ -75,7 +75,11 @@ impl Simulation {
         let now = self.context.now();
         for node in self.nodes.iter().filter(|node| node.reachable() && !node.lies) {
             let Some(link) = process.links.get(&node.id) else { continue };
-            for (job, call) in node.scripts().filter(|(job, _)| !process.backlog.has(&node.name, *job)) {
+            // Hook rule B4: a node that gets a job's post run late is not told to end that job's scripts.
+            let is_late = |job: u64| {
+                process.backlog.has(&node.name, job) || self.context.witness.late.contains(&(job, node.id))
+            };
+            for (job, call) in node.scripts().filter(|(job, _)| !is_late(*job)) {
                 let ended = self.tracks.jobs.get(&job).and_then(|track| track.ended.as_ref());
                 let Some((_, ended_ms)) = ended else { continue };
                 if now > link.since_ms.max(node.reachable_since_ms).max(*ended_ms) + ENDED_WITHIN_MS {
@@ -97,7 +101,13 @@ impl Simulation {
         let disk = disk.borrow();
         let text = disk.durable(&key).or_else(|| disk.durable_archived(&key));
         let job = text.and_then(|text| decode::<Job>(&key, text).ok());
-        let is_durable = job.is_some_and(|job| job.is_unlocked() || job.stage() == Some(&Stage::PostHooks));
+        let is_late = call.env.get(muster_core::hooks::DELAY_VARIABLE).is_some();
+        if is_late {
+            self.context.witness.late.insert((call.id.job, super::process::node_id(&call.node)));
+        }
+        let is_durable = job.is_some_and(|job| {
+            job.is_unlocked() || job.stage() == Some(&Stage::PostHooks) || is_late && job.committed
+        });
         if !is_durable {
             let what = format!("{} reaches {} before its commit is durable", delivery.wire, call.node);
             self.context.violate(Checker::PostFollowsDurableCommit, what);

@@ -49,6 +49,8 @@ pub(crate) enum Said {
 /// Facts that checkers compare the master's doings with.
 #[derive(Default)]
 pub(crate) struct Witness {
+    /// The jobs whose post runs were redelivered, with the nodes.
+    pub(crate) late: BTreeSet<(u64, NodeId)>,
     /// The environment that scripts had.
     pub(crate) environments: BTreeMap<Place, Env>,
     /// Scripts that run, daemons without a node to watch them included.

@@ -8,8 +8,10 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples},
-    spec::NicSpec,
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts::guest_start,
+    },
+    spec::{GuestSpec, NicSpec},
 };
 
 /// The operation that retries the undo calls of a failed job.
@@ -43,6 +45,16 @@ fn is_wanted(cluster: &Cluster, call: &Call) -> bool {
             Call::Master(MasterCall::TakeAddress { address }) => cluster.master_address == *address,
             Call::Master(_) => true,
         }
+}
+
+/// Returns the start that replaces a recorded one, if the instance's disks have changed since.
+fn current_start(cluster: &Cluster, call: &Call) -> Option<Call> {
+    let Call::Node(_, NodeCall::GuestStart { guest, force, .. }) = call else { return None };
+    let instance = cluster.instances.values().find(|instance| instance.uuid == guest.uuid)?;
+    let current = GuestSpec::of(cluster, instance);
+    let is_same =
+        current.disks.iter().map(|disk| &disk.volume).eq(guest.disks.iter().map(|disk| &disk.volume));
+    (!is_same).then(|| guest_start(cluster, instance, *force))
 }
 
 fn is_candidate(cluster: &Cluster, node: &NodeName, uuid: Uuid) -> bool {
@@ -141,7 +153,14 @@ impl Operation for JobRepair {
         let repair =
             given.context.repair.as_ref().filter(|repair| repair.gave_up || !repair.calls.is_empty());
         let calls = repair.ok_or_else(nothing)?.calls.iter().cloned();
-        Ok(calls.partition(|call| is_wanted(given.cluster, call)))
+        let (mut wanted, mut settled): (Vec<Call>, Vec<Call>) =
+            calls.partition(|call| is_wanted(given.cluster, call));
+        for call in &mut wanted {
+            if let Some(current) = current_start(given.cluster, call) {
+                settled.push(std::mem::replace(call, current));
+            }
+        }
+        Ok((wanted, settled))
     }
 
     fn plan(&self, _given: CheckInput<'_>, (wanted, settled): &Self::Checked) -> Plan {
@@ -229,5 +248,16 @@ mod tests {
         let cluster = examples::cluster();
         let text = "job 1 has nothing to repair";
         examples::refused(&JobRepair { job: 1 }, &cluster, &examples::context(), &cluster.master, text);
+    }
+
+    #[test]
+    fn a_recorded_start_is_replaced_when_the_disks_have_changed() {
+        let mut cluster = examples::cluster();
+        let name = crate::names::InstanceName::parse("web1").unwrap();
+        let recorded = guest_start(&cluster, &cluster.instances[&name], false);
+        assert_eq!(current_start(&cluster, &recorded), None);
+        cluster.instances.get_mut(&name).unwrap().disks.pop();
+        let current = guest_start(&cluster, &cluster.instances[&name], false);
+        assert_eq!(current_start(&cluster, &recorded), Some(current));
     }
 }
