@@ -174,7 +174,7 @@ impl View {
         alive.with_backlog(lock_read(&self.backlog).jobs_of(node))
     }
 
-    /// What jobs lock, or wait to lock; one that was killed and is blocked too. A deferred job counts only if `counts` says
+    /// Returns the locks that jobs hold or wait for, blocked jobs included. A deferred job counts only if `counts` says
     /// so: a reconciler must not repeat its own, and must not wait for those of others.
     pub fn locks(&self, counts: impl Fn(&Op) -> bool) -> Vec<Locks> {
         let jobs = self.jobs().into_iter().map(|view| view.job);
