@@ -34,7 +34,8 @@ fn trim_and_zeros_free_space_and_replicas_stay_sparse() {
     cluster.ok("instance add -t file -n node1 -s 64M -m 96M -o tiny web1");
     booted(&cluster, 1, "web1", 1);
     let disk = disk_file(&cluster, "node1", &cluster.instance("web1").disks[0].uuid);
-    in_guest(&cluster, "yes | dd of=/dev/vda bs=1M seek=8 count=8 iflag=fullblock conv=fsync");
+    // Long lines: under emulation, `yes` takes most of a minute to fill 8 MiB with its default of two bytes.
+    in_guest(&cluster, "yes $(seq -s- 999) | dd of=/dev/vda bs=1M seek=8 count=8 iflag=fullblock conv=fsync");
     assert_eq!(used_mib(&disk), 8);
     in_guest(&cluster, "blkdiscard -o $((8 << 20)) -l $((2 << 20)) /dev/vda");
     assert_eq!(used_mib(&disk), 6);
