@@ -117,6 +117,7 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     step "simulator, a hundred thousand seeds"
     cargo run --release -p muster-tests --bin sim -- --seeds 100000
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits
+    cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits --placement
 fi
 if [ -s "$MUSTER_NOT_RUN" ]; then
     echo "This machine could not run:"

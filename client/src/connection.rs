@@ -21,8 +21,9 @@ use muster_proto::{
         command_service_client::CommandServiceClient, hook_runs_service_client::HookRunsServiceClient,
         hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
         job_service_client::JobServiceClient, master_service_client::MasterServiceClient,
-        operation_service_client::OperationServiceClient, query_service_client::QueryServiceClient,
-        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
+        operation_service_client::OperationServiceClient, placement_service_client::PlacementServiceClient,
+        query_service_client::QueryServiceClient, token_service_client::TokenServiceClient,
+        watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -322,6 +323,11 @@ impl Master {
     /// Returns the client that shows and pauses automatic restarts.
     pub fn watcher(&self) -> WatcherServiceClient<Line> {
         WatcherServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Balancing and capacity planning.
+    pub fn placement(&self) -> PlacementServiceClient<Line> {
+        PlacementServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Asks the daemon on this host as a master candidate, whether it is the master or not.

@@ -10,7 +10,11 @@ use crate::{
     facts::NodeFacts,
     model::Cluster,
     names::NodeName,
-    ops::{CheckInput, JobFacts, Op, PendingNode, Prepared, Refusal, Repair, SubmitContext, cluster_for},
+    ops::{
+        CheckInput, JobFacts, Op, PendingNode, Prepared, Refusal, Repair, SubmitContext, cluster_for,
+        resolved,
+    },
+    placement::Hosts,
 };
 
 /// Stands for `JOB_ID`.
@@ -36,6 +40,8 @@ pub struct ExplainRequest<'a> {
     pub undone: &'a [Call],
     /// What the job that a repair names has left undone.
     pub repair: Option<&'a Repair>,
+    /// The nodes' resources, for an operation that leaves nodes open.
+    pub hosts: Option<&'a Hosts>,
     pub user: &'a str,
     pub reason: &'a str,
     /// Checks and pre scripts only.
@@ -84,11 +90,18 @@ fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusa
         now_ms: question.now_ms.saturating_add(u64::from(drawing)),
         repair: question.repair.cloned(),
         node_facts: question.node_facts.cloned(),
+        ..SubmitContext::default()
     };
-    let given = CheckInput { cluster, context: &context, local: question.local, undone: question.undone };
+    let given = CheckInput {
+        cluster,
+        context: &context,
+        local: question.local,
+        undone: question.undone,
+        hosts: question.hosts,
+    };
     let (user, reason, dry_run) = (question.user, question.reason, question.dry_run);
     let job = JobFacts { id: 1 + u64::from(drawing), user, reason, dry_run };
-    question.op.prepare(given, &job)
+    resolved(question.op, given)?.prepare(given, &job)
 }
 
 #[cfg(test)]
@@ -119,6 +132,7 @@ mod tests {
             reason: "because",
             dry_run: false,
             now_ms: 5,
+            hosts: Default::default(),
         }
     }
 
@@ -134,7 +148,7 @@ mod tests {
             }
             let local = &cluster.master;
             let explained = explain(question(&op, &cluster, &context, local)).unwrap();
-            let given = CheckInput { cluster: &cluster, context: &context, local, undone: &[] };
+            let given = CheckInput { cluster: &cluster, context: &context, local, undone: &[], hosts: None };
             let job = JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
             let right = op.prepare(given, &job).unwrap();
             assert_eq!(explained.prepared.nodes, right.nodes, "{op:?}");

@@ -54,6 +54,14 @@ impl HypervisorKind {
         }
     }
 
+    /// Returns the memory that a guest's process needs beyond the guest's own, in MiB.
+    pub fn memory_overhead_mib(self) -> u64 {
+        match self {
+            HypervisorKind::Fake => 0,
+            HypervisorKind::Qemu => 128,
+        }
+    }
+
     /// Whether its guests boot what an OS definition says.
     pub fn boots(self) -> bool {
         match self {

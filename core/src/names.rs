@@ -62,6 +62,14 @@ fn os_name(what: &'static str, text: &str) -> Result<String, NameError> {
     Ok(text.to_owned())
 }
 
+/// The name under which the built-in allocator stands in for Ganeti's.
+pub const BUILT_IN_ALLOCATOR: &str = "hail";
+
+/// Checks an allocator's name. Ganeti writes `.` for the default one.
+fn allocator_name(what: &'static str, text: &str) -> Result<String, NameError> {
+    label(what, if text == "." { BUILT_IN_ALLOCATOR } else { text })
+}
+
 /// Whether a value is the keyword `none`, in any case.
 pub fn is_none(text: &str) -> bool {
     text.eq_ignore_ascii_case("none")
@@ -140,6 +148,13 @@ name_type!(
     ClientName,
     "client name",
     label
+);
+
+name_type!(
+    /// The file name of an allocator program, or [`BUILT_IN_ALLOCATOR`].
+    AllocatorName,
+    "allocator name",
+    allocator_name
 );
 
 name_type!(

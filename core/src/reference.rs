@@ -275,7 +275,8 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
         }
         cluster.hooks.version = version;
         let prepare = |cluster: &Cluster| {
-            let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[] };
+            let given =
+                CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
             op.prepare(given, &JobFacts { id: 17, user: "root", reason: "", dry_run })
         };
         all.push((row.op_id, prepare(&cluster).expect("an operation's own examples pass its check")));

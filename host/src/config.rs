@@ -59,6 +59,7 @@ struct Written {
     hooks_dir: Option<String>,
     hooks_source: Option<String>,
     hooks_on_change: Option<bool>,
+    allocator_dir: Option<String>,
     hook_output_days: Option<NonZeroU32>,
     hook_output_mib: Option<NonZeroU32>,
     storage_dir: Option<String>,
@@ -119,6 +120,8 @@ pub struct Config {
     pub hooks_source: Option<PathBuf>,
     /// Whether that is done by itself when something in it has changed.
     pub hooks_on_change: bool,
+    /// The site's allocator programs.
+    pub allocator_dir: PathBuf,
     /// For how long the node keeps the output of scripts, if not for the default time (hook rule X4).
     pub hook_output_days: Option<NonZeroU32>,
     /// How much of it the node keeps, if not the default amount.
@@ -186,6 +189,7 @@ impl Config {
             hooks_dir: directory("hooks_dir", &written.hooks_dir, "/etc/ganeti/hooks")?,
             hooks_source: optional("hooks_source", &written.hooks_source)?,
             hooks_on_change: written.hooks_on_change.unwrap_or(false),
+            allocator_dir: directory("allocator_dir", &written.allocator_dir, "/etc/muster/iallocators")?,
             hook_output_days: written.hook_output_days,
             hook_output_mib: written.hook_output_mib,
             storage_dir: directory("storage_dir", &written.storage_dir, "/srv/muster/storage")?,

@@ -58,6 +58,7 @@ impl Config {
             log: Applied,
             hooks_source: master(Applied),
             hooks_on_change: master(Applied),
+            allocator_dir: master(NeedsRestart),
             hook_output_days: node(Applied),
             hook_output_mib: node(Applied),
             os_dir: node(Applied),

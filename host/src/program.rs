@@ -99,6 +99,14 @@ impl Command<'_> {
     }
 
     fn spawn_with(&self, files: &OpenFiles) -> io::Result<Process> {
+        self.spawn_to(self.log, files)
+    }
+
+    /// Starts it with open files, and with its standard output apart from the log. Blocks until it is executed.
+    ///
+    /// # Errors
+    /// As for [`Command::spawn`].
+    pub fn spawn_to(&self, stdout: &File, files: &OpenFiles) -> io::Result<Process> {
         let file = find_program(self.program)?;
         let mut env = vec![c_string(OsStr::new(&format!("PATH={PATH}")))?];
         for (name, value) in self.env {
@@ -113,7 +121,7 @@ impl Command<'_> {
             env: &env,
             directory: &directory,
             stdin: None,
-            stdout: self.log,
+            stdout,
             stderr: self.log,
             files: &files.0,
         };

@@ -8778,6 +8778,29 @@ pub struct CloudInitChange {
     #[prost(string, optional, tag = "3")]
     pub user_data: ::core::option::Option<::prost::alloc::string::String>,
 }
+/// Options for choosing and checking nodes; see docs/placement.md.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlacementOptions {
+    /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
+    /// does not name are chosen even without it. DisksReplace and DisksRecreate choose new nodes only with it.
+    #[prost(string, optional, tag = "1")]
+    pub allocator: ::core::option::Option<::prost::alloc::string::String>,
+    /// The group to choose from. Default: any for a new instance, and its own for an existing one.
+    #[prost(string, optional, tag = "2")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// Turns every violation into a warning.
+    #[prost(bool, tag = "3")]
+    pub ignore_capacity: bool,
+    /// Turns violations of N+1, vCPU limits and tag rules into warnings.
+    #[prost(bool, tag = "4")]
+    pub ignore_soft_errors: bool,
+    /// Treats chosen nodes like named ones: where capacity is not enforced, a lack of room is only a warning.
+    #[prost(bool, tag = "5")]
+    pub best_effort: bool,
+    /// For migrations, failovers and DisksReplace: replaces the named node if it has no room or its hooks deny.
+    #[prost(bool, tag = "6")]
+    pub is_proposal: bool,
+}
 /// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterInit {
@@ -8837,8 +8860,10 @@ pub struct NodeRemove {
 pub struct InstanceAdd {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Empty to let placement choose. A job shows the nodes that were chosen.
     #[prost(string, tag = "2")]
     pub primary: ::prost::alloc::string::String,
+    /// Only for mirror; unset to let placement choose.
     #[prost(string, optional, tag = "3")]
     pub secondary: ::core::option::Option<::prost::alloc::string::String>,
     /// diskless, file or mirror (also remote_raid1 and drbd).
@@ -8916,6 +8941,8 @@ pub struct InstanceAdd {
     >,
     #[prost(message, optional, tag = "41")]
     pub cloud_init: ::core::option::Option<CloudInitChange>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {
@@ -9036,7 +9063,7 @@ pub struct InstanceModify {
     /// Turns violations of the instance policy into warnings.
     #[prost(bool, tag = "37")]
     pub ignore_ipolicy: bool,
-    /// Converts all disks between file and mirror; the latter needs the secondary node.
+    /// Converts all disks between file and mirror; for the latter, placement chooses the secondary node unless it is set.
     #[prost(string, optional, tag = "38")]
     pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "39")]
@@ -9058,6 +9085,8 @@ pub struct InstanceModify {
     /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
     #[prost(string, tag = "44")]
     pub hotplug: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9069,12 +9098,14 @@ pub struct InstanceFailover {
     /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
     #[prost(bool, tag = "3")]
     pub fenced: bool,
-    /// Where it goes; for an instance without a secondary, which can go to any node.
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
     #[prost(string, optional, tag = "4")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
     /// Seconds for a clean shutdown before it is forced; default 120.
     #[prost(uint32, optional, tag = "10")]
     pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_REMOVE.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9095,6 +9126,8 @@ pub struct MirrorAdd {
     pub disk: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_REMOVE_MDDRBD.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9117,6 +9150,8 @@ pub struct DisksReplace {
     /// The primary's files are made anew, from the copies, instead of the copies.
     #[prost(bool, tag = "3")]
     pub on_primary: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterModify {
@@ -9304,13 +9339,15 @@ pub struct DiskGrow {
     pub absolute: bool,
     #[prost(bool, tag = "5")]
     pub ignore_ipolicy: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_MIGRATE.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceMigrate {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
-    /// Where it goes; for an instance without a secondary, which can go to any node.
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
     #[prost(string, optional, tag = "2")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
     /// Migrates a guest with cpu_type=host between different CPU models.
@@ -9319,6 +9356,8 @@ pub struct InstanceMigrate {
     /// Fails over an instance that cannot be migrated.
     #[prost(bool, tag = "4")]
     pub allow_failover: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9495,6 +9534,8 @@ pub struct NodeMigrate {
     pub ignore_unmovable: bool,
     #[prost(bool, tag = "3")]
     pub ignore_cpu_mismatch: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9504,7 +9545,7 @@ pub struct NodeEvacuate {
     /// all, primaries or secondaries; empty for all.
     #[prost(string, tag = "2")]
     pub which: ::prost::alloc::string::String,
-    /// Gets the copies; default: the nodes of the same group with the least memory in use.
+    /// Gets the copies; by default placement chooses a node of the same group for each instance.
     #[prost(string, optional, tag = "3")]
     pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
     /// Of all failovers.
@@ -9515,17 +9556,22 @@ pub struct NodeEvacuate {
     /// What can't leave stays, and is told; else nothing leaves then.
     #[prost(bool, tag = "6")]
     pub ignore_unmovable: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceMove {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
+    /// Empty to let placement choose.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
     /// Seconds for a clean shutdown before it is forced; default 120.
     #[prost(uint32, optional, tag = "10")]
     pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9538,6 +9584,8 @@ pub struct DisksRecreate {
     /// The primary afterwards, and the secondary; empty where they stay.
     #[prost(string, repeated, tag = "3")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_CLUSTER_RENAME.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13898,6 +13946,573 @@ pub mod node_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Memory and disk space in MiB, and vCPUs.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amounts {
+    #[prost(uint64, tag = "1")]
+    pub memory_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub disk_mib: u64,
+    #[prost(uint64, tag = "3")]
+    pub vcpus: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanBalanceRequest {
+    /// Mends broken rules, and leaves the imbalance alone.
+    #[prost(bool, tag = "1")]
+    pub only_violations: bool,
+    /// The limit on disk space and memory sent.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_copied_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub max_steps: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "4")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// The same state and seed give the same plan.
+    #[prost(uint64, tag = "5")]
+    pub seed: u64,
+    /// Asks for end_state.
+    #[prost(bool, tag = "6")]
+    pub with_end_state: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BalancePlan {
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
+    #[prost(double, tag = "2")]
+    pub score_before: f64,
+    #[prost(double, tag = "3")]
+    pub score_after: f64,
+    #[prost(uint64, tag = "4")]
+    pub violations_before: u64,
+    #[prost(uint64, tag = "5")]
+    pub violations_after: u64,
+    /// The first 100 of the violations that remain.
+    #[prost(string, repeated, tag = "6")]
+    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cluster after the last step, in the text format.
+    #[prost(string, tag = "7")]
+    pub end_state: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceStep {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The primary node changes in a migration, and stays when the secondary is replaced.
+    #[prost(string, tag = "2")]
+    pub from_primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub copied_mib: u64,
+    /// The steps of one batch may run at the same time. Batches run in order, from 0.
+    #[prost(uint32, tag = "7")]
+    pub batch: u32,
+}
+/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCapacityRequest {
+    /// Default: the most common one.
+    #[prost(string, optional, tag = "1")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, optional, tag = "3")]
+    pub disk_mib: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "4")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Capacity {
+    #[prost(string, tag = "1")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub size: ::core::option::Option<Amounts>,
+    /// The number of such instances that fit, in all and by group.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    #[prost(map = "string, uint64", tag = "4")]
+    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
+    /// The count was cut off, and more may fit.
+    #[prost(bool, tag = "5")]
+    pub is_lower_bound: bool,
+    /// The causes that rule out nodes for one more, most frequent first.
+    #[prost(message, repeated, tag = "6")]
+    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
+    /// The refusal of one more.
+    #[prost(string, tag = "7")]
+    pub explanation: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CapacityLimit {
+    /// For example memory, disk space, vCPUs or memory for N+1.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub nodes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateResponse {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod placement_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug, Clone)]
+    pub struct PlacementServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PlacementServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PlacementServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PlacementServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        pub async fn plan_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/PlanBalance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/GetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Writes the cluster in the text format of Ganeti's htools.
+        pub async fn export_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/ExportState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod placement_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
+    #[async_trait]
+    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        async fn plan_balance(
+            &self,
+            request: tonic::Request<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>;
+        async fn get_capacity(
+            &self,
+            request: tonic::Request<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status>;
+        /// Writes the cluster in the text format of Ganeti's htools.
+        async fn export_state(
+            &self,
+            request: tonic::Request<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug)]
+    pub struct PlacementServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PlacementServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
+    where
+        T: PlacementService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.PlacementService/PlanBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::PlanBalanceRequest>
+                    for PlanBalanceSvc<T> {
+                        type Response = super::BalancePlan;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::plan_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanBalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/GetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::GetCapacityRequest>
+                    for GetCapacitySvc<T> {
+                        type Response = super::Capacity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCapacitySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/ExportState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ExportStateRequest>
+                    for ExportStateSvc<T> {
+                        type Response = super::ExportStateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportStateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::export_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PlacementServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
+    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWatcherRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14580,6 +15195,12 @@ pub struct NodeInfo {
     /// Such runs that it will never get, since it joined.
     #[prost(uint64, tag = "53")]
     pub hook_backlog_dropped: u64,
+    /// The configured resources of its instances and replicas, whether they run or not.
+    #[prost(message, optional, tag = "54")]
+    pub committed: ::core::option::Option<Amounts>,
+    /// The limits on those; unset until the node has reported its resources.
+    #[prost(message, optional, tag = "55")]
+    pub commit_limit: ::core::option::Option<Amounts>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyState {

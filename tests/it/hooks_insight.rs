@@ -396,18 +396,18 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     hooks(&["lint", "--config", config]).exits(2).says(&["gnt-hooks init"]);
     hooks(&["init", "--config", config])
         .exits(0)
-        .says(&["instance-add-pre.d/README.md", "148 items created"]);
-    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 49 directories"]);
+        .says(&["instance-add-pre.d/README.md", "151 items created"]);
+    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 50 directories"]);
     for name in hook_directories(HooksVersion::V1) {
         let example = dir.join(&name).join("10-example.disabled");
         fs::rename(&example, dir.join(&name).join("10-example")).unwrap();
         assert!(dir.join(&name).join("README.md").exists());
     }
-    lint(&dir).exits(0).says(&["nothing found in 49 directories with 98 entries"]);
+    lint(&dir).exits(0).says(&["nothing found in 50 directories with 100 entries"]);
     let again = hooks(&["init", "--dir", dir.to_str().unwrap(), "--json"]).exits(0);
     let made: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(made["made"].as_array().unwrap().len(), 49, "only the examples were gone");
-    assert_eq!(made["kept"].as_array().unwrap().len(), 98);
+    assert_eq!(made["made"].as_array().unwrap().len(), 50, "only the examples were gone");
+    assert_eq!(made["kept"].as_array().unwrap().len(), 100);
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn examples_of_init_allow_and_run_in_a_cluster() {
     let cluster = Cluster::up(1);
     let dir = cluster.node_dir(1).join("hooks");
     hooks(&["init", "--dir", dir.to_str().unwrap()]).exits(0);
-    for name in used_directories(HooksVersion::V1) {
+    for name in used_directories(HooksVersion::V1).chain(["instance-place.d".to_owned()]) {
         let example = dir.join(&name).join("10-example.disabled");
         fs::rename(&example, dir.join(&name).join("10-example")).unwrap();
     }

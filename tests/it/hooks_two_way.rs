@@ -324,6 +324,7 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     join_with_a_wrong_token(&cluster, 2);
     cluster.join(2);
     cluster.ok("node add node2");
+    cluster.ok("instance add -t diskless -o none --no-start web1");
     change_facts(&cluster, 2);
     let source = cluster.dir().join("hooks-source/lib");
     fs::create_dir_all(&source).unwrap();

@@ -44,7 +44,7 @@ const BAD_WORDS: &[(&str, &str)] = &[
     ("instance add -t file -n node9 -s 16M -o none web2", "node9"),
     ("instance add -t file -n node2:node2:node1 -s 16M -o none web2", "node2:node2:node1"),
     ("instance add -t mirror -n node2:node2 -s 16M -o none web2", "node2"),
-    ("instance add -t mirror -n node2 -s 16M -o none web2", "secondary"),
+    ("instance add -t mirror -g nowhere -s 16M -o none web2", "nowhere"),
     ("instance add -t file -n node2:node1 -s 16M -o none web2", "secondary"),
     ("instance add -t file -n node2 -s 16M -o ../evil web2", "../evil"),
     ("instance start web2", "web2"),

@@ -38,7 +38,7 @@ fn an_instance_changes_nodes_without_a_copy() {
         cluster.ok("cluster verify").does_not_say("belong to no instance");
     };
     is_on("node1");
-    cluster.gnt("instance failover -f web1").exits(1).says(&["web1 has no secondary node", "-n NODE"]);
+    cluster.ok("instance failover --dry-run web1").says(&["selected node2"]);
     cluster.ok("instance failover -f -n node2 web1");
     is_on("node2");
     cluster.ok("instance move -f -n node3 web1");

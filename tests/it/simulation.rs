@@ -62,6 +62,23 @@ fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
     assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
 }
 
+/// Hook rules P1 to P3, and the claims on capacity, while masters and nodes are killed.
+#[test]
+fn p1_placement_keeps_every_promise() {
+    let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
+    let summary = run_seeds(1, SEEDS / 4, &options, 1);
+    if let Some(failure) = summary.failures.first() {
+        let replayed = replay(failure.seed, &options);
+        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+    }
+    assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
+}
+
+#[test]
+fn an_overfull_node_is_seen() {
+    seen(Checker::NoNodeIsOverfull);
+}
+
 #[test]
 fn a_commit_despite_a_deferral_is_seen() {
     first_caught(Mutation::IgnoresDeferrals, Checker::CommitFollowsVerdict, 1, SEEDS_MUTATED).unwrap();
@@ -74,7 +91,7 @@ fn a_missed_post_run_that_is_never_delivered_is_seen() {
 
 #[test]
 fn post_runs_out_of_order_are_seen() {
-    seen(Checker::PostRunsKeepTheirOrder);
+    seen_from(1_260, Checker::PostRunsKeepTheirOrder);
 }
 
 #[test]

@@ -127,7 +127,9 @@ fn point_section(point: &PointHooks) -> String {
             {
                 after_in_global(name).1
             }
-            (PointKind::Global | PointKind::Event | PointKind::Sync, _) => presence.words(name),
+            (PointKind::Global | PointKind::Event | PointKind::Sync | PointKind::Place, _) => {
+                presence.words(name)
+            }
         };
         text += &format!("| {name} | {set} | {meaning} |\n");
     }

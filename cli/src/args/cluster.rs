@@ -18,6 +18,7 @@ use super::{
     common::{AsJson, ListFlags, OperationFlags},
     ganeti::{self, NoPrompt},
     params::{DefaultsFlags, PolicyFlags},
+    placement::{BalanceFlags, CapacityFlags},
     site::{AllowedParameters, CommandFlags, CopyfileFlags},
     tags::ClusterTagsVerb,
     values,
@@ -36,6 +37,22 @@ pub(crate) enum ClusterVerb {
     Verify(VerifyFlags),
     /// Run only verify's checks of disk files and replicas
     VerifyDisks(AsJson),
+    /// Plan moves that mend violations and even out the nodes, show them, and run them as jobs
+    #[command(after_help = "With --dry-run or --from, the plan is only shown.
+
+Examples:
+  gnt-cluster balance --dry-run
+  gnt-cluster balance --only-violations --max-copied 500G -f
+  gnt-cluster balance --from cluster.txt --plan-out plan.txt")]
+    Balance(Box<BalanceFlags>),
+    /// Show how many instances of a given size still fit, and what limits them
+    #[command(after_help = "Example: gnt-cluster capacity -t mirror -m 4G -p 2 -s 50G")]
+    Capacity(Box<CapacityFlags>),
+    /// Write the nodes and instances in Ganeti's text format, for hbal -t and for --from
+    ExportState {
+        /// The file to write [default: standard output]
+        file: Option<PathBuf>,
+    },
     /// Check that all master candidates have the current configuration, which the master distributes by itself
     RedistConf(AsJson),
     /// Print the version of the master daemon

@@ -33,7 +33,7 @@ pub(crate) enum GroupOperation {
         #[arg(long, value_name = "POLICY", default_value = "preferred", value_parser = values::alloc_policy())]
         alloc_policy: AllocPolicy,
         #[command(flatten)]
-        policy: PolicyFlags,
+        policy: Box<PolicyFlags>,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -47,7 +47,7 @@ pub(crate) enum GroupOperation {
         #[arg(long, value_name = "POLICY", value_parser = values::alloc_policy())]
         alloc_policy: Option<AllocPolicy>,
         #[command(flatten)]
-        policy: PolicyFlags,
+        policy: Box<PolicyFlags>,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -11,8 +11,9 @@ use muster_core::{
 
 use super::{
     cloud_init::CloudInitFlags,
-    ganeti::{NoConflictsCheck, NoNameChecks, NoPrompt},
+    ganeti::{self, NoConflictsCheck, NoNameChecks, NoPrompt},
     params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, device_help},
+    placement::PlacementFlags,
     values::{self, Placement},
 };
 
@@ -52,6 +53,8 @@ pub(crate) struct InstanceParameters {
     pub(crate) ignore_ipolicy: bool,
     #[command(flatten)]
     pub(crate) conflicts: NoConflictsCheck,
+    #[command(flatten)]
+    pub(crate) placement: PlacementFlags,
 }
 
 /// Arguments common to `gnt-instance add` and `gnt-backup import`.
@@ -63,9 +66,9 @@ pub(crate) struct NewInstance {
     /// Disk template
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: DiskTemplate,
-    /// Primary node and, for mirror, secondary node
+    /// Primary node and, for mirror, secondary node [default: the best ones that have room]
     #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
-    pub(crate) node: Placement,
+    pub(crate) node: Option<Placement>,
     /// A disk, for example 0:size=10G,name=root; may be repeated
     #[arg(long = "disk", value_name = "INDEX:LIST", conflicts_with_all = ["disk_size", "swap_size"])]
     #[arg(long_help = device_help::<DiskSettings>("A disk, for example 0:size=10G,name=root; may be repeated"))]
@@ -96,6 +99,9 @@ pub(crate) struct NewInstance {
     pub(crate) no_wait_for_sync: bool,
     #[command(flatten)]
     checks: NoNameChecks,
+    /// Do not wait for locked nodes while others have room; Muster never does
+    #[arg(long, help_heading = ganeti::HEADING)]
+    opportunistic_locking: bool,
 }
 
 /// Arguments of `gnt-instance modify`.
@@ -124,7 +130,7 @@ pub(crate) struct InstanceChanges {
     /// Convert all disks between file and mirror
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: Option<DiskTemplate>,
-    /// The secondary node of a conversion to mirror
+    /// The secondary node of a conversion to mirror [default: the best one that has room]
     #[arg(short, long, value_name = "NODE", value_parser = values::node, requires = "disk_template")]
     pub(crate) node: Option<NodeName>,
     /// Do not wait until the new replicas are in sync

@@ -5,25 +5,18 @@
 /// The commands (each a group and a verb), the refused words (none for the verb itself), and the hint.
 pub(super) type Hint = (&'static [&'static str], &'static [&'static str], &'static str);
 
-const NEW_INSTANCE: &[&str] = &["instance add", "backup import"];
 const ANY_INSTANCE: &[&str] = &["instance add", "backup import", "instance modify"];
 const CLUSTER: &[&str] = &["cluster init", "cluster modify"];
 const START: &[&str] = &["instance start", "instance startup"];
 const POWER: &[&str] = &["instance start", "instance startup", "instance shutdown", "instance stop"];
 
-const NO_PLACEMENT: &str = "automatic placement is not supported yet; specify the node: `-n node1`, or `-n node1:node2` for a mirrored instance";
-
 /// Required flags that Ganeti does not require, as clap names them.
-pub(super) const MISSING: [(&str, &str); 2] = [
-    ("--node <NODE[:NODE]>", NO_PLACEMENT),
-    (
-        "--master-ip <IP[/PREFIX]>",
-        "the cluster's name is not looked up in DNS; specify the address, or omit both flags",
-    ),
-];
+pub(super) const MISSING: [(&str, &str); 1] = [(
+    "--master-ip <IP[/PREFIX]>",
+    "the cluster's name is not looked up in DNS; specify the address, or omit both flags",
+)];
 
 pub(super) const HINTS: &[Hint] = &[
-    (NEW_INSTANCE, &["-I", "--iallocator", "-g", "--node-group", "--opportunistic-locking"], NO_PLACEMENT),
     (
         ANY_INSTANCE,
         &["-t plain", "--disk-template plain"],
@@ -68,11 +61,6 @@ pub(super) const HINTS: &[Hint] = &[
         "guests have no balloon device yet; `-B memory=2G` takes effect at the next start",
     ),
     (&["instance modify"], &["--new-primary"], "`gnt-instance move -n node2 web1` changes the primary node"),
-    (
-        &["instance modify"],
-        &["-I", "--iallocator"],
-        "automatic placement is not supported yet; specify the secondary node: `-t mirror -n node2`",
-    ),
     (POWER, &["--no-remember"], "Muster always records the requested state; omit this flag"),
     (
         POWER,
@@ -101,12 +89,6 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (
         &["instance failover", "instance migrate"],
-        &["-I", "--iallocator"],
-        "automatic placement is not supported yet; a mirrored instance moves to its secondary node, and others need \
-         `-n node3`",
-    ),
-    (
-        &["instance failover", "instance migrate"],
         &["--cleanup"],
         "a failed migration or failover is rolled back automatically; `gnt-job repair 17` retries a failed rollback",
     ),
@@ -114,11 +96,6 @@ pub(super) const HINTS: &[Hint] = &[
         &["instance migrate", "node migrate"],
         &["--non-live", "--migration-mode"],
         "migrations are always live; `gnt-instance modify -H migration_downtime=5000 web1` allows a longer pause",
-    ),
-    (
-        &["instance replace-disks"],
-        &["-I", "--iallocator"],
-        "automatic placement is not supported yet; specify the new secondary node: `-n node3`",
     ),
     (
         &["instance replace-disks"],
@@ -139,8 +116,8 @@ pub(super) const HINTS: &[Hint] = &[
     (
         &["instance change-group", "group evacuate"],
         &[],
-        "move instances one by one: `gnt-instance move -n node3 web1`; if mirrored, use \
-         `gnt-instance replace-disks -n node3 web1` and then `gnt-instance migrate web1`",
+        "move instances one by one: `gnt-instance move -g rack2 web1`; if mirrored, use \
+         `gnt-instance replace-disks -g rack2 web1` and then `gnt-instance migrate web1`",
     ),
     (
         &["backup export"],
@@ -158,13 +135,8 @@ pub(super) const HINTS: &[Hint] = &[
         "omit this flag; `-B vcpus=default` makes a parameter follow the cluster's value",
     ),
     (
-        &["node evacuate"],
-        &["-I", "--iallocator"],
-        "omit this flag, or specify the new secondary node: `-n node3`",
-    ),
-    (
         &["node migrate", "node failover"],
-        &["-I", "--iallocator", "-n", "--target-node"],
+        &["-n", "--target-node"],
         "omit this flag; `gnt-instance migrate -n node3 web1` chooses the target of one instance",
     ),
     (
@@ -209,9 +181,9 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (
         CLUSTER,
-        &["-I", "--default-iallocator", "--default-iallocator-params"],
-        "allocators are not supported yet; omit this flag, and give `gnt-instance add -t file -n node1 -s 10G -o none web1` \
-         its node",
+        &["--default-iallocator-params"],
+        "the built-in allocator has no parameters; `gnt-instance add -t file -I mine -s 10G -o none web1` runs a \
+         program from the master's allocator_dir",
     ),
     (
         CLUSTER,

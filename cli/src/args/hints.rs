@@ -181,11 +181,9 @@ mod tests {
 
     #[test]
     fn all_differences_of_a_line_are_named_at_once() {
-        let text = refused("gnt-instance add -t plain --iallocator=hail -s 1G -o debian web1");
-        assert!(text.contains("-t file") && text.contains("-n node1:node2"), "{text}");
+        let text = refused("gnt-instance add -t plain --forthcoming -s 1G -o debian web1");
+        assert!(text.contains("-t file") && text.contains("--no-install"), "{text}");
         assert!(!refused("gnt-instance start --paused web1").contains("-- --paused"));
-        let text = refused("gnt-instance add -t file -s 1G -o debian web1");
-        assert!(text.contains("tip: automatic placement is not supported yet"), "{text}");
         assert!(refused("gnt-cluster init --master-netdev eth0 dev").contains("not looked up in DNS"));
     }
 

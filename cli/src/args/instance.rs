@@ -14,6 +14,7 @@ use super::{
     hardware::{InstanceChanges, NewInstance},
     list::InstanceQuery,
     params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, SecretOsFlag},
+    placement::{OverrideFlags, PlacementFlags},
     selection::SelectionFlags,
     tags::TagsVerb,
     values::{self, Placement},
@@ -43,7 +44,7 @@ pub(crate) enum InstanceVerb {
 pub(crate) enum InstanceOperation {
     /// Create an instance
     #[command(after_help = "Examples:
-  gnt-instance add -t mirror -n node1:node2 -s 10G -m 2G -p 2 -o none web1
+  gnt-instance add -t mirror -s 10G -m 2G -p 2 -o none web1
   gnt-instance add -t file -n node1 -s 20G -o debian13 --net 0:network=lan,ip=pool --ssh-key ~/.ssh/id_ed25519.pub web2
   gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G --net 0:link=br0 -B memory=2G -o debian db1")]
     Add {
@@ -188,7 +189,7 @@ pub(crate) enum RelocateVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The node to start it on; for an instance without a secondary node
+        /// The node to start it on; for an instance without a secondary node [default: the best one in its group]
         #[arg(short = 'n', long, value_name = "NODE", value_parser = values::node)]
         target_node: Option<NodeName>,
         /// Do not ask for confirmation
@@ -205,6 +206,8 @@ pub(crate) enum RelocateVerb {
         #[command(flatten)]
         policy: NoPolicyCheck,
         #[command(flatten)]
+        placement: PlacementFlags,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Live-migrate a running instance to its secondary node, or to any node if its disks are shared
@@ -212,7 +215,7 @@ pub(crate) enum RelocateVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The node to move it to; for an instance without a secondary node
+        /// The node to move it to; for an instance without a secondary node [default: the best one in its group]
         #[arg(short = 'n', long, value_name = "NODE", value_parser = values::node)]
         target_node: Option<NodeName>,
         /// Do not ask for confirmation
@@ -227,6 +230,8 @@ pub(crate) enum RelocateVerb {
         #[command(flatten)]
         checks: NoMigrationChecks,
         #[command(flatten)]
+        placement: PlacementFlags,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Move an unmirrored instance to another node; it is down while its disks are copied
@@ -234,9 +239,9 @@ pub(crate) enum RelocateVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// The node to move it to
+        /// The node to move it to [default: the best one in its group]
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
-        node: NodeName,
+        node: Option<NodeName>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
@@ -244,6 +249,8 @@ pub(crate) enum RelocateVerb {
         timeout: ShutdownTimeout,
         #[command(flatten)]
         policy: NoPolicyCheck,
+        #[command(flatten)]
+        placement: PlacementFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -274,6 +281,8 @@ pub(crate) enum DiskVerb {
         #[arg(long, help_heading = ganeti::HEADING)]
         no_wait_for_sync: bool,
         #[command(flatten)]
+        placement: OverrideFlags,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Add a replica of a disk on another node
@@ -287,6 +296,8 @@ pub(crate) enum DiskVerb {
         /// The node for the new replica
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: NodeName,
+        #[command(flatten)]
+        placement: OverrideFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -310,23 +321,25 @@ pub(crate) enum DiskVerb {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
-        /// Create the replicas on this node, which becomes the secondary
+        /// Create the replicas on this node, which becomes the secondary; -I hail chooses one instead
         #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node)]
         new_secondary: Option<NodeName>,
         /// Replace the files on the secondary node (the default)
-        #[arg(short = 's', long)]
+        #[arg(short = 's', long, conflicts_with_all = ["iallocator", "node_group"])]
         on_secondary: bool,
         /// Replace the files on the primary node from the replicas; the instance must be down
-        #[arg(short = 'p', long)]
+        #[arg(short = 'p', long, conflicts_with_all = ["iallocator", "node_group"])]
         on_primary: bool,
         /// Only resync the replicas that are not in sync, as sync-mirrors does
-        #[arg(short, long)]
+        #[arg(short, long, conflicts_with_all = ["iallocator", "node_group"])]
         auto: bool,
         /// Has no effect: the job keeps its locks until it ends
         #[arg(long, help_heading = ganeti::HEADING)]
         early_release: bool,
         #[command(flatten)]
         policy: NoPolicyCheck,
+        #[command(flatten)]
+        placement: PlacementFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -342,6 +355,8 @@ pub(crate) enum DiskVerb {
         /// Create them on these nodes: primary node and, for mirror, secondary node
         #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement, conflicts_with = "disks")]
         node: Option<Placement>,
+        #[command(flatten)]
+        placement: PlacementFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -26,6 +26,7 @@ mod network;
 mod node;
 mod os;
 mod params;
+mod placement;
 mod policy_setting;
 mod program;
 mod redact;
@@ -70,7 +71,8 @@ pub(crate) use list::{
 pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork};
 pub(crate) use node::{EvacuateFlags, NodeOperation, NodeVerb, TokenVerb};
 pub(crate) use os::OsVerb;
-pub(crate) use params::{DefaultsFlags, merged, with_shorthand};
+pub(crate) use params::{BeFlag, DefaultsFlags, merged, with_shorthand};
+pub(crate) use placement::{BalanceFlags, CapacityFlags};
 pub(crate) use program::{ProgramVerb, ShellValue};
 pub(crate) use selection::{NodeRole, Selection, SelectionFlags};
 pub(crate) use since::Since;

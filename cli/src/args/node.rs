@@ -9,6 +9,7 @@ use super::{
     common::{AsJson, ListFlags, OperationFlags, ShutdownTimeout},
     ganeti::{self, NoMigrationChecks, NoPrompt},
     list::NodeQuery,
+    placement::AllocatorFlags,
     tags::TagsVerb,
     values,
 };
@@ -92,6 +93,8 @@ pub(crate) enum NodeOperation {
         #[command(flatten)]
         checks: NoMigrationChecks,
         #[command(flatten)]
+        placement: AllocatorFlags,
+        #[command(flatten)]
         operation: OperationFlags,
     },
     /// Fail over all primary instances of a node to their secondary nodes, one job each; running ones are restarted
@@ -110,6 +113,8 @@ pub(crate) enum NodeOperation {
         fenced: bool,
         #[command(flatten)]
         timeout: ShutdownTimeout,
+        #[command(flatten)]
+        placement: AllocatorFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -165,7 +170,7 @@ pub(crate) struct EvacuateFlags {
     /// Both (the default)
     #[arg(short = 'a', long)]
     pub(crate) all: bool,
-    /// The new secondary node [default: for each instance, the node in its group with the least memory in use]
+    /// The new secondary node [default: for each instance, the best node in its group]
     #[arg(short = 'n', long = "new-secondary", value_name = "NODE", value_parser = values::node, conflicts_with = "primary_only")]
     pub(crate) new_secondary: Option<NodeName>,
     /// Do not ask for confirmation
@@ -183,6 +188,8 @@ pub(crate) struct EvacuateFlags {
     /// Has no effect: the job keeps its locks until it ends
     #[arg(long, help_heading = ganeti::HEADING)]
     pub(crate) early_release: bool,
+    #[command(flatten)]
+    pub(crate) placement: AllocatorFlags,
     #[command(flatten)]
     pub(crate) operation: OperationFlags,
 }

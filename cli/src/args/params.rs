@@ -156,15 +156,25 @@ pub(crate) struct DefaultsFlags {
     /// The standard instance for capacity planning, for example memory-size=2G,disk-size=20G
     #[arg(long, value_name = "LIST")]
     pub(crate) ipolicy_std_specs: Option<String>,
+    /// Must be hail, the built-in allocator, which is always the default
+    #[arg(short = 'I', long, value_name = "NAME", value_parser = default_allocator)]
+    pub(crate) default_iallocator: Option<String>,
     #[command(flatten)]
     pub(crate) keys: DefaultKeyFlags,
     #[command(flatten)]
     pub(crate) policy: PolicyFlags,
 }
 
+fn default_allocator(text: &str) -> Result<String, String> {
+    if text == muster_core::names::BUILT_IN_ALLOCATOR {
+        return Ok(text.to_owned());
+    }
+    Err("expected hail; to use another allocator, give -I to each gnt-instance add".to_owned())
+}
+
 impl DefaultsFlags {
     /// The IDs of the flags, without those of the policy.
-    pub(super) const IDS: [&str; 9] = [
+    pub(super) const IDS: [&str; 10] = [
         "hv",
         "be",
         "nic_parameters",
@@ -172,6 +182,7 @@ impl DefaultsFlags {
         "vg_name",
         "enabled_disk_templates",
         "ipolicy_std_specs",
+        "default_iallocator",
         "default_ssh_key",
         "no_default_ssh_keys",
     ];
@@ -196,9 +207,21 @@ pub(crate) struct PolicyFlags {
     /// Allowed disk templates, separated by commas
     #[arg(long, value_name = "TEMPLATES")]
     ipolicy_disk_templates: Option<String>,
-    /// Most vCPUs per physical CPU, for placement tools
+    /// Most vCPUs per logical CPU of a node [default: 4]
     #[arg(long, value_name = "RATIO")]
     ipolicy_vcpu_ratio: Option<String>,
+    /// Most configured memory per MiB that a node has for instances [default: 1]
+    #[arg(long, value_name = "RATIO")]
+    ipolicy_memory_ratio: Option<String>,
+    /// Most configured disk space per MiB of a node's storage [default: 1]
+    #[arg(long, value_name = "RATIO")]
+    ipolicy_disk_ratio: Option<String>,
+    /// Memory that each node keeps for itself [default: 1G]
+    #[arg(long, value_name = "SIZE")]
+    ipolicy_host_memory: Option<String>,
+    /// Refuse a job that names a node without room, instead of warning
+    #[arg(long, value_name = "yes|no")]
+    enforce_capacity: Option<String>,
     /// Most spindle_use per spindle, for placement tools
     #[arg(long, value_name = "RATIO")]
     ipolicy_spindle_ratio: Option<String>,
@@ -221,7 +244,11 @@ pub(crate) struct PolicyFlags {
 
 impl PolicyFlags {
     /// The IDs of the flags.
-    pub(super) const IDS: [&str; 9] = [
+    pub(super) const IDS: [&str; 13] = [
+        "enforce_capacity",
+        "ipolicy_memory_ratio",
+        "ipolicy_disk_ratio",
+        "ipolicy_host_memory",
         "ipolicy_bounds_specs",
         "ipolicy_disk_templates",
         "ipolicy_vcpu_ratio",
@@ -245,6 +272,10 @@ impl PolicyFlags {
             ("ipolicy-disk-templates", &self.ipolicy_disk_templates),
             ("ipolicy-vcpu-ratio", &self.ipolicy_vcpu_ratio),
             ("ipolicy-spindle-ratio", &self.ipolicy_spindle_ratio),
+            ("ipolicy-memory-ratio", &self.ipolicy_memory_ratio),
+            ("ipolicy-disk-ratio", &self.ipolicy_disk_ratio),
+            ("ipolicy-host-memory", &self.ipolicy_host_memory),
+            ("enforce-capacity", &self.enforce_capacity),
             ("specs-cpu-count", &self.specs_cpu_count),
             ("specs-disk-count", &self.specs_disk_count),
             ("specs-disk-size", &self.specs_disk_size),

@@ -12,7 +12,10 @@ use muster_core::{
     hooks::{ExitCodes, HooksVersion, OnError},
     hypervisor::{HypervisorKind, is_interface},
     master_address::{MasterIp, MasterIpError},
-    names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName, is_none},
+    names::{
+        AllocatorName, ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName,
+        is_none,
+    },
     networks::{LinkMode, MacPrefix, Subnet, Subnet6},
     node_access::{CommandPattern, FilePath},
     ops::{Change, IpChange, OnErrorChange, RebootKind},
@@ -444,6 +447,11 @@ pub(super) fn os(text: &str) -> Result<OsName, String> {
 /// The name of a client certificate.
 pub(super) fn client(text: &str) -> Result<ClientName, String> {
     ClientName::parse(text).map_err(|error| error.why().to_owned())
+}
+
+/// Parses an allocator's name.
+pub(super) fn allocator(text: &str) -> Result<AllocatorName, String> {
+    AllocatorName::parse(text).map_err(|error| error.why().to_owned())
 }
 
 #[cfg(test)]

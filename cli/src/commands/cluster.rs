@@ -23,7 +23,7 @@ use tonic::Response;
 use super::{
     backup_store, client_cert, cloud_init, master_failover, node_command,
     operation::{self, OperationBatch},
-    tags, verify, warn_if_given, watcher,
+    placement, tags, verify, warn_if_given, watcher,
 };
 use crate::{
     args::{
@@ -50,6 +50,9 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         }
         ClusterVerb::Verify(flags) => verify::run(connection, &flags).await,
         ClusterVerb::VerifyDisks(output) => verify::disks(connection, output.json).await,
+        ClusterVerb::Balance(flags) => placement::balance(connection, *flags).await,
+        ClusterVerb::Capacity(flags) => placement::capacity(connection, *flags).await,
+        ClusterVerb::ExportState { file } => placement::export_state(connection, file.as_deref()).await,
         ClusterVerb::RedistConf(output) => verify::configuration(connection, output.json).await,
         ClusterVerb::Version(output) => {
             let version = get(&Master::connect(connection).await?).await?.version;
@@ -90,23 +93,29 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
             }
             Ok(())
         }
-        ClusterVerb::Operation(verb) => {
-            let expected = if let ClusterOperation::Modify { guests, .. } = &verb {
-                guests.enabled_hypervisors
-            } else {
-                None
-            };
-            let batch = operation(verb)?;
-            if let Some(kind) = expected {
-                check_hypervisor(connection, kind).await?;
-                if batch.operations == [Op::from(ClusterModify::default()).into()] {
-                    note(&format!("nothing to change: the hypervisor is already {}", kind.as_str()));
-                    return Ok(());
-                }
-            }
-            operation::carry_out(connection, batch).await
-        }
+        ClusterVerb::Operation(verb) => carry_out(connection, verb).await,
     }
+}
+
+async fn carry_out(connection: &ConnectionFlags, verb: ClusterOperation) -> Result<(), Failure> {
+    let mut facts = Vec::new();
+    let mut expected = None;
+    if let ClusterOperation::Modify { guests, defaults, .. } = &verb {
+        expected = guests.enabled_hypervisors;
+        facts.extend(expected.map(|kind| format!("the hypervisor is already {}", kind.as_str())));
+        facts.extend(
+            defaults.default_iallocator.iter().map(|name| format!("the default allocator is already {name}")),
+        );
+    }
+    let batch = operation(verb)?;
+    if let Some(kind) = expected {
+        check_hypervisor(connection, kind).await?;
+    }
+    if !facts.is_empty() && batch.operations == [Op::from(ClusterModify::default()).into()] {
+        note(&format!("nothing to change: {}", facts.join(", and ")));
+        return Ok(());
+    }
+    operation::carry_out(connection, batch).await
 }
 
 /// Refuses `modify --enabled-hypervisors` with another hypervisor than the cluster's.
@@ -126,6 +135,9 @@ pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure
         ClusterVerb::Info(_)
         | ClusterVerb::Getmaster(_)
         | ClusterVerb::VerifyDisks(_)
+        | ClusterVerb::Balance(_)
+        | ClusterVerb::Capacity(_)
+        | ClusterVerb::ExportState { .. }
         | ClusterVerb::RedistConf(_)
         | ClusterVerb::Version(_)
         | ClusterVerb::MasterPing

@@ -5,7 +5,7 @@ use muster_core::{
     names::{GroupName, InstanceName, NetworkName},
     ops::{
         InstanceFailover, InstanceReboot, InstanceShutdown, InstanceStart, MirrorsSync, NetworkConnect,
-        NetworkDisconnect, Op, RebootKind,
+        NetworkDisconnect, Op, PlacementOptions, RebootKind,
     },
     params::{BeParams, HvParams, ParamChange},
     tags::Tag,
@@ -28,10 +28,26 @@ const NAMES_SHOWN_MAX: usize = 20;
 /// The operation to apply to each selected instance.
 #[derive(Debug, Clone)]
 pub(super) enum Action {
-    Start { force: bool, hv: ParamChange<HvParams>, be: ParamChange<BeParams> },
-    Shutdown { timeout_s: Option<u32>, fenced: bool, force: bool },
-    Reboot { kind: RebootKind, shutdown_timeout_s: Option<u32> },
-    Failover { ignore_consistency: bool, fenced: bool, shutdown_timeout_s: Option<u32> },
+    Start {
+        force: bool,
+        hv: ParamChange<HvParams>,
+        be: ParamChange<BeParams>,
+    },
+    Shutdown {
+        timeout_s: Option<u32>,
+        fenced: bool,
+        force: bool,
+    },
+    Reboot {
+        kind: RebootKind,
+        shutdown_timeout_s: Option<u32>,
+    },
+    Failover {
+        ignore_consistency: bool,
+        fenced: bool,
+        shutdown_timeout_s: Option<u32>,
+        placement: PlacementOptions,
+    },
 }
 
 impl Action {
@@ -46,9 +62,16 @@ impl Action {
             Action::Reboot { kind, shutdown_timeout_s } => {
                 InstanceReboot { instance, kind, shutdown_timeout_s }.into()
             }
-            Action::Failover { ignore_consistency, fenced, shutdown_timeout_s } => {
-                InstanceFailover { instance, node: None, ignore_consistency, fenced, shutdown_timeout_s }
-                    .into()
+            Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement } => {
+                InstanceFailover {
+                    instance,
+                    node: None,
+                    ignore_consistency,
+                    fenced,
+                    shutdown_timeout_s,
+                    placement,
+                }
+                .into()
             }
         }
     }

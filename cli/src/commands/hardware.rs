@@ -10,15 +10,20 @@ use muster_core::{
 
 use super::{cloud_init, warn_of_conflicts_check};
 use crate::{
-    args::{InstanceChanges, InstanceParameters, NewInstance, Reinstallation, merged, with_shorthand},
+    args::{
+        BeFlag, InstanceChanges, InstanceParameters, NewInstance, Reinstallation, merged, with_shorthand,
+    },
     exit::Failure,
 };
 
 /// Returns `-B` together with `-m` and `-p`.
-fn backend(given: &InstanceParameters) -> Result<ParamChange<BeParams>, ParamError> {
-    let be =
-        with_shorthand(&merged(&given.be.be)?, "-m", given.memory.map(|mib| ("maxmem", mib.to_string())))?;
-    with_shorthand(&be, "-p", given.vcpus.map(|count| ("vcpus", count.to_string())))
+pub(super) fn backend(
+    flag: &BeFlag,
+    memory: Option<u64>,
+    vcpus: Option<u32>,
+) -> Result<ParamChange<BeParams>, ParamError> {
+    let be = with_shorthand(&merged(&flag.be)?, "-m", memory.map(|mib| ("maxmem", mib.to_string())))?;
+    with_shorthand(&be, "-p", vcpus.map(|count| ("vcpus", count.to_string())))
 }
 
 /// Returns what `-i` and `--network` set on NIC 0.
@@ -60,14 +65,15 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
         disks: new_disks(&new)?,
         nics: new_nics(&new)?,
         hv: merged(&new.parameters.hv.hv)?,
-        be: backend(&new.parameters)?,
+        be: backend(&new.parameters.be, new.parameters.memory, new.parameters.vcpus)?,
         os_params: merged(&new.parameters.os.os_params)?,
         os_params_private: merged(&new.parameters.private.os_parameters_private)?,
         os_params_secret: SecretOsParams::default(),
         cloud_init: cloud_init::change(&new.parameters.seed)?,
         name: new.name,
-        primary: new.node.primary,
-        secondary: new.node.secondary,
+        primary: new.node.as_ref().map(|nodes| nodes.primary.clone()),
+        secondary: new.node.and_then(|nodes| nodes.secondary),
+        placement: new.parameters.placement.into(),
         template: new.disk_template,
         no_nics: new.no_nics,
         os,
@@ -163,7 +169,7 @@ pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Fail
         nics: nic_changes(&given)?,
         hotplug: hotplug(&given),
         hv: merged(&given.parameters.hv.hv)?,
-        be: backend(&given.parameters)?,
+        be: backend(&given.parameters.be, given.parameters.memory, given.parameters.vcpus)?,
         os_params: merged(&given.parameters.os.os_params)?,
         os_params_private: merged(&given.parameters.private.os_parameters_private)?,
         cloud_init: cloud_init::change(&given.parameters.seed)?,
@@ -173,6 +179,7 @@ pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Fail
         ignore_ipolicy: given.parameters.ignore_ipolicy,
         template: given.disk_template,
         secondary: given.node,
+        placement: given.parameters.placement.into(),
         no_wait_for_sync: given.no_wait_for_sync,
         offline: (given.offline || given.online).then_some(given.offline),
         ..InstanceModify::new(first.clone())

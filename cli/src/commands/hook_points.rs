@@ -7,12 +7,26 @@ use muster_core::{
 };
 
 /// A disabled example: it does nothing.
-pub(super) const EXAMPLE_TEXT: &str = "\
+const EXAMPLE_TEXT: &str = "\
 #!/bin/sh
 # An example; rename it to 10-example to enable it. Its output is stored with its result.
 env | grep '^GANETI_' | sort
 exit 0
 ";
+
+/// The same for the placement scripts, whose standard output rules out nodes.
+const PLACE_EXAMPLE_TEXT: &str = r#"#!/bin/sh
+# An example; rename it to 10-example to enable it. Each output line "NODE REASON" rules that node out.
+while read -r node; do
+    case $node in
+    spare*) echo "$node is kept for emergencies" ;;
+    esac
+done <"$GANETI_PLACE_CANDIDATES_PATH"
+"#;
+
+pub(super) fn example(directory: &str) -> &'static str {
+    if directory == muster_core::hooks::PLACE_DIRECTORY { PLACE_EXAMPLE_TEXT } else { EXAMPLE_TEXT }
+}
 
 /// What a README says below the table of a global directory.
 const OF_THE_OPERATION: &str = "

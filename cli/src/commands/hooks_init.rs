@@ -91,10 +91,10 @@ fn init(dir: &Path, version: HooksVersion) -> Result<Made, Failure> {
         }
     }
     for (name, text) in hook_points::directories(&reference) {
-        let path = dir.join(name);
+        let path = dir.join(&name);
         made.directory(&path)?;
         made.file(&path.join(README), README_MODE, &text)?;
-        made.file(&path.join(EXAMPLE), EXAMPLE_MODE, hook_points::EXAMPLE_TEXT)?;
+        made.file(&path.join(EXAMPLE), EXAMPLE_MODE, hook_points::example(&name))?;
     }
     Ok(made)
 }

@@ -75,7 +75,10 @@ pub(super) fn asked(verb: InstanceVerb) -> Result<Option<OperationBatch>, Failur
 
 /// Where an instance goes, in words.
 fn next(target: &Option<NodeName>) -> String {
-    target.as_ref().map_or_else(|| "its secondary node".to_owned(), |node| format!("node {node}"))
+    target.as_ref().map_or_else(
+        || "its secondary node, or the best node if it has none".to_owned(),
+        |node| format!("node {node}"),
+    )
 }
 
 fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
@@ -151,12 +154,18 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
             ignore_cpu_mismatch,
             allow_failover,
             checks: _,
+            placement,
             operation,
         } => {
             let subject = Subject::Instance(name.clone());
             let question = format!("This live-migrates instance {name} to {}.", next(&target_node));
-            let migrate =
-                InstanceMigrate { instance: name, node: target_node, ignore_cpu_mismatch, allow_failover };
+            let migrate = InstanceMigrate {
+                instance: name,
+                node: target_node,
+                ignore_cpu_mismatch,
+                allow_failover,
+                placement: placement.into(),
+            };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
         RelocateVerb::Failover {
@@ -167,6 +176,7 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
             fenced,
             timeout,
             policy: _,
+            placement,
             operation,
         } => {
             let subject = Subject::Instance(name.clone());
@@ -180,15 +190,25 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
                 ignore_consistency,
                 fenced,
                 shutdown_timeout_s: timeout.seconds,
+                placement: placement.into(),
             };
             OperationBatch::one(failover, operation).after(question, force).about(subject)
         }
-        RelocateVerb::Move { name, node, force, timeout, policy: _, operation } => {
-            let (subject, target) = (Subject::Instance(name.clone()), Subject::Node(node.clone()));
+        RelocateVerb::Move { name, node, force, timeout, policy: _, placement, operation } => {
+            let subjects =
+                std::iter::once(Subject::Instance(name.clone())).chain(node.clone().map(Subject::Node));
+            let target =
+                node.as_ref().map_or_else(|| "another node".to_owned(), |node| format!("node {node}"));
             let question =
-                format!("This moves instance {name} to node {node}; it is down while its disks are copied.");
-            let relocate = InstanceMove { instance: name, node, shutdown_timeout_s: timeout.seconds };
-            OperationBatch::one(relocate, operation).after(question, force).about(subject).about(target)
+                format!("This moves instance {name} to {target}; it is down while its disks are copied.");
+            let relocate = InstanceMove {
+                instance: name,
+                node,
+                shutdown_timeout_s: timeout.seconds,
+                placement: placement.into(),
+            };
+            subjects
+                .fold(OperationBatch::one(relocate, operation).after(question, force), OperationBatch::about)
         }
     }
 }
@@ -196,12 +216,28 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
 /// The operation of a verb on a disk.
 fn on_disk(verb: DiskVerb) -> OperationBatch {
     match verb {
-        DiskVerb::GrowDisk { name, disk, by, absolute, ignore_ipolicy, no_wait_for_sync: _, operation } => {
-            let grow = DiskGrow { instance: name, disk, by_mib: by, absolute, ignore_ipolicy };
+        DiskVerb::GrowDisk {
+            name,
+            disk,
+            by,
+            absolute,
+            ignore_ipolicy,
+            no_wait_for_sync: _,
+            placement,
+            operation,
+        } => {
+            let grow = DiskGrow {
+                instance: name,
+                disk,
+                by_mib: by,
+                absolute,
+                ignore_ipolicy,
+                placement: placement.into(),
+            };
             OperationBatch::one(grow, operation)
         }
-        DiskVerb::AddMirror { name, disk, node, operation } => {
-            let add = MirrorAdd { instance: name, disk, node };
+        DiskVerb::AddMirror { name, disk, node, placement, operation } => {
+            let add = MirrorAdd { instance: name, disk, node, placement: placement.into() };
             OperationBatch::one(add, operation)
         }
         DiskVerb::RemoveMirror { name, disk, disk_id, operation } => {
@@ -211,14 +247,26 @@ fn on_disk(verb: DiskVerb) -> OperationBatch {
         DiskVerb::SyncMirrors { name, wait: _, operation } => {
             OperationBatch::one(MirrorsSync { instance: name }, operation)
         }
-        DiskVerb::RecreateDisks { name, disks, node, operation } => {
+        DiskVerb::RecreateDisks { name, disks, node, placement, operation } => {
             let nodes = node.map(|place| std::iter::once(place.primary).chain(place.secondary).collect());
-            let recreate = DisksRecreate { instance: name, disks, nodes: nodes.unwrap_or_default() };
+            let recreate = DisksRecreate {
+                instance: name,
+                disks,
+                nodes: nodes.unwrap_or_default(),
+                placement: placement.into(),
+            };
             OperationBatch::one(recreate, operation)
         }
         // The secondary is the default.
         DiskVerb::ReplaceDisks {
-            name, new_secondary, on_primary, auto, early_release, operation, ..
+            name,
+            new_secondary,
+            on_primary,
+            auto,
+            early_release,
+            placement,
+            operation,
+            ..
         } => {
             warn_if_given(early_release, "--early-release", "the job keeps its locks until it ends");
             // `--submit` promises a job, and after a job that it depends on the replicas may be in another state.
@@ -227,7 +275,8 @@ fn on_disk(verb: DiskVerb) -> OperationBatch {
             } else if auto {
                 return OperationBatch::deferred(Deferred::ResyncIfDegraded(name), operation);
             }
-            let replace = DisksReplace { instance: name, new_secondary, on_primary };
+            let replace =
+                DisksReplace { instance: name, new_secondary, on_primary, placement: placement.into() };
             OperationBatch::one(replace, operation)
         }
     }

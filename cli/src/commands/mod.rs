@@ -28,6 +28,7 @@ mod node_command;
 mod old_master;
 mod operation;
 mod os;
+mod placement;
 mod rehearse;
 mod show;
 mod tag_files;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use muster_core::{
     names::NodeName,
-    ops::{EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRemove},
+    ops::{EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRemove, PlacementOptions},
 };
 use muster_proto::v1::{CreateTokenRequest, ListNodesRequest, ListPendingRequest, RejectPendingRequest};
 use serde_json::json;
@@ -107,14 +107,39 @@ fn operation(verb: NodeOperation) -> OperationBatch {
                 .followed_by(promoted.into_iter().map(promotion))
         }
         NodeOperation::Remove { name, operation } => OperationBatch::one(NodeRemove { name }, operation),
-        NodeOperation::Migrate { name, force, ignore_unmovable, ignore_cpu_mismatch, operation, .. } => {
+        NodeOperation::Migrate {
+            name,
+            force,
+            ignore_unmovable,
+            ignore_cpu_mismatch,
+            placement,
+            operation,
+            ..
+        } => {
             let subject = Subject::Node(name.clone());
             let question = format!("This moves all primary instances off node {name}.");
-            let migrate = NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch };
+            let migrate =
+                NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement: placement.into() };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
-        NodeOperation::Failover { name, force, ignore_consistency, fenced, timeout, operation } => {
-            let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s: timeout.seconds };
+        NodeOperation::Failover {
+            name,
+            force,
+            ignore_consistency,
+            fenced,
+            timeout,
+            placement,
+            operation,
+        } => {
+            // As in an evacuation, the N+1 reserve is there to be used.
+            let placement =
+                PlacementOptions { ignore_soft_errors: true, best_effort: true, ..placement.into() };
+            let action = Action::Failover {
+                ignore_consistency,
+                fenced,
+                shutdown_timeout_s: timeout.seconds,
+                placement,
+            };
             let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
             OperationBatch::deferred(all, operation).confirmed_by("-f", force)
         }
@@ -174,6 +199,7 @@ fn evacuate(flags: EvacuateFlags) -> OperationBatch {
         ignore_consistency,
         fenced,
         ignore_unmovable,
+        placement,
         early_release,
         operation,
     } = flags;
@@ -189,7 +215,15 @@ fn evacuate(flags: EvacuateFlags) -> OperationBatch {
         EvacuationScope::Secondaries => format!("This moves all secondary replicas off node {name}."),
         EvacuationScope::All => format!("This moves all instances and replicas off node {name}."),
     };
-    let evacuate = NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable };
+    let evacuate = NodeEvacuate {
+        name,
+        which,
+        new_secondary,
+        ignore_consistency,
+        fenced,
+        ignore_unmovable,
+        placement: placement.into(),
+    };
     OperationBatch::one(evacuate, operation).after(question, force).about(subject)
 }
 

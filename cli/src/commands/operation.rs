@@ -288,7 +288,7 @@ fn labeled(id: u64, line: &str) -> String {
 }
 
 /// Follows a job like [`follow_or_leave`]. If it is one of several, each progress line names it.
-async fn follow_labeled(
+pub(super) async fn follow_labeled(
     several: bool,
     master: &Master,
     id: u64,

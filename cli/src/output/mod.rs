@@ -27,6 +27,7 @@ pub(crate) mod node_info;
 pub(crate) mod nodes;
 pub(crate) mod oses;
 mod params;
+pub(crate) mod placement;
 mod policy;
 pub(crate) mod progress;
 pub(crate) mod rehearse;

@@ -1,7 +1,7 @@
 //! Fields of nodes, and of hosts that are waiting to join.
 
 use muster_client::fields::Kind;
-use muster_proto::v1::{CopyState, NodeInfo, NodeState, PendingNode, RunState};
+use muster_proto::v1::{Amounts, CopyState, NodeInfo, NodeState, PendingNode, RunState};
 use serde_json::json;
 
 use super::{
@@ -25,6 +25,8 @@ pub(crate) const DEFAULT: &[&str] = &[
     "copy",
     "hook_set",
     "age",
+    "mcommit",
+    "dcommit",
 ];
 
 /// The same with `ganeti_compat`.
@@ -38,7 +40,8 @@ const COPY_BEHIND_MAX: u64 = 100;
 
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "state port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
-    cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address";
+    cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address \
+    mcommit dcommit ccommit mlimit dlimit climit";
 
 /// All fields of a node.
 pub(crate) const FIELDS: &[Field<NodeRow>] = &[
@@ -69,6 +72,18 @@ pub(crate) const FIELDS: &[Field<NodeRow>] = &[
         .about(Kind::Size, "Free space for disks"),
     field("ctotal", "CTotal", |node: &NodeRow| live(node, |state| Value::number(state.cpus)))
         .about(Kind::Number, "Number of logical CPUs"),
+    field("mcommit", "MCommit", |node: &NodeRow| amount(node.committed, |it| Value::Size(it.memory_mib)))
+        .about(Kind::Size, "Memory of its primary instances, also of stopped ones"),
+    field("dcommit", "DCommit", |node: &NodeRow| amount(node.committed, |it| Value::Size(it.disk_mib)))
+        .about(Kind::Size, "Full size of its disks and replicas"),
+    field("ccommit", "CCommit", |node: &NodeRow| amount(node.committed, |it| Value::number(it.vcpus)))
+        .about(Kind::Number, "vCPUs of its primary instances"),
+    field("mlimit", "MLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::Size(it.memory_mib)))
+        .about(Kind::Size, "Limit of mcommit"),
+    field("dlimit", "DLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::Size(it.disk_mib)))
+        .about(Kind::Size, "Limit of dcommit"),
+    field("climit", "CLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::number(it.vcpus)))
+        .about(Kind::Number, "Limit of ccommit"),
     field("role", "Role", |node: &NodeRow| Value::text(role(node)))
         .about(Kind::Text, "M master, C master candidate, R regular, D drained or O offline"),
     field("group", "Group", |node: &NodeRow| Value::text(&node.group)).about(Kind::Text, "Name of its group"),
@@ -182,6 +197,10 @@ pub(crate) const FIELDS: &[Field<NodeRow>] = &[
 
 pub(super) fn is_vm_capable(node: &NodeInfo) -> bool {
     !node.state.as_ref().is_some_and(|state| state.hooks_only)
+}
+
+fn amount(amounts: Option<Amounts>, value: fn(Amounts) -> Value) -> Value {
+    amounts.map_or(Value::Unknown, value)
 }
 
 fn host_memory_used(state: &NodeState) -> Value {
@@ -337,10 +356,10 @@ mod tests {
     fn a_silent_node_shows_question_marks() {
         let text = select(FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&nodes()).unwrap();
         let expected = "\
-Node  State   DTotal DFree MTotal MFree Pinst Sinst Role Copy HookSet        Age
-node1 online  100.0G 1000M   4.0G  512M     2     0 M    -    0123456789ab     -
-node2 offline      ?     ?      ?     ?     0     0 O    -    ?                -
-node3 silent       ?     ?      ?     ?     0     0 D    -    ?            2 min
+Node  State   DTotal DFree MTotal MFree Pinst Sinst Role Copy HookSet        Age MCommit DCommit
+node1 online  100.0G 1000M   4.0G  512M     2     0 M    -    0123456789ab     - ?       ?
+node2 offline      ?     ?      ?     ?     0     0 O    -    ?                - ?       ?
+node3 silent       ?     ?      ?     ?     0     0 D    -    ?            2 min ?       ?
 ";
         assert_eq!(text, expected);
     }

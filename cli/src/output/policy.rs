@@ -1,4 +1,4 @@
-//! Instance policies, as YAML and as JSON. Only the limits that are set appear, because only those are enforced.
+//! Instance policies, as YAML and as JSON. Of the size limits, only those that are set appear, because only those are enforced.
 
 use muster_core::{
     ipolicy::{Bounds, InstancePolicy, Specs},
@@ -32,11 +32,18 @@ pub(super) fn yaml(own: &InstancePolicy, parent: Option<&InstancePolicy>) -> Yam
         effective.disk_templates.as_ref().map_or_else(|| "all".to_owned(), |words| words.join(", "));
     entries.extend([
         ("allowed disk templates", value(own.disk_templates.is_some(), &templates)),
-        ("vcpu-ratio", value(own.vcpu_ratio.is_some(), effective.vcpu_ratio.as_deref().unwrap_or("None"))),
+        ("vcpu-ratio", value(own.vcpu_ratio.is_some(), &format!("{:?}", effective.overcommit().vcpus))),
         (
             "spindle-ratio",
             value(own.spindle_ratio.is_some(), effective.spindle_ratio.as_deref().unwrap_or("None")),
         ),
+    ]);
+    let (overcommit, enforces) = (effective.overcommit(), effective.enforces_capacity());
+    entries.extend([
+        ("memory-ratio", value(own.memory_ratio.is_some(), &format!("{:?}", overcommit.memory))),
+        ("disk-ratio", value(own.disk_ratio.is_some(), &format!("{:?}", overcommit.disk))),
+        ("host-memory", value(own.host_memory_mib.is_some(), &overcommit.host_memory_mib.to_string())),
+        ("enforce-capacity", value(own.enforce_capacity.is_some(), if enforces { "True" } else { "False" })),
     ]);
     Yaml::map(entries)
 }
@@ -54,6 +61,10 @@ pub(super) fn json(policy: &InstancePolicy) -> Json {
         ("disk-templates", policy.disk_templates.as_ref().map(|words| json!(words))),
         ("vcpu-ratio", ratio(&policy.vcpu_ratio)),
         ("spindle-ratio", ratio(&policy.spindle_ratio)),
+        ("memory-ratio", ratio(&policy.memory_ratio)),
+        ("disk-ratio", ratio(&policy.disk_ratio)),
+        ("host-memory", policy.host_memory_mib.map(Json::from)),
+        ("enforce-capacity", policy.enforce_capacity.map(Json::from)),
     ];
     parts.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }

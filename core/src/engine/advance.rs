@@ -8,9 +8,8 @@ use super::{
 };
 use crate::{
     hooks::{HookPhase, NodeAnswer},
-    model::Cluster,
     names::NodeName,
-    ops::{CheckInput, JobFacts, Prepared, Refusal, cluster_for},
+    ops::{CheckInput, Prepared, Refusal, cluster_for},
 };
 
 impl Engine {
@@ -23,8 +22,16 @@ impl Engine {
         self.look_at_dependencies(id, now);
     }
 
-    /// Gives locks to those whose turn it is, and begins their jobs; a job that ends at once frees its own again.
+    /// Starts the jobs and the allocator call whose turn it is.
     pub(super) fn start_ready(&mut self, now: Now) {
+        self.grant_locks(now);
+        while self.ask_allocator(now) {
+            self.grant_locks(now);
+        }
+    }
+
+    /// Gives locks to those whose turn it is, and begins their jobs; a job that ends at once frees its own again.
+    fn grant_locks(&mut self, now: Now) {
         loop {
             self.settle_dependents(now);
             if self.paused || self.ending_count() >= ENDING_MAX {
@@ -43,20 +50,29 @@ impl Engine {
         job.masters = vec![local];
         job.started_ms = Some(now.wall_ms);
         job.timings.locks_ms = waited;
-        match self.check_same_object(id).and_then(|()| self.prepare(id)) {
-            Err(refusal) => self.refuse(id, &refusal, now),
-            Ok(mut prepared) => {
-                self.begin_round(id);
-                let text = operation_file(&self.jobs[&id], self.cluster.as_ref(), Some(&prepared.plan));
-                prepared.operation_file = Some(text.into());
-                for warning in &prepared.plan.warnings {
-                    self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
-                }
-                let prepared = Box::new(prepared);
-                self.job_mut(id).phase = JobPhase::Working { prepared, stage: Stage::PreHooks };
-                self.start_hooks(id, HookPhase::Pre, now);
-            }
+        if let Err(refusal) = self.check_same_object(id).and_then(|()| self.place(id, now)) {
+            self.refuse(id, &refusal, now);
         }
+    }
+
+    /// Checks that the nodes have room for a prepared job, and starts its pre hooks. From then on its plan is a claim.
+    pub(super) fn start_round(&mut self, id: u64, mut prepared: Prepared, now: Now) -> Result<(), Refusal> {
+        prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
+        for warning in &prepared.plan.warnings {
+            self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
+        }
+        self.enter_work(id, prepared, Stage::PreHooks);
+        self.start_hooks(id, HookPhase::Pre, now);
+        Ok(())
+    }
+
+    pub(super) fn enter_work(&mut self, id: u64, mut prepared: Prepared, stage: Stage) {
+        if self.jobs[&id].is_deferred() {
+            self.begin_round(id);
+        }
+        let text = operation_file(&self.jobs[&id], self.cluster.as_ref(), Some(&prepared.plan));
+        prepared.operation_file = Some(text.into());
+        self.job_mut(id).phase = JobPhase::Working { prepared: Box::new(prepared), stage };
     }
 
     pub(super) fn refuse(&mut self, id: u64, refusal: &Refusal, now: Now) {
@@ -66,14 +82,20 @@ impl Engine {
     }
 
     pub(super) fn prepare(&self, id: u64) -> Result<Prepared, Refusal> {
-        let submission = &self.jobs[&id].submission;
-        let new_cluster: Option<&Cluster> = submission.context.new_cluster.as_deref();
-        let cluster = cluster_for(self.cluster.as_ref(), new_cluster)?;
-        let undone = self.undone_calls();
-        let given = CheckInput { cluster, context: &submission.context, local: &self.local, undone: &undone };
-        let facts =
-            JobFacts { id, user: &submission.user, reason: &submission.reason, dry_run: submission.dry_run };
-        submission.op.prepare(given, &facts)
+        let job = &self.jobs[&id];
+        self.with_input(id, |given| job.submission.op.prepare(given, &job.facts()))
+    }
+
+    /// Calls a check with a job's inputs.
+    pub(super) fn with_input<T>(
+        &self,
+        id: u64,
+        check: impl FnOnce(CheckInput<'_>) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let context = &self.jobs[&id].submission.context;
+        let cluster = cluster_for(self.cluster.as_ref(), context.new_cluster.as_deref())?;
+        let (undone, hosts) = (self.undone_calls(), Some(self.ledger.hosts()));
+        check(CheckInput { cluster, context, local: &self.local, undone: &undone, hosts })
     }
 
     /// Stops a job: at once while it waits, at its next safe point later, not any more after a final step.
@@ -86,11 +108,13 @@ impl Engine {
         if job.canceling {
             return;
         }
-        let asks_scripts = *stage == Stage::PreHooks;
+        let (asks_scripts, is_placing) = (*stage == Stage::PreHooks, matches!(stage, Stage::Placing(_)));
         job.canceling = true;
         job.log(now.wall_ms, Level::Info, LogEntry::Text("cancel requested".to_owned()));
         if asks_scripts {
             self.end_hooks(id, HookPhase::Pre, self.hook_nodes(id, HookPhase::Pre));
+        } else if is_placing {
+            self.stop_placing(id, now);
         }
     }
 
@@ -103,7 +127,7 @@ impl Engine {
                 Stage::Step { index, .. } if prepared.plan.is_past_final(*index) => {
                     "is past its final step and can no longer be canceled".to_owned()
                 }
-                Stage::PreHooks | Stage::Step { .. } => return None,
+                Stage::Placing(_) | Stage::PreHooks | Stage::Step { .. } => return None,
                 Stage::Cleanup { .. } => "is already committed and can no longer be canceled".to_owned(),
                 Stage::PostHooks => format!(
                     "has done its work; only post hooks are still running (gnt-job cancel --kill {id} kills them)"
@@ -133,7 +157,8 @@ impl Engine {
         };
         let before = self.jobs[&id].attempts_before(phase);
         let call = |attempt| CallId { job: id, step: CallStep::Hooks(phase), attempt: before + attempt };
-        let calls = (1..=attempts).map(call).collect();
+        let placing = self.jobs[&id].placing_calls().filter(|_| phase == HookPhase::Pre);
+        let calls = (1..=attempts).map(call).chain(placing).collect();
         self.output.effects.push(Effect::EndJob { job: id, nodes, calls });
     }
 
@@ -144,8 +169,9 @@ impl Engine {
             let reports = if phase == HookPhase::Pre { &job.pre } else { &job.post };
             let silent =
                 reports.iter().filter(|report| matches!(report.answer, NodeAnswer::NotReached { .. }));
-            let earlier =
-                job.deferral.iter().filter(|_| phase == HookPhase::Pre).flat_map(|it| &it.unanswered);
+            let earlier = job.deferral.iter().flat_map(|it| &it.unanswered);
+            let earlier = earlier.chain(job.placement.iter().flat_map(|it| &it.unanswered));
+            let earlier = earlier.filter(|_| phase == HookPhase::Pre);
             let nodes: BTreeSet<NodeName> =
                 silent.map(|report| &report.node).chain(earlier).cloned().collect();
             if !nodes.is_empty() {

@@ -12,6 +12,12 @@ pub const END_STEP: &str = "end";
 pub enum CallStep {
     /// The scripts of a phase.
     Hooks(HookPhase),
+    /// The scripts of `instance-place.d`.
+    Place,
+    /// The site's allocator program.
+    Allocator,
+    /// The failed hooks after a denied choice of nodes.
+    Retract,
     /// A step of the plan, by its index.
     Step(usize),
     Undo(usize),
@@ -25,6 +31,9 @@ impl fmt::Display for CallStep {
             CallStep::Hooks(HookPhase::Pre) => f.write_str("pre"),
             CallStep::Hooks(HookPhase::Post) => f.write_str("post"),
             CallStep::Hooks(HookPhase::Failed) => f.write_str(END_STEP),
+            CallStep::Place => f.write_str("place"),
+            CallStep::Allocator => f.write_str("allocator"),
+            CallStep::Retract => f.write_str("retract"),
             CallStep::Step(index) => write!(f, "{index}"),
             CallStep::Undo(index) => write!(f, "undo-{index}"),
             CallStep::Cleanup(index) => write!(f, "clean-{index}"),

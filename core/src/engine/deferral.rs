@@ -177,7 +177,7 @@ impl Engine {
     pub fn retry_refused(&self, id: u64) -> Option<String> {
         let Some(job) = self.jobs.get(&id) else { return self.refused_as_finished(id) };
         // A request during a round counts for the next one.
-        let is_in_round = job.deferral.is_some() && job.stage() == Some(&super::Stage::PreHooks);
+        let is_in_round = job.deferral.is_some() && job.is_before_steps();
         if job.over() {
             Some(format!("job {id} has already finished"))
         } else if job.is_deferred() || is_in_round && !job.canceling {
@@ -217,8 +217,8 @@ fn limits_of(prepared: &Prepared, deferrals: &[Objection]) -> Option<DeferLimits
     })
 }
 
-/// Describes the deferring scripts: `hook 20-window on node1, node2: closed until 22:00`.
-fn reason_of(deferrals: &[Objection]) -> String {
+/// Describes the objecting scripts: `hook 20-window on node1, node2: closed until 22:00`.
+pub(super) fn reason_of(deferrals: &[Objection]) -> String {
     let mut reasons: Vec<(String, String, String)> = Vec::new();
     for (nodes, script) in summaries(deferrals.iter().filter_map(|it| Some((&it.node, it.script.as_ref()?))))
     {

@@ -17,7 +17,13 @@ pub fn elected(cluster: &Cluster, submission: Submission, now: Now) -> Job {
     let Op::MasterFailover(failover) = &submission.op else {
         unreachable!("an election is recorded as a failover, not as {:?}", submission.op)
     };
-    let given = CheckInput { cluster, context: &submission.context, local: &cluster.master, undone: &[] };
+    let given = CheckInput {
+        cluster,
+        context: &submission.context,
+        local: &cluster.master,
+        undone: &[],
+        hosts: None,
+    };
     let mut prepared = Box::new(failover.prepare_elected(given, &job.facts()));
     prepared.operation_file = Some(operation_file(&job, Some(cluster), Some(&prepared.plan)).into());
     let text = format!(

@@ -30,6 +30,9 @@ use crate::{
 /// many no other begins. They hold no locks, so this bounds nothing but the scripts that run.
 pub const ENDING_MAX: usize = 100;
 
+/// The variable that names the file with a failure's message.
+pub(super) const ERROR_VARIABLE: &str = "ERROR_MESSAGE_PATH";
+
 /// How a job ended, as global scripts see it.
 pub(super) fn status(outcome: &Outcome) -> &'static str {
     match outcome {
@@ -99,6 +102,7 @@ impl Engine {
         self.locks.release(id);
         self.awaited.remove(&id);
         self.deferred.remove(&id);
+        self.allocations.retain(|waiting| *waiting != id);
         self.end_silent(id);
         self.end_former_masters(id, HookPhase::Pre);
         self.job_mut(id).work_ended_ms.get_or_insert(now.wall_ms);
@@ -110,7 +114,7 @@ impl Engine {
             files.insert(OPERATION_VARIABLE.to_owned(), operation_file(job, self.cluster.as_ref(), None));
         }
         if let Outcome::Error(error) = &outcome {
-            files.insert("ERROR_MESSAGE_PATH".to_owned(), error.text());
+            files.insert(ERROR_VARIABLE.to_owned(), error.text());
         }
         let policy = job.prepared().map(|prepared| &prepared.policy);
         let policy = policy.or(self.cluster_of(job).map(|cluster| &cluster.hooks));
@@ -157,7 +161,7 @@ impl Engine {
 
     /// Makes the calls of the job's end; without any it is done.
     pub(super) fn tell_end(&mut self, id: u64, now: Now) {
-        self.ask_nodes(id, HookPhase::Failed, self.end_calls(id), now);
+        self.ask_nodes(id, CallStep::Hooks(HookPhase::Failed), self.end_calls(id), now);
     }
 
     fn end_calls(&self, id: u64) -> Vec<HooksCall> {

@@ -26,7 +26,8 @@ impl FollowUps {
     ) -> Vec<Submission> {
         let mut submissions: Vec<Submission> = Vec::new();
         for FollowUp { op, after } in self.operations {
-            let (id, uuid, context) = draw();
+            let (id, uuid, mut context) = draw();
+            context.has_place_hooks = parent.context.has_place_hooks;
             let earlier = after.and_then(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

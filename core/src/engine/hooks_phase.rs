@@ -75,15 +75,15 @@ impl Engine {
             HookPhase::Post | HookPhase::Failed => 1,
         };
         let calls = nodes.iter().map(|node| job.hooks_call(&input, node, first(node))).collect();
-        self.ask_nodes(id, phase, calls, now);
+        self.ask_nodes(id, CallStep::Hooks(phase), calls, now);
         if let Some(awaited) = self.awaited.get_mut(&id).filter(|_| !nodes.is_empty()) {
             awaited.missed = missed;
         }
     }
 
     /// Makes the calls of a phase and awaits their answers; a phase without calls is over at once.
-    pub(super) fn ask_nodes(&mut self, id: u64, phase: HookPhase, calls: Vec<HooksCall>, now: Now) {
-        let call = CallId { job: id, step: CallStep::Hooks(phase), attempt: 1 };
+    pub(super) fn ask_nodes(&mut self, id: u64, step: CallStep, calls: Vec<HooksCall>, now: Now) {
+        let call = CallId { job: id, step, attempt: 1 };
         let nodes: BTreeMap<NodeName, u32> =
             calls.iter().map(|call| (call.node.clone(), call.id.attempt)).collect();
         self.awaited.insert(id, Awaited { nodes, ..Awaited::call(call, now.mono_ms) });
@@ -181,7 +181,9 @@ impl Engine {
             CallStep::Hooks(HookPhase::Pre) => self.pre_done(id, reports, duration_ms, now),
             CallStep::Hooks(HookPhase::Post) => self.post_done(id, reports, duration_ms, now),
             CallStep::Hooks(HookPhase::Failed) => self.end_told(id, reports, duration_ms, now),
-            CallStep::Step(_) | CallStep::Undo(_) | CallStep::Cleanup(_) => {
+            CallStep::Place => self.scripts_done(id, reports, now),
+            CallStep::Retract => self.retracted(id, &reports, now),
+            CallStep::Allocator | CallStep::Step(_) | CallStep::Undo(_) | CallStep::Cleanup(_) => {
                 unreachable!("job {id} ends its hooks while it awaits {call}")
             }
         }
@@ -210,6 +212,12 @@ impl Engine {
             }
         }
         job.pre = reports.into();
+        let may_choose_again =
+            !is_stopped && !verdict.objections.is_empty() && verdict.master_unasked.is_none();
+        if may_choose_again && self.retract(id, &verdict.objections, now) {
+            return;
+        }
+        let job = self.job_mut(id);
         let denied =
             |what, objections| Outcome::Error(JobError::of_hooks(ErrorKind::Denied, what, objections));
         let outcome = if defers {

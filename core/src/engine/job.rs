@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    CallStep, Deferral, ErrorKind, INTERRUPTIONS_MAX, JobError, Outcome,
+    CallStep, Deferral, ErrorKind, INTERRUPTIONS_MAX, JobError, JobPlacement, Outcome, PlacingStep,
     queue::{Dependency, Priority},
 };
 use crate::{
@@ -111,6 +111,8 @@ pub enum JobPhase {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
+    /// Its nodes are being chosen.
+    Placing(PlacingStep),
     PreHooks,
     /// The call of a step is going.
     Step {
@@ -145,6 +147,7 @@ impl JobPhase {
             JobPhase::Waiting => "locking",
             JobPhase::Deferred { .. } => "deferred",
             JobPhase::Working { stage, .. } => match stage {
+                Stage::Placing(_) => "placement",
                 Stage::PreHooks => "pre-hooks",
                 Stage::Step { .. } => "steps",
                 Stage::Cleanup { .. } => "cleanup",
@@ -178,6 +181,7 @@ impl Stage {
     /// How the calls of this stage are named.
     pub(super) fn call_step(&self) -> CallStep {
         match self {
+            Stage::Placing(step) => step.call_step(),
             Stage::PreHooks => CallStep::Hooks(HookPhase::Pre),
             Stage::PostHooks => CallStep::Hooks(HookPhase::Post),
             Stage::Step { index, .. } | Stage::Blocked { index } => CallStep::Step(*index),
@@ -300,6 +304,9 @@ pub struct Job {
     /// The history of its deferrals, if a pre script has ever deferred it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deferral: Option<Box<Deferral>>,
+    /// The history of its placement, if it had nodes to choose or scripts to ask about them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<Box<JobPlacement>>,
 }
 
 /// A job's status, as lists show it.
@@ -363,6 +370,7 @@ impl Job {
             global_post_absent: false,
             children: Vec::new(),
             deferral: None,
+            placement: None,
         }
     }
 
@@ -425,7 +433,7 @@ impl Job {
             }
             Stage::Cleanup { index } => plan.cleanups.get(*index).map(|(call, _)| call),
             Stage::Undo { index, .. } => plan.steps.get(*index)?.undo(),
-            Stage::PreHooks | Stage::PostHooks => None,
+            Stage::Placing(_) | Stage::PreHooks | Stage::PostHooks => None,
         }
     }
 
@@ -522,10 +530,12 @@ impl Job {
         self.submission.op.row().summary(&self.submission.op.target())
     }
 
-    /// Logs a text unless the log has it already. A deferred job would repeat it in every round.
+    /// Logs a text unless the log has it already. A job with several rounds would repeat it in each.
     pub(super) fn log_once(&mut self, time_ms: u64, level: Level, text: String) {
         let entry = LogEntry::Text(text);
-        if self.deferral.is_none() || !self.log.iter().any(|line| line.entry == entry) {
+        if (self.deferral.is_none() && self.placement.is_none())
+            || !self.log.iter().any(|line| line.entry == entry)
+        {
             self.log(time_ms, level, entry);
         }
     }

@@ -54,6 +54,12 @@ impl Engine {
             return self.finish(id, Outcome::Canceled, now);
         };
         match stage {
+            Stage::Placing(_) => {
+                if self.awaited.get(&id).is_some_and(|awaited| !awaited.nodes.is_empty()) {
+                    self.stop_placing(id, now);
+                }
+                self.finish(id, Outcome::Canceled, now);
+            }
             Stage::PreHooks => self.kill_hooks(id, HookPhase::Pre, now),
             Stage::PostHooks => self.kill_hooks(id, HookPhase::Post, now),
             Stage::Step { .. } => self.stop_call(id),
@@ -205,7 +211,8 @@ impl super::Job {
         match self.stage() {
             Some(Stage::Undo { is_stopped, .. }) => *is_stopped,
             Some(
-                Stage::PreHooks
+                Stage::Placing(_)
+                | Stage::PreHooks
                 | Stage::Step { .. }
                 | Stage::Cleanup { .. }
                 | Stage::PostHooks

@@ -11,11 +11,12 @@
 //!           +-----------------------------------------------------------------+              |
 //!     canceled or refused, denied, undone, or killed: from wherever the job stands ----------+
 //!
-//!  PreHooks <---> Deferred
+//!  PreHooks <---> Deferred        Waiting <---> Placing <---> PreHooks
 //! ```
 //!
 //! - Waiting: holds nothing. Granted its locks (first come first served by name, and at most [`RUNNING_MAX`] jobs on instances at
 //!   once), a job checks and plans in the same input.
+//! - Placing: holds its locks while scripts and the allocator choose its nodes; see `placing`.
 //! - Deferred: a pre script asked for a later attempt. The job holds nothing, and begins again after a pause.
 //! - Step: fails, or is canceled, into Undo; after a final step the job only goes forward.
 //! - Blocked: left when the node responds (Undo), or when an operator abandons the job (Ending).
@@ -39,6 +40,7 @@ mod kill;
 mod new_master;
 mod operation_file;
 mod outcome;
+mod placing;
 mod queue;
 mod recover;
 mod redelivery;
@@ -47,7 +49,7 @@ mod slots;
 mod steps;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -65,6 +67,7 @@ pub use job::{
 };
 pub use new_master::ROUND_ATTEMPTS;
 pub use outcome::{ErrorKind, JobError, Outcome};
+pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
 pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};
 
@@ -78,6 +81,7 @@ use crate::{
     model::{CleanupId, Cluster},
     names::NodeName,
     ops::GLOBAL_PREFIX,
+    placement::{Hosts, Ledger},
 };
 
 /// Jobs on instances that may hold locks at once.
@@ -127,6 +131,10 @@ pub enum Input {
     RetryJob { job: u64, user: String },
     /// A node's answer to [`Effect::Redeliver`] for this job.
     Redelivered(u64, NodeReport),
+    /// The nodes' resources, as the master now knows them.
+    Hosts(Hosts),
+    /// The nodes that an allocator chose, or what went wrong, to follow its name.
+    AllocatorAnswered(CallId, Result<Vec<NodeName>, String>),
 }
 
 /// An action to perform once the records of the same input are durable.
@@ -134,6 +142,8 @@ pub enum Input {
 pub enum Effect {
     /// Run a directory on a node.
     RunHooks(Box<HooksCall>),
+    /// Run the site's allocator program on the master.
+    RunAllocator(Box<AllocatorCall>),
     /// Deliver a post run that a node missed. Its job may be finished or archived.
     Redeliver {
         job_uuid: Uuid,
@@ -283,6 +293,9 @@ pub struct Engine {
     undone: BTreeSet<u64>,
     /// The jobs in the phase Deferred.
     deferred: BTreeSet<u64>,
+    ledger: Ledger,
+    /// The jobs that wait for the site's allocator; the first is being served.
+    allocations: VecDeque<u64>,
     backlog: Backlog,
     deliveries: redelivery::Deliveries,
     /// Answers that came for calls no longer awaited.
@@ -308,6 +321,8 @@ impl Engine {
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
             deferred: BTreeSet::new(),
+            ledger: Ledger::default(),
+            allocations: VecDeque::new(),
             backlog: Backlog::default(),
             deliveries: redelivery::Deliveries::default(),
             stale_answers: 0,
@@ -388,6 +403,8 @@ impl Engine {
             Input::Tick => self.tick(now),
             Input::RetryJob { job, user } => self.retry_job(job, user, now),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
+            Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
+            Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),
         }
         self.start_ready(now);
         std::mem::take(&mut self.output)

@@ -23,7 +23,7 @@ use crate::{
 /// From this attempt on a node runs the global directory alone.
 const GLOBAL_ATTEMPT: u32 = 1 + PRE_ATTEMPTS_MAX;
 
-/// The attempt numbers that one round of pre hooks may use. Each round of a deferred job has its own.
+/// The attempt numbers that one round of pre hooks may use. A deferral or a denied choice of nodes starts another.
 pub const ROUND_ATTEMPTS: u32 = 2 * PRE_ATTEMPTS_MAX;
 
 /// Whether a node runs only the global directory in this attempt.
@@ -34,8 +34,10 @@ pub(super) fn is_global_only(attempt: u32) -> bool {
 impl Job {
     /// Returns the attempt numbers of a phase that earlier rounds have used up.
     pub(super) fn attempts_before(&self, phase: HookPhase) -> u32 {
-        let deferral = self.deferral.as_ref().filter(|_| phase == HookPhase::Pre);
-        deferral.map_or(0, |deferral| deferral.round.saturating_mul(ROUND_ATTEMPTS))
+        let deferrals = self.deferral.as_ref().map_or(0, |deferral| deferral.round);
+        let rounds =
+            deferrals.saturating_add(self.placement.as_ref().map_or(0, |placement| placement.denials));
+        if phase == HookPhase::Pre { rounds.saturating_mul(ROUND_ATTEMPTS) } else { 0 }
     }
 
     /// The attempt with which a node is asked first.
@@ -137,6 +139,9 @@ impl Engine {
             }
             CallStep::Hooks(HookPhase::Failed) => self.end_call(call.job, &report.node, GLOBAL_ATTEMPT),
             CallStep::Hooks(HookPhase::Post)
+            | CallStep::Place
+            | CallStep::Allocator
+            | CallStep::Retract
             | CallStep::Step(_)
             | CallStep::Undo(_)
             | CallStep::Cleanup(_) => None,

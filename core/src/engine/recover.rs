@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     Backlog, Engine, INTERRUPTIONS_MAX, Job, JobBrief, JobPhase, Level, LogEntry, Now, Output, Stage,
 };
-use crate::{hooks::HookPhase, model::Cluster, names::NodeName, ops::Op};
+use crate::{hooks::HookPhase, model::Cluster, names::NodeName, ops::Op, placement::Hosts};
 
 /// The stored state from which an engine is rebuilt.
 #[derive(Debug, Clone)]
@@ -15,6 +15,7 @@ pub struct Stored {
     /// The jobs that were put away.
     pub finished: Vec<Arc<JobBrief>>,
     pub backlog: Backlog,
+    pub hosts: Hosts,
     /// Whether the queue is paused.
     pub paused: bool,
     /// The last time at which a master is known to have run, by the wall clock.
@@ -29,6 +30,7 @@ impl Stored {
             jobs,
             finished: Vec::new(),
             backlog: Backlog::default(),
+            hosts: Hosts::default(),
             paused: false,
             alive_ms: u64::MAX,
         }
@@ -40,10 +42,11 @@ impl Engine {
     /// first answer, or join the run (hook rule R8). Where no master ran for too long, jobs that had not begun their steps end
     /// as interrupted: what was asked for then may be wrong by now. Deferred jobs have their own deadline.
     pub fn recover(local: NodeName, stored: Stored, now: Now) -> (Self, Output) {
-        let Stored { cluster, jobs, finished, backlog, paused, alive_ms } = stored;
+        let Stored { cluster, jobs, finished, backlog, hosts, paused, alive_ms } = stored;
         let limit_ms = cluster.as_ref().map_or(0, |cluster| cluster.resume_limit_ms);
         let mut engine = Engine::new(local, cluster);
         engine.paused = paused;
+        engine.ledger.set_hosts(hosts);
         engine.finished = finished.into_iter().map(|brief| (brief.id, brief)).collect();
         engine.load_backlog(backlog);
         engine.record_master();
@@ -51,10 +54,7 @@ impl Engine {
         for mut job in jobs {
             // Whoever took the job was alive then.
             let away_ms = now.wall_ms.saturating_sub(alive_ms.max(job.submission.context.now_ms));
-            let has_not_begun = match job.stage() {
-                Some(stage) => *stage == Stage::PreHooks,
-                None => matches!(job.phase, JobPhase::Waiting),
-            };
+            let has_not_begun = job.is_before_steps() || matches!(job.phase, JobPhase::Waiting);
             if has_not_begun && limit_ms > 0 && away_ms > limit_ms {
                 job.stale_after_ms = Some(away_ms);
             }
@@ -123,6 +123,7 @@ impl Engine {
         let too_often = job.interrupted_too_often();
         let (prepared, stage) = job.work();
         match stage {
+            Stage::Placing(_) => self.resume_placing(id, now),
             Stage::PreHooks if is_taken_over && !too_often && !job.canceling => {
                 self.ask_on_new_master(id, now);
             }

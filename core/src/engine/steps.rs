@@ -93,7 +93,9 @@ impl Engine {
             }
             Stage::Undo { index, .. } => self.undo_answered(id, index, answer, now),
             Stage::Blocked { index } => self.blocked_answered(id, index, answer, now),
-            Stage::PreHooks | Stage::PostHooks => unreachable!("job {id} awaits call {call} among its hooks"),
+            Stage::Placing(_) | Stage::PreHooks | Stage::PostHooks => {
+                unreachable!("job {id} awaits call {call} among its hooks")
+            }
         }
     }
 
@@ -241,6 +243,7 @@ impl Engine {
     /// Applies edits as one commit: the serial grows by one.
     pub(super) fn apply(&mut self, edits: Vec<Edit>) {
         for edit in edits {
+            self.ledger.note(&edit.touched());
             self.output.changes.config.insert(edit.touched());
             self.output.changes.is_news |= !edit.is_bookkeeping();
             if let Edit::NodeRemove { node } = &edit {

@@ -18,6 +18,9 @@ pub const VARIABLE_PREFIX: &str = "GANETI_";
 pub const OPERATION_VARIABLE: &str = "OPERATION_PATH";
 /// The variable that marks a redelivered run (hook rule B3).
 pub const DELAY_VARIABLE: &str = "HOOKS_DELAY_S";
+/// The prefix of the scripts that rule out nodes for an instance. They run as pre scripts, but from [`PLACE_DIRECTORY`].
+pub const PLACE_PREFIX: &str = "instance-place";
+pub const PLACE_DIRECTORY: &str = "instance-place.d";
 /// Longest environment string, name and value and the sign between, in bytes; the kernel's bound is 128 KiB.
 const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
 
@@ -41,6 +44,7 @@ impl HookPhase {
     /// The directory of a prefix: `node-add` gives `node-add-pre.d` (hook rule D1).
     pub fn directory(self, prefix: &str) -> String {
         match self {
+            HookPhase::Pre if prefix == PLACE_PREFIX => PLACE_DIRECTORY.to_owned(),
             HookPhase::Pre => format!("{prefix}-pre.d"),
             HookPhase::Post => format!("{prefix}-post.d"),
             HookPhase::Failed => format!("{prefix}-failed.d"),
@@ -49,6 +53,9 @@ impl HookPhase {
 
     /// A directory's prefix and phase: `node-add-pre.d` is `node-add` before the operation.
     pub fn of_directory(directory: &str) -> Option<(&str, Self)> {
+        if directory == PLACE_DIRECTORY {
+            return Some((PLACE_PREFIX, HookPhase::Pre));
+        }
         [HookPhase::Pre, HookPhase::Post, HookPhase::Failed].into_iter().find_map(|phase| {
             let prefix = directory.strip_suffix(&phase.directory("")).filter(|prefix| !prefix.is_empty())?;
             Some((prefix, phase))

@@ -18,7 +18,7 @@ mod version;
 
 pub use env::{
     DELAY_VARIABLE, Env, EnvError, HookPhase, OPERATION_VARIABLE, PHASE_FAILED, PHASE_POST, PHASE_PRE,
-    SCRIPT_PATH, VARIABLE_PREFIX,
+    PLACE_DIRECTORY, PLACE_PREFIX, SCRIPT_PATH, VARIABLE_PREFIX,
 };
 pub use identical::{GROUP_MIN, group_identical};
 pub use output_limit::{NodeOutput, PHASE_OUTPUT_BYTES_MAX, SCRIPTS_MAX, limit_output};

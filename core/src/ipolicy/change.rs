@@ -8,7 +8,7 @@ use super::{Bounds, InstancePolicy, Limit, Specs};
 use crate::{
     amounts,
     disk_template::DiskTemplate,
-    params::{ParamError, RESET, syntax},
+    params::{ParamError, ParamValue, RESET, syntax},
 };
 
 type Pairs = BTreeMap<String, String>;
@@ -19,6 +19,13 @@ const STD: &str = "ipolicy-std-specs";
 const TEMPLATES: &str = "ipolicy-disk-templates";
 const VCPU_RATIO: &str = "ipolicy-vcpu-ratio";
 const SPINDLE_RATIO: &str = "ipolicy-spindle-ratio";
+const MEMORY_RATIO: &str = "ipolicy-memory-ratio";
+const DISK_RATIO: &str = "ipolicy-disk-ratio";
+const HOST_MEMORY: &str = "ipolicy-host-memory";
+const ENFORCE: &str = "enforce-capacity";
+/// The options that set a whole part.
+const WHOLE: [&str; 9] =
+    [BOUNDS, STD, TEMPLATES, VCPU_RATIO, SPINDLE_RATIO, MEMORY_RATIO, DISK_RATIO, HOST_MEMORY, ENFORCE];
 /// The options that set `min`, `max` and `std` of one limit.
 const SPLIT: [(&str, Limit); 5] = [
     ("specs-cpu-count", Limit::CpuCount),
@@ -39,7 +46,8 @@ const COUNT_MAX: u64 = 1_000_000;
 
 /// A change of a policy, by the names of Ganeti's options without `--`: `ipolicy-bounds-specs`, `ipolicy-std-specs`,
 /// `ipolicy-disk-templates`, `ipolicy-vcpu-ratio`, `ipolicy-spindle-ratio`, `specs-cpu-count`, `specs-disk-count`,
-/// `specs-disk-size`, `specs-mem-size` and `specs-nic-count`. The value `default` removes a part.
+/// `specs-disk-size`, `specs-mem-size` and `specs-nic-count`; and by Muster's own `ipolicy-memory-ratio`,
+/// `ipolicy-disk-ratio`, `ipolicy-host-memory` and `enforce-capacity`. The value `default` removes a part.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Pairs")]
 pub struct PolicyChange(Pairs);
@@ -83,6 +91,10 @@ impl InstancePolicy {
             (TEMPLATES, self.disk_templates.as_ref().map(|words| words.join(","))),
             (VCPU_RATIO, self.vcpu_ratio.clone()),
             (SPINDLE_RATIO, self.spindle_ratio.clone()),
+            (MEMORY_RATIO, self.memory_ratio.clone()),
+            (DISK_RATIO, self.disk_ratio.clone()),
+            (HOST_MEMORY, self.host_memory_mib.map(|mib| mib.to_string())),
+            (ENFORCE, self.enforce_capacity.map(|is_on| if is_on { "yes" } else { "no" }.to_owned())),
         ];
         options.into_iter().filter_map(|(option, value)| Some((option.to_owned(), value?))).collect()
     }
@@ -133,10 +145,20 @@ impl InstancePolicy {
             (TEMPLATES, _) => self.disk_templates = value.map(parse_templates).transpose()?,
             (VCPU_RATIO, _) => self.vcpu_ratio = value.map(ratio).transpose()?,
             (SPINDLE_RATIO, _) => self.spindle_ratio = value.map(ratio).transpose()?,
+            (MEMORY_RATIO, _) => self.memory_ratio = value.map(ratio).transpose()?,
+            (DISK_RATIO, _) => self.disk_ratio = value.map(ratio).transpose()?,
+            (HOST_MEMORY, _) => {
+                self.host_memory_mib = value.map(|text| parse_size(option, text)).transpose()?
+            }
+            (ENFORCE, _) => {
+                let switch = |text| {
+                    bool::parse(text).ok_or_else(|| ParamError::value(KIND, option, text, "yes or no"))
+                };
+                self.enforce_capacity = value.map(switch).transpose()?;
+            }
             _ => {
                 let Some((_, limit)) = SPLIT.iter().find(|(split, _)| *split == option) else {
-                    let whole = [BOUNDS, STD, TEMPLATES, VCPU_RATIO, SPINDLE_RATIO].into_iter();
-                    let known: Vec<&str> = whole.chain(SPLIT.map(|(split, _)| split)).collect();
+                    let known: Vec<&str> = WHOLE.into_iter().chain(SPLIT.map(|(split, _)| split)).collect();
                     return Err(ParamError::unknown(KIND, option, &known));
                 };
                 self.set_limit(option, *limit, value.unwrap_or("-min,-max,-std"))?;
@@ -207,17 +229,20 @@ fn change_spec(specs: &mut Specs, limit: Limit, text: &str) -> Result<(), ParamE
         specs.remove(&limit);
         return Ok(());
     }
-    let (value, accepted) = if limit.is_size() {
-        let mib = if text == "0" { Some(0) } else { amounts::size(text).ok() };
-        (mib, "0 or a size up to 1024T, such as 512M or 1.5G (without a unit: MiB)".to_owned())
-    } else {
-        (
-            amounts::whole(text).filter(|count| *count <= COUNT_MAX),
-            format!("a whole number from 0 to {COUNT_MAX}"),
-        )
+    let name = limit.as_str();
+    let wrong = || ParamError::value(KIND, name, text, &format!("a whole number from 0 to {COUNT_MAX}"));
+    let value = match limit.is_size() {
+        true => parse_size(name, text)?,
+        false => amounts::whole(text).filter(|count| *count <= COUNT_MAX).ok_or_else(wrong)?,
     };
-    specs.insert(limit, value.ok_or_else(|| ParamError::value(KIND, limit.as_str(), text, &accepted))?);
+    specs.insert(limit, value);
     Ok(())
+}
+
+fn parse_size(name: &str, text: &str) -> Result<u64, ParamError> {
+    let mib = if text == "0" { Some(0) } else { amounts::size(text).ok() };
+    let accepted = "0 or a size up to 1024T, such as 512M or 1.5G (without a unit: MiB)";
+    mib.ok_or_else(|| ParamError::value(KIND, name, text, accepted))
 }
 
 /// Applies `cpu-count=1,memory-size=1G`.

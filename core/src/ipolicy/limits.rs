@@ -64,6 +64,10 @@ impl InstancePolicy {
             disk_templates: self.disk_templates.as_ref().or(cluster.disk_templates.as_ref()).cloned(),
             vcpu_ratio: self.vcpu_ratio.as_ref().or(cluster.vcpu_ratio.as_ref()).cloned(),
             spindle_ratio: self.spindle_ratio.as_ref().or(cluster.spindle_ratio.as_ref()).cloned(),
+            memory_ratio: self.memory_ratio.as_ref().or(cluster.memory_ratio.as_ref()).cloned(),
+            disk_ratio: self.disk_ratio.as_ref().or(cluster.disk_ratio.as_ref()).cloned(),
+            host_memory_mib: self.host_memory_mib.or(cluster.host_memory_mib),
+            enforce_capacity: self.enforce_capacity.or(cluster.enforce_capacity),
         };
         policy.with_allowed_std(&cluster.std)
     }
@@ -82,6 +86,7 @@ impl InstancePolicy {
             disk_templates: Some(self.disk_templates.clone().unwrap_or_else(templates)),
             vcpu_ratio: Some(self.vcpu_ratio.as_deref().unwrap_or("4.0").to_owned()),
             spindle_ratio: Some(self.spindle_ratio.as_deref().unwrap_or("32.0").to_owned()),
+            ..self.clone()
         };
         policy.with_allowed_std(&self.std)
     }

@@ -56,7 +56,7 @@ impl<'a> Location<'a> {
         match self.run_for {
             RunFor::Operation(..) => false,
             RunFor::Point(point) => match point.kind {
-                PointKind::Global | PointKind::Event => true,
+                PointKind::Global | PointKind::Event | PointKind::Place => true,
                 PointKind::Sync => false,
             },
         }
@@ -68,6 +68,7 @@ impl<'a> Location<'a> {
             RunFor::Operation(_, HookPhase::Pre) => "which denies the operation",
             RunFor::Point(point) => match (point.kind, point.phase) {
                 (PointKind::Global, HookPhase::Pre) => "which denies every operation",
+                (PointKind::Place, _) => "which denies every operation that places an instance",
                 (PointKind::Sync, _) => "which rejects every later hook set",
                 (PointKind::Event, _) => {
                     "which is reported in the master's log and leaves the script's work unfinished"
@@ -84,6 +85,7 @@ impl<'a> Location<'a> {
             RunFor::Point(PointHooks { kind: PointKind::Global, phase: HookPhase::Pre, .. }) => {
                 "controls which operations are allowed"
             }
+            RunFor::Point(PointHooks { kind: PointKind::Place, .. }) => "controls where instances are placed",
             RunFor::Point(PointHooks { kind: PointKind::Sync, .. }) => "controls which hooks are used",
             RunFor::Operation(_, HookPhase::Post | HookPhase::Failed) | RunFor::Point(_) => {
                 "controls what runs as the daemon's user"

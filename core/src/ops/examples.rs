@@ -455,6 +455,8 @@ pub fn context() -> SubmitContext {
         now_ms: 1_800_000_000_000,
         repair: None,
         node_facts: Some(node_facts()),
+        has_place_hooks: Default::default(),
+        unfit_nodes: Default::default(),
     }
 }
 
@@ -471,7 +473,7 @@ pub fn context_pending(name: &str) -> SubmitContext {
 pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> InstanceAdd {
     InstanceAdd {
         name: instance_name("new1"),
-        primary: node_name("node2"),
+        primary: Some(node_name("node2")),
         secondary: secondary.map(node_name),
         template,
         disks: DiskSettings::from_short_form(template.has_disks().then_some(1024), None),
@@ -491,6 +493,7 @@ pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> Instance
         cloud_init: Default::default(),
         os_params_private: Default::default(),
         os_params_secret: Default::default(),
+        placement: Default::default(),
     }
 }
 
@@ -503,7 +506,7 @@ pub(crate) fn refused<O: super::Operation>(
     local: &NodeName,
     text: &str,
 ) {
-    match op.check(super::CheckInput { cluster, context, local, undone: &[] }) {
+    match op.check(super::CheckInput { cluster, context, local, undone: &[], hosts: None }) {
         Ok(_) => panic!("{} of {} was not refused with {text:?}", O::ROW.op_id, op.target()),
         Err(refusal) => assert!(refusal.0.contains(text), "{:?} does not hold {text:?}", refusal.0),
     }
@@ -518,7 +521,7 @@ pub(crate) fn prepared<O: super::Operation>(
     local: &NodeName,
 ) -> super::Prepared {
     let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
-    super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[] }, &job)
+    super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[], hosts: None }, &job)
         .expect("the example is good")
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
 //! checks), `guest` (parameter and policy checks), `plan` and `plan_parts` (steps and edits) and `hooks` (hook nodes and
-//! variables). `prepare` checks and plans an operation for the engine.
+//! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine.
 //!
 //! # Adding an operation
 //!
@@ -24,7 +24,7 @@
 //! operation introduces a hook variable, also describe the variable in `core/src/reference/v2.rs` and pass it to a real
 //! script in `tests/it/hooks_two_way.rs`. A test enforces each.
 
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -35,9 +35,10 @@ use crate::{
     facts::NodeFacts,
     hooks::{EnvError, HookPhase, HooksVersion},
     locks::Locks,
-    model::Cluster,
+    model::{Cluster, Instance},
     names::NodeName,
     params::ParamError,
+    placement::Hosts,
 };
 
 mod addresses;
@@ -57,6 +58,7 @@ mod mirror;
 mod network;
 mod node;
 mod os;
+mod placing;
 mod plan;
 mod plan_parts;
 mod prepare;
@@ -72,11 +74,12 @@ pub use crate::{
 pub use full_names::KnownName;
 pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
-    EventPoint, GLOBAL_PREFIX, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, event_env, job_env,
-    point_directories, sync_env,
+    EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env,
+    address_points, event_env, job_env, place_env, point_directories, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
+pub use placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 
 /// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).
@@ -236,6 +239,12 @@ pub struct SubmitContext {
     pub repair: Option<Repair>,
     /// What the node that the operation is about says of its host, where that is known.
     pub node_facts: Option<NodeFacts>,
+    /// The nodes that placement must not choose, such as those without the OS definition, with the reasons.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unfit_nodes: BTreeMap<NodeName, String>,
+    /// Whether `instance-place.d` has scripts. Without any, a job that names its nodes does not run the directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_place_hooks: bool,
 }
 
 impl SubmitContext {
@@ -262,6 +271,8 @@ pub struct CheckInput<'a> {
     pub local: &'a NodeName,
     /// Undos of ended jobs that could not be carried out and were not made good since.
     pub undone: &'a [Call],
+    /// The nodes' resources, if they are known.
+    pub hosts: Option<&'a Hosts>,
 }
 
 /// An operation. If it relies on a default method that it should override, the table's tests name its row.
@@ -275,6 +286,16 @@ pub trait Operation: Sized {
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
         Vec::new()
     }
+    /// Returns the options of an operation that can put more on a node. The engine checks the capacity for exactly those.
+    fn placement(&self) -> Option<&PlacementOptions> {
+        None
+    }
+    /// Returns the roles for which placement must choose nodes before the check.
+    fn open_roles(&self, _cluster: &Cluster) -> Option<OpenRoles> {
+        None
+    }
+    /// Names the nodes of the open roles, and replaces any that were chosen before.
+    fn set_nodes(&mut self, _primary: Option<NodeName>, _secondary: Option<NodeName>) {}
     /// Names only.
     fn locks(&self) -> Locks;
     /// Changes nothing.
@@ -342,6 +363,25 @@ macro_rules! operations {
 
             fn known_names(&mut self) -> Vec<KnownName<'_>> {
                 match self { $(Op::$name(op) => op.known_names(),)+ }
+            }
+
+            /// See [`Operation::placement`].
+            pub fn placement(&self) -> Option<&PlacementOptions> {
+                match self { $(Op::$name(op) => op.placement(),)+ }
+            }
+
+            /// See [`Operation::open_roles`].
+            pub fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+                match self { $(Op::$name(op) => op.open_roles(cluster),)+ }
+            }
+
+            fn set_nodes(&mut self, primary: Option<NodeName>, secondary: Option<NodeName>) {
+                match self { $(Op::$name(op) => op.set_nodes(primary, secondary),)+ }
+            }
+
+            /// Checks and plans it, and returns the instance that it would commit.
+            fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
+                match self { $(Op::$name(op) => Ok(op.plan(given, &op.check(given)?).claim().cloned()),)+ }
             }
 
             /// The names that it locks.

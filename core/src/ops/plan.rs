@@ -12,6 +12,7 @@ use crate::{
     calls::Call,
     edit::Edit,
     hooks::{Env, HookPhase, HookPolicy, OPERATION_VARIABLE},
+    model::Instance,
     names::NodeName,
 };
 
@@ -103,6 +104,13 @@ impl Plan {
         begun.any(|step| {
             matches!(step.kind, StepKind::Final | StepKind::Attempted { .. } | StepKind::Kept { .. })
         })
+    }
+
+    /// Returns the instance that it commits.
+    pub fn claim(&self) -> Option<&Instance> {
+        self.edits
+            .iter()
+            .find_map(|edit| if let Edit::InstancePut { instance } = edit { Some(&**instance) } else { None })
     }
 
     /// The nodes without which it can't be carried out.
@@ -229,6 +237,21 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    /// Describes a job that has no nodes yet, and so no plan and no hooks of its own.
+    pub(crate) fn unplaced(env: Env, policy: HookPolicy, master: NodeName) -> Self {
+        Prepared {
+            hook_prefix: None,
+            env,
+            env_post: Env::new(),
+            policy,
+            master_post: master,
+            nodes: HookNodes::default(),
+            post_offline: Vec::new(),
+            plan: Plan::new(),
+            operation_file: None,
+        }
+    }
+
     /// Returns the files that the scripts of every phase get, by variable.
     pub fn files(&self) -> BTreeMap<String, String> {
         self.operation_file.iter().map(|text| (OPERATION_VARIABLE.to_owned(), text.to_string())).collect()

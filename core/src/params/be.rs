@@ -1,6 +1,6 @@
 //! Backend parameters (`-B`): the resources of an instance.
 
-use super::{Count, Memory, table::params, value::choice};
+use super::{Count, Memory, NodeFilter, table::params, value::choice};
 use crate::amounts::VCPUS_MAX;
 
 choice! {
@@ -22,7 +22,7 @@ params! {
     vcpus: Count<1, VCPUS_MAX> = "1", AtStart;
     /// Turns each migration into a failover.
     always_failover: bool = "False", AtMigration;
-    /// Counts the instance in the N+1 check of `gnt-cluster verify`, and lets balancing tools move it.
+    /// Keeps memory free for the instance in case its node fails (N+1), and lets `gnt-cluster balance` move it.
     auto_balance: bool = "True", Immediately;
     /// Share of a node's disk throughput that placement tools charge to the instance.
     spindle_use: Count<0, 1024> = "1", Immediately;
@@ -31,6 +31,10 @@ params! {
     on_failure: OnFailure = "none", Immediately;
     /// Order of automatic restarts on a node, highest first. Ganeti does not have this parameter.
     start_priority: Count<0, 100> = "50", Immediately;
+    /// A filter that the instance's nodes must pass, such as `ssd in tags`. Ganeti does not have this parameter.
+    required_nodes: Option<NodeFilter> = "", Immediately;
+    /// A filter for the nodes that placement prefers as its primary. Ganeti does not have this parameter.
+    preferred_nodes: Option<NodeFilter> = "", Immediately;
 }
 
 impl BeParams {

@@ -20,6 +20,7 @@ mod hv;
 mod hv_values;
 mod layers;
 mod nic;
+mod node_filter;
 mod os;
 mod overrides;
 pub mod syntax;
@@ -39,6 +40,7 @@ pub use hv_values::{
 };
 pub use layers::{Layer, Setting, resolve, settings};
 pub use nic::{Link, NicMode, NicParams, Vlan};
+pub use node_filter::{NodeFields, NodeFilter};
 pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};
 pub use table::{Applies, ParamDef, ParamSet, Params, Support};

@@ -3,10 +3,10 @@
 
 use super::{COMMON, Presence, Reference};
 use crate::{
-    hooks::{Env, HookPhase, HooksVersion},
+    hooks::{Env, HookPhase, HooksVersion, PLACE_DIRECTORY},
     ops::{
-        ADDRESS_VARIABLES, AFTER_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX, SYNC_PREFIX, SYNC_VARIABLES,
-        address_env, address_points, event_env, examples, sync_env,
+        ADDRESS_VARIABLES, AFTER_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX, PLACE_VARIABLES, SYNC_PREFIX,
+        SYNC_VARIABLES, address_env, address_points, event_env, examples, sync_env,
     },
 };
 
@@ -18,6 +18,8 @@ pub enum PointKind {
     Event,
     /// Another set of the cluster's own hooks.
     Sync,
+    /// The choice of an instance's nodes.
+    Place,
 }
 
 /// A variable of a hook point: name without prefix, presence, meaning.
@@ -74,6 +76,19 @@ fn global(phase: HookPhase) -> PointHooks {
     }
 }
 
+fn place() -> PointHooks {
+    let common = COMMON.into_iter().filter(|(name, ..)| *name != crate::hooks::DELAY_VARIABLE);
+    PointHooks {
+        directory: PLACE_DIRECTORY.to_owned(),
+        phase: HookPhase::Pre,
+        kind: PointKind::Place,
+        when: "on the master, before an instance gets a new primary or secondary node; each output line `NODE REASON` \
+               rules that candidate out, and an error denies the operation"
+            .to_owned(),
+        variables: PLACE_VARIABLES.iter().map(always).chain(common).collect(),
+    }
+}
+
 pub fn points(version: HooksVersion) -> Vec<PointHooks> {
     let cluster = examples::cluster();
     let events = EVENT_POINTS.iter().map(|point| PointHooks {
@@ -120,7 +135,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         .into_iter()
         .chain(events)
         .chain(address)
-        .chain([sync])
+        .chain([sync, place()])
         .collect()
 }
 

@@ -45,6 +45,7 @@ fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
                 ignore_consistency,
                 fenced: false,
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             })
         };
         let asked = Cell::new(0);
@@ -94,6 +95,7 @@ fn a_failover_from_a_node_that_is_away_does_not_go_on_from_a_copy_that_nobody_se
             ignore_consistency,
             fenced,
             shutdown_timeout_s: None,
+            placement: Default::default(),
         })
     };
     for fenced in [true, false] {
@@ -159,6 +161,7 @@ fn a_copy_that_misses_no_write_is_not_taken_for_the_same() {
         ignore_consistency: false,
         fenced: false,
         shutdown_timeout_s: None,
+        placement: Default::default(),
     });
     // The guest has crashed: its mirror was ready, and a write that had no answer may be in one file alone.
     let asked = Cell::new(0);

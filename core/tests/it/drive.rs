@@ -430,6 +430,9 @@ impl Drive {
                 let report = self.run_hooks(&call);
                 Some(Input::HooksAnswered(call.id, report))
             }
+            Effect::RunAllocator(call) => {
+                Some(Input::AllocatorAnswered(call.id, Err("is missing".to_owned())))
+            }
             Effect::Redeliver { call, .. } => Some(Input::Redelivered(call.id.job, self.run_hooks(&call))),
             Effect::Execute { id, call } | Effect::ExecuteAfter { id, call, .. } => {
                 self.calls.push((id.step.to_string(), call.clone()));

@@ -150,6 +150,7 @@ fn a_disk_that_is_there_is_not_made_anew() {
         ignore_consistency: false,
         fenced: false,
         shutdown_timeout_s: None,
+        placement: Default::default(),
     };
     let whole = Case { op: Op::InstanceFailover(failover), ..case.clone() };
     let mut drive = Drive::new(&whole, Faults::default());

@@ -116,6 +116,7 @@ fn instance_operations() -> Vec<Op> {
             instance: instance("web1"),
             disk: DeviceRef::Index(0),
             node: node("node3"),
+            placement: Default::default(),
         }),
     ]
 }
@@ -196,7 +197,7 @@ fn operations() -> Vec<Op> {
 fn prepare(op: &Op, cluster: &Cluster, number: u128) -> Option<Prepared> {
     let context =
         SubmitContext { seed: Uuid::from_u128(u128::MAX - number), ..examples::context_pending("node4") };
-    let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[] };
+    let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
     op.prepare(given, &JobFacts { id: 17, user: "root", reason: "", dry_run: false }).ok()
 }
 

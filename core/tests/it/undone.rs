@@ -23,7 +23,10 @@ pub(crate) fn run(engine: &mut Engine, id: u64, op: Op, answer: impl Fn(&Call) -
                 calls.push(call.clone());
                 Input::CallAnswered(id, answer(&call))
             }
-            Effect::EndJob { .. } | Effect::Redeliver { .. } | Effect::StopCall { .. } => continue,
+            Effect::EndJob { .. }
+            | Effect::Redeliver { .. }
+            | Effect::StopCall { .. }
+            | Effect::RunAllocator(_) => continue,
         };
         effects.extend(engine.handle(input, Now::default()).effects);
     }
@@ -59,6 +62,7 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
         ignore_consistency: true,
         fenced: false,
         shutdown_timeout_s: None,
+        placement: Default::default(),
     };
     let new_is_silent = |call: &Call| if call.node() == Some(&new) { silent() } else { done() };
     run(&mut engine, 1, Op::InstanceFailover(failover), new_is_silent);
@@ -94,7 +98,13 @@ fn the_error_of_a_failed_migration_quotes_its_receiver() {
     let cluster = examples::in_sync("mail1");
     let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
     let instance = InstanceName::parse("mail1").unwrap();
-    let migrate = InstanceMigrate { instance, node: None, ignore_cpu_mismatch: false, allow_failover: false };
+    let migrate = InstanceMigrate {
+        instance,
+        node: None,
+        ignore_cpu_mismatch: false,
+        allow_failover: false,
+        placement: Default::default(),
+    };
     let answer = |call: &Call| {
         if let Call::Node(_, NodeCall::Migration(MigrationCall::Finish { .. })) = call {
             return CallAnswer::Failed("broken pipe".to_owned());

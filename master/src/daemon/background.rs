@@ -26,7 +26,7 @@ use crate::{
 const CLEANUP_PERIOD: Duration = Duration::from_secs(30);
 /// Between two times: nodes that come back one after the other are served together.
 const CLEANUP_PAUSE: Duration = Duration::from_millis(500);
-/// How often the engine looks for deferred jobs that are due.
+/// How often the engine learns the state of the hosts, and looks for deferred jobs that are due.
 const TICK_PERIOD: Duration = Duration::from_secs(1);
 /// A master that stops waits no longer for the note.
 const ALIVE_LIMIT: Duration = Duration::from_secs(1);
@@ -104,6 +104,7 @@ pub(crate) async fn note_alive(term: Arc<LeaderState>) {
 }
 
 async fn tick(term: Arc<LeaderState>) {
+    term.handle.answer(Input::Hosts(term.hosts())).await;
     term.handle.answer(Input::Tick).await;
 }
 

@@ -93,7 +93,9 @@ impl Promotion<'_> {
         let noted_ms: u64 = optional_record(&records, keys::ALIVE)?;
         // It was noted once in a while.
         let alive_ms = if noted_ms == 0 { 0 } else { noted_ms + ALIVE_PERIOD_MS };
-        let loaded = Loaded { cluster: cluster.clone(), jobs, finished, backlog, queue, next_job, alive_ms };
+        let hosts = term.hosts();
+        let loaded =
+            Loaded { cluster: cluster.clone(), jobs, finished, backlog, hosts, queue, next_job, alive_ms };
         let local = self.config.name.clone();
         let driver = Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
         let job_log =
@@ -164,6 +166,7 @@ impl Promotion<'_> {
             hook_sets,
             host_facts,
             watcher: Arc::new(Watcher::load(records)?),
+            allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),
             address,

@@ -14,6 +14,8 @@ pub const VARIABLE: &str = "MUSTER_FAILPOINT";
 pub const NAMES: &[&str] = &[
     "submit.before",
     "submit.after",
+    "placement.before",
+    "placement.after",
     "pre-hooks.before",
     "pre-hooks.after",
     "step.before",
@@ -83,6 +85,7 @@ pub fn place(phase: &JobPhase, moment: &str) -> Option<String> {
     let name = match phase {
         JobPhase::Waiting | JobPhase::Deferred { .. } => return None,
         JobPhase::Working { stage, .. } => match stage {
+            Stage::Placing(_) => "placement",
             Stage::PreHooks => "pre-hooks",
             Stage::Step { .. } => "step",
             Stage::Cleanup { .. } => "cleanup",

@@ -34,6 +34,7 @@ use muster_core::{
     engine::{Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, Now, Stage, Stored, WaitReason},
     model::Cluster,
     names::NodeName,
+    placement::Hosts,
 };
 use uuid::Uuid;
 
@@ -141,6 +142,7 @@ pub struct Loaded {
     pub jobs: Vec<Job>,
     pub finished: Vec<Arc<JobBrief>>,
     pub backlog: Backlog,
+    pub hosts: Hosts,
     /// What an operator said of the queue.
     pub queue: QueueState,
     /// The number that the next job gets at least.
@@ -172,14 +174,14 @@ pub struct Driver<S, C, I> {
 impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// A driver over what the store holds; what was going goes on with the first flush.
     pub fn new(local: NodeName, loaded: Loaded, store: S, clock: C, ids: I, failpoints: Failpoints) -> Self {
-        let Loaded { cluster, jobs, finished, backlog, queue, next_job, alive_ms } = loaded;
+        let Loaded { cluster, jobs, finished, backlog, hosts, queue, next_job, alive_ms } = loaded;
         let named = jobs.iter().map(|job| (&job.submission.request_id, job.id()));
         let named: Vec<(&String, u64)> =
             named.chain(finished.iter().map(|job| (&job.request_id, job.id))).collect();
         let next_job = next_job.max(named.iter().map(|(_, id)| *id).max().unwrap_or(0) + 1);
         let named = named.into_iter().filter(|(request, _)| !request.is_empty());
         let requests = named.map(|(request, id)| (request.clone(), id)).collect();
-        let stored = Stored { cluster, jobs, finished, backlog, paused: queue.paused, alive_ms };
+        let stored = Stored { cluster, jobs, finished, backlog, hosts, paused: queue.paused, alive_ms };
         let (engine, output) = Engine::recover(local, stored, clock.now());
         let mut driver = Driver {
             engine,

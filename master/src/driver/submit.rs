@@ -1,11 +1,12 @@
 //! Job submission: generates the values that the operation needs and checks its dependencies before creating the job.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     engine::{Dependency, Ending, Input, Job, Priority, Submission, SubmitError},
     facts::NodeFacts,
     model::Cluster,
+    names::NodeName,
     ops::{JobRepair, Op, PendingNode, Repair, SubmitContext},
 };
 use muster_host::error_chain;
@@ -27,6 +28,10 @@ pub struct Request {
     pub pending: Option<PendingNode>,
     /// What the node that the operation is about says of its host.
     pub node_facts: Option<NodeFacts>,
+    /// See [`SubmitContext::unfit_nodes`].
+    pub unfit_nodes: BTreeMap<NodeName, String>,
+    /// See [`SubmitContext::has_place_hooks`].
+    pub has_place_hooks: bool,
     /// The cluster that an init would make.
     pub new_cluster: Option<Box<Cluster>>,
     /// Jobs that must be over before.
@@ -52,6 +57,8 @@ impl Request {
             request_id: String::new(),
             pending: None,
             node_facts: None,
+            unfit_nodes: BTreeMap::new(),
+            has_place_hooks: false,
             new_cluster: None,
             depends: Vec::new(),
             priority: Priority::default(),
@@ -118,6 +125,8 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             now_ms: self.clock.now().wall_ms,
             repair,
             node_facts: request.node_facts,
+            unfit_nodes: request.unfit_nodes,
+            has_place_hooks: request.has_place_hooks,
         };
         let mut submission = Submission {
             id,

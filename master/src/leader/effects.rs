@@ -8,7 +8,7 @@ use std::{
 
 use muster_core::{
     calls::{Call, CallAnswer, MasterCall, MigrationCall, MirrorCall, NodeCall},
-    engine::{CallId, ENDING_MAX, Effect, HooksCall, Input, Job},
+    engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
     names::NodeName,
     uuids::with_names,
@@ -19,7 +19,7 @@ use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
+use super::{allocator, cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     nodes::{OnHookUpdate, OnProgress, RunHooks},
@@ -92,6 +92,7 @@ impl Effects {
         let handle = term.handle.clone();
         match effect {
             Effect::RunHooks(call) => drop(self.runtime.spawn(run_hooks(handle, self.ends.clone(), *call))),
+            Effect::RunAllocator(call) => drop(self.runtime.spawn(run_allocator(term, *call))),
             Effect::Redeliver { job_uuid, call } => {
                 drop(self.runtime.spawn(redeliver(handle, job_uuid, *call)))
             }
@@ -137,6 +138,12 @@ async fn redeliver(handle: ClusterHandle, job_uuid: Uuid, call: HooksCall) {
     handle.answer(Input::Redelivered(id.job, report)).await;
 }
 
+async fn run_allocator(term: Arc<LeaderState>, AllocatorCall { id, program, question }: AllocatorCall) {
+    let has_ended = job_is(&term.handle, id.job, |job| job.over() || job.is_ending());
+    let answer = allocator::ask(&term.allocator_dir, &program, question, has_ended).await;
+    term.handle.answer(Input::AllocatorAnswered(id, answer)).await;
+}
+
 async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall) {
     let (id, node) = (call.id, call.node.clone());
     let run = RunHooks::of(wire_id(&handle, &id), call);
@@ -154,7 +161,13 @@ async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall)
     }
     let on_news: OnHookUpdate = {
         let (view, job, phase, node) = (handle.view.clone(), id.job, run.phase, node.clone());
-        Arc::new(move |news| view.hooks(job, phase, &node, news))
+        // Clients follow the scripts of the job's own phases.
+        let is_shown = matches!(id.step, CallStep::Hooks(_));
+        Arc::new(move |news| {
+            if is_shown {
+                view.hooks(job, phase, &node, news);
+            }
+        })
     };
     tokio::select! {
         report = handle.nodes.run_hooks(&node, &run, Some(&on_news)) => {

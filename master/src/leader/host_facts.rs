@@ -10,11 +10,14 @@ use std::{
 };
 
 use muster_core::{
+    disk_template::DiskTemplate,
     edit::ConfigPart,
     facts::{NodeFacts, facts_env},
     hooks::Env,
     model::Cluster,
     names::NodeName,
+    placement::{Host, Hosts},
+    shared_map::SharedMap,
 };
 use muster_host::lock;
 use muster_proto::{convert::host, v1};
@@ -23,7 +26,10 @@ use serde_json::json;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-use super::events::{Event, Events};
+use super::{
+    cluster_handle::ClusterHandle,
+    events::{Event, Events},
+};
 use crate::store::{Batch, RecordWriter, Records, ValueError, decode, encode, keys, with_prefix};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +41,21 @@ pub struct StoredFacts {
     pub collected_ms: u64,
     /// The same moment by this master's clock, for the age.
     pub at_ms: u64,
+    /// The size of its file system for disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_mib: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_shared_storage: bool,
+}
+
+impl StoredFacts {
+    fn host(&self) -> Host {
+        Host {
+            facts: self.facts.clone(),
+            disk_mib: self.disk_mib,
+            lacks_shared_storage: self.lacks_shared_storage,
+        }
+    }
 }
 
 /// A change in a node's facts.
@@ -47,10 +68,28 @@ pub struct FactsChange {
 #[derive(Default)]
 struct State {
     kept: BTreeMap<NodeName, StoredFacts>,
+    /// The same for placement, in a form that is cheap to copy and to compare.
+    hosts: SharedMap<NodeName, Arc<Host>>,
     /// Nodes whose record is to be written.
     unwritten: BTreeSet<NodeName>,
     /// Of each node the newest change that nobody was told of.
     changes: BTreeMap<NodeName, NodeFacts>,
+}
+
+impl State {
+    fn keep(&mut self, name: NodeName, kept: StoredFacts) {
+        let host = kept.host();
+        if self.hosts.get(&name).is_none_or(|known| **known != host) {
+            self.hosts.insert(name.clone(), Arc::new(host));
+        }
+        self.kept.insert(name, kept);
+    }
+}
+
+/// Returns the size of a node's storage. Some file systems report a size that wavers, so a change below 1 % is ignored.
+fn disk_mib(known: Option<u64>, reported: u64) -> Option<u64> {
+    let is_news = reported > 0 && known.is_none_or(|known| known.abs_diff(reported) > known / 100);
+    if is_news { Some(reported) } else { known }
 }
 
 #[derive(Default)]
@@ -71,7 +110,7 @@ impl HostFactsStore {
             let kept: StoredFacts = decode(key, text)?;
             let name = NodeName::parse(&key[keys::HOST_FACTS.len()..]).ok();
             match name.filter(|name| cluster.nodes.get(name).is_some_and(|node| node.uuid == kept.node)) {
-                Some(name) => drop(state.kept.insert(name, kept)),
+                Some(name) => state.keep(name, kept),
                 None => stale.push(key.clone()),
             }
         }
@@ -88,12 +127,35 @@ impl HostFactsStore {
         self.state().kept.get(name).cloned()
     }
 
+    pub fn host(&self, name: &NodeName) -> Option<Arc<Host>> {
+        self.state().hosts.get(name).cloned()
+    }
+
+    /// Returns the hosts as placement sees them.
+    pub fn hosts(&self, handle: &ClusterHandle) -> Hosts {
+        let cluster = handle.view.cluster();
+        let nodes = cluster
+            .iter()
+            .flat_map(|cluster| cluster.nodes.values())
+            .filter(|node| !node.offline && !node.hooks_only);
+        let unreachable = nodes.filter(|node| handle.nodes.not_reached(&node.name).is_some());
+        let unreachable = unreachable.map(|node| node.name.clone()).collect();
+        Hosts { known: self.state().hosts.clone(), unreachable }
+    }
+
     /// Takes in what a member said. Does not wait.
     pub fn told(&self, name: &NodeName, node: Uuid, said: &v1::NodeState, now_ms: u64) {
         let Some(host) = &said.host else { return };
         let mut state = self.state();
         let known = state.kept.get(name).filter(|known| known.node == node);
-        if known.is_some_and(|known| known.collected_ms == host.collected_ms) {
+        let disk_mib = disk_mib(known.and_then(|known| known.disk_mib), said.disk_total_mib);
+        let templates = &said.disk_templates;
+        let lacks_shared_storage =
+            !templates.is_empty() && !templates.iter().any(|it| it == DiskTemplate::SharedFile.as_str());
+        let report = (host.collected_ms, disk_mib, lacks_shared_storage);
+        if known
+            .is_some_and(|known| (known.collected_ms, known.disk_mib, known.lacks_shared_storage) == report)
+        {
             return;
         }
         let facts = host::node_facts(host.clone());
@@ -104,7 +166,10 @@ impl HostFactsStore {
         // Both moments are of the node's clock, which may be another than this one's.
         let age_ms = said.now_ms.saturating_sub(host.collected_ms);
         let (collected_ms, at_ms) = (host.collected_ms, now_ms.saturating_sub(age_ms));
-        state.kept.insert(name.clone(), StoredFacts { node, facts, collected_ms, at_ms });
+        state.keep(
+            name.clone(),
+            StoredFacts { node, facts, collected_ms, at_ms, disk_mib, lacks_shared_storage },
+        );
         state.unwritten.insert(name.clone());
         drop(state);
         self.news.notify_one();
@@ -124,6 +189,7 @@ impl HostFactsStore {
         let forget = |name: &NodeName| {
             state.unwritten.remove(name);
             state.changes.remove(name);
+            state.hosts.remove(name);
             state.kept.remove(name).map(|_| keys::host_facts(name))
         };
         gone.filter_map(forget).collect()

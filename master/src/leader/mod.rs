@@ -12,6 +12,7 @@
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
 //! | [`driver_thread`] | the thread that owns the driver |
 
+pub(crate) mod allocator;
 pub(crate) mod candidate_calls;
 pub mod cluster_handle;
 pub(crate) mod commits;

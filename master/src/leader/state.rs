@@ -2,6 +2,7 @@
 
 use std::{
     net::IpAddr,
+    path::PathBuf,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
@@ -13,6 +14,7 @@ use muster_core::{
     model::{Cluster, Node},
     names::NodeName,
     ops::{ObjectKind, Op, PendingNode},
+    placement::Hosts,
 };
 use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
@@ -38,6 +40,7 @@ pub(crate) struct LeaderState {
     pub(crate) hook_sets: Arc<HookSets>,
     pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) watcher: Arc<Watcher>,
+    pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,
     pub(crate) port: Arc<TcpPort>,
     /// The address that the master has beside its host's own.
@@ -94,6 +97,10 @@ impl LeaderState {
         if let Err(error) = self.authority.obeyed(&cluster, &heard).await {
             tracing::debug!(error = error_chain(&error), "could not drop old master keys yet");
         }
+    }
+
+    pub(crate) fn hosts(&self) -> Hosts {
+        self.host_facts.hosts(&self.handle)
     }
 
     /// The host that an operation is to add.

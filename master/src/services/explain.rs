@@ -14,6 +14,7 @@ use muster_core::{
     model::Cluster,
     names::NodeName,
     ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Prepared, Refusal, Repair, cluster_for},
+    placement::Hosts,
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
@@ -80,6 +81,7 @@ pub(super) async fn explain(
         local: &local,
         undone: &undone,
         repair: repair.as_ref(),
+        hosts: Some(&master.term.hosts()),
         user: &caller::user(peer, &handle.view),
         reason: &reason,
         dry_run,
@@ -102,6 +104,16 @@ pub(super) async fn explain(
 
 /// What a job for this operation would do now, without what only its submission knows.
 pub(super) fn prepared_now(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<Prepared, Refusal> {
+    prepared_on(handle, cluster, op, None)
+}
+
+/// Works as [`prepared_now`], for an operation that chooses nodes.
+pub(super) fn prepared_on(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    op: &Op,
+    hosts: Option<&Hosts>,
+) -> Result<Prepared, Refusal> {
     let local = handle.nodes.local();
     let (undone, repair) = (undone(handle), repair(handle, op));
     let question = ExplainRequest {
@@ -113,6 +125,7 @@ pub(super) fn prepared_now(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -
         local: local.name(),
         undone: &undone,
         repair: repair.as_ref(),
+        hosts,
         user: "",
         reason: "",
         dry_run: false,

@@ -7,6 +7,7 @@
 //! | `job` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `groups`, `oses`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
+//! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
 //! | `images` | uploads of images, and their verification |
 //! | `verify` | `gnt-cluster verify` |
 //! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
@@ -29,6 +30,7 @@ mod job;
 mod operation;
 mod oses;
 mod permits;
+mod placement;
 mod preflight;
 mod query;
 mod rehearse;
@@ -42,8 +44,8 @@ use muster_proto::v1::{
     backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
     image_service_server::ImageServiceServer, job_service_server::JobServiceServer,
-    operation_service_server::OperationServiceServer, query_service_server::QueryServiceServer,
-    watcher_service_server::WatcherServiceServer,
+    operation_service_server::OperationServiceServer, placement_service_server::PlacementServiceServer,
+    query_service_server::QueryServiceServer, watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -63,6 +65,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))
+        .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
         .add_service(QueryServiceServer::new(queries))
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
         .add_service(HookRunsServiceServer::new(hook_runs))

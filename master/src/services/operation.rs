@@ -9,10 +9,13 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{caller, preflight};
+use super::{
+    caller,
+    preflight::{self, PlacementInput},
+};
 use crate::{
     driver::{self, SubmitRefusal},
-    leader::{master::Master, state::LeaderState},
+    leader::master::Master,
 };
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);
@@ -31,19 +34,25 @@ impl OperationService for Operations {
             submit.op.write_out_names(&cluster);
         }
         caller::check(&peer, submit.op.submitter(), &submit.op.title())?;
-        let LeaderState { handle, host_facts, .. } = &*master.term;
-        preflight::check(handle, host_facts, &submit.op, &submit.request_id).await?;
-        let job_id = hand_to_driver(master, &peer, submit).await?;
+        let placement = preflight::check(&master.term, &submit.op, &submit.request_id).await?;
+        let job_id = hand_to_driver(master, &peer, submit, placement).await?;
         Ok(Response::new(v1::SubmitResponse { job_id }))
     }
 }
 
 /// The number of the job, which is durable.
-async fn hand_to_driver(master: &Master, peer: &Peer, submit: Submit) -> Result<u64, Status> {
+async fn hand_to_driver(
+    master: &Master,
+    peer: &Peer,
+    submit: Submit,
+    placement: PlacementInput,
+) -> Result<u64, Status> {
     let op = submit.op;
     let request = driver::Request {
         pending: master.term.pending(&op),
         node_facts: master.term.facts_for(&op),
+        unfit_nodes: placement.unfit_nodes,
+        has_place_hooks: placement.has_place_hooks,
         new_cluster: master.new_cluster(&op).await?,
         op,
         user: caller::user(peer, &master.term.handle.view),

@@ -9,6 +9,7 @@ use muster_core::{
     locks::LockMode,
     model::{Cluster, Instance, Node},
     names::{self, InstanceName, NodeName},
+    placement::limits_of,
     spec::GuestSpec,
     status::{ObservedGuest, ObservedInstance, status_of},
 };
@@ -275,6 +276,8 @@ impl Queries {
             info.hook_backlog = u32::try_from(backlog.jobs.len()).unwrap_or(u32::MAX);
             info.hook_backlog_dropped = backlog.dropped;
         }
+        info.commit_limit =
+            limits_of(cluster, &node.name, self.term.host_facts.host(&node.name).as_deref()).map(Into::into);
         info.incompatible = self.term.handle.nodes.is_incompatible(&node.name);
         info.not_reached = if node.offline { None } else { self.term.handle.nodes.not_reached(&node.name) };
         info

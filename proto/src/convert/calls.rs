@@ -308,7 +308,13 @@ mod tests {
             let job = JobFacts { id: 1, user: "root", reason: "", dry_run: false };
             let plan = op
                 .prepare(
-                    CheckInput { cluster: &cluster, context: &context, local: &local, undone: &[] },
+                    CheckInput {
+                        cluster: &cluster,
+                        context: &context,
+                        local: &local,
+                        undone: &[],
+                        hosts: None,
+                    },
                     &job,
                 )
                 .unwrap()

@@ -3,7 +3,7 @@
 use muster_core::{
     engine::{
         Deferral, ErrorKind, FailedUndo, Job, JobBrief, JobError, JobPhase, Level, LogEntry, LogLine,
-        RUNNING_MAX, RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
+        PlacingStep, RUNNING_MAX, RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
     },
     hooks::{HookPhase, NodeAnswer, NodeReport, Objection},
     locks::LockWait,
@@ -219,6 +219,9 @@ fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> S
         format!("{what}{}", with_names(&call, job.prepared().map(|prepared| &prepared.plan), cluster))
     };
     match job.stage() {
+        Some(Stage::Placing(PlacingStep::Scripts { .. })) => format!("placement hooks{on}"),
+        Some(Stage::Placing(PlacingStep::Allocator)) => "waiting for the allocator".to_owned(),
+        Some(Stage::Placing(PlacingStep::Retracting { .. })) => format!("failed hooks{on}"),
         Some(Stage::PreHooks) => format!("pre hooks{on}"),
         Some(Stage::Step { .. }) => call(""),
         Some(Stage::Cleanup { index }) => {

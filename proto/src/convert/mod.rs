@@ -19,6 +19,7 @@ pub mod operation;
 pub mod os;
 mod parameters;
 pub mod params;
+pub mod placement;
 pub mod protocol2;
 pub mod query;
 pub mod rehearsal;

@@ -158,23 +158,22 @@ operations! {
     ClusterDestroy { name }
     ClusterRename { new_name }
     ClusterVerify {}
-    DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy }
-    DisksReplace { instance, new_secondary, on_primary }
+    DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy, placement }
+    DisksReplace { instance, new_secondary, on_primary, placement }
     GroupAdd { name, alloc_policy, ipolicy }
     GroupAssignNodes { group, nodes }
     GroupModify { name, alloc_policy, ipolicy }
     GroupRemove { name }
     GroupRename { name, new_name }
-    InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s }
-    InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover }
-    InstanceMove { instance, node, shutdown_timeout_s }
+    InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement }
+    InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, placement }
     InstanceReboot { instance, kind, shutdown_timeout_s }
     InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
     InstanceRemove { instance, shutdown_timeout_s }
     InstanceRename { instance, new_name }
     InstanceShutdown { instance, timeout_s, fenced, force }
     JobRepair { job }
-    MirrorAdd { instance, disk, node }
+    MirrorAdd { instance, disk, node, placement }
     MirrorRemove { instance, disk, disk_id }
     MirrorsSettle { instance }
     MirrorsSync { instance }
@@ -183,8 +182,8 @@ operations! {
     NetworkRemove { name }
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
-    NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable }
-    NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch }
+    NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable, placement }
+    NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement }
     NodeModify { name, offline, drained, master_candidate, primary_ip, secondary_ip }
     NodeRemove { name }
     OsAdd { name, node, upload, content }
@@ -192,7 +191,7 @@ operations! {
     TagsDel { object, tags }
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
-        InstanceStart, NetworkConnect, NetworkModify, OsModify
+        InstanceMove, InstanceStart, NetworkConnect, NetworkModify, OsModify
 }
 
 #[cfg(test)]

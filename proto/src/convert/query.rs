@@ -5,6 +5,7 @@ use muster_core::{
     devices::Device,
     model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
     params::{HvParams, Layer, NicParams, Overrides, ParamValue, Params, resolve, settings},
+    placement::committed,
     spec::{GuestSpec, PendingChange},
 };
 
@@ -73,6 +74,8 @@ pub fn client_info(client: &Client) -> v1::ClientInfo {
 
 /// A node, without its state.
 pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
+    let primaries = Vec::from_iter(cluster.primaries_on(&node.name));
+    let secondaries = Vec::from_iter(cluster.secondaries_on(&node.name));
     v1::NodeInfo {
         incompatible: false,
         copy: None,
@@ -87,8 +90,8 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         group: cluster.group_of(&node.name).map(|group| group.name.to_string()).unwrap_or_default(),
         tags: node.tags.to_texts(),
         master: node.name == cluster.master,
-        primary_instances: names(cluster.primaries_on(&node.name)),
-        secondary_instances: names(cluster.secondaries_on(&node.name)),
+        primary_instances: names(primaries.iter().copied()),
+        secondary_instances: names(secondaries.iter().copied()),
         state: None,
         state_age_ms: None,
         not_reached: None,
@@ -98,6 +101,8 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         host_age_ms: None,
         hook_backlog: 0,
         hook_backlog_dropped: 0,
+        committed: Some(committed(cluster, &node.name, primaries.iter().chain(&secondaries).copied()).into()),
+        commit_limit: None,
     }
 }
 

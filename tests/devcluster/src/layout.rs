@@ -150,6 +150,11 @@ impl Layout {
         self.dir.join("hooks-source")
     }
 
+    /// The allocator programs of all master candidates.
+    pub fn allocator_dir(&self) -> PathBuf {
+        self.dir.join("iallocators")
+    }
+
     /// Socket of a master daemon on a node.
     #[must_use]
     pub fn master_socket(&self, node: u32) -> PathBuf {

@@ -152,6 +152,7 @@ fn config(layout: &Layout, record: &Record, daemon: Daemon, wanted: UpOptions<'_
     if let Daemon::Master(_) = daemon {
         let source = layout.hooks_source().display().to_string();
         table.insert("hooks_source".to_owned(), source.into());
+        table.insert("allocator_dir".to_owned(), layout.allocator_dir().display().to_string().into());
     }
     if matches!(daemon, Daemon::Node(_)) && !wanted.ganeti_os {
         table.insert("os_search_path".to_owned(), toml::Value::Array(Vec::new()));

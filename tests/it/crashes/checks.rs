@@ -104,6 +104,15 @@ pub(super) fn all(seen: &Seen) -> Vec<String> {
     checks.iter().flat_map(|check| check(seen)).collect()
 }
 
+/// Returns a job's operation without the node that placement has chosen. The clients name none for a failover.
+fn as_requested(job: &v1::Job) -> Option<v1::Operation> {
+    let mut operation = job.operation.clone()?;
+    if let Some(v1::operation::Operation::InstanceFailover(failover)) = &mut operation.operation {
+        failover.node = None;
+    }
+    Some(operation)
+}
+
 fn acknowledged_jobs_are_there(seen: &Seen) -> Vec<String> {
     let mut findings = Vec::new();
     for submitted in &seen.submitted {
@@ -113,7 +122,7 @@ fn acknowledged_jobs_are_there(seen: &Seen) -> Vec<String> {
             continue;
         };
         let same = job.reason == *request_id && job.dry_run == submitted.dry_run;
-        if !same || job.operation.as_ref() != Some(&submitted.operation) {
+        if !same || as_requested(job).as_ref() != Some(&submitted.operation) {
             findings.push(format!("job {id} is not what {request_id} asked for: {job:?}"));
         }
         if !is_ended(job) {

@@ -108,9 +108,7 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
         56..66 => Op::InstanceFailover(v1::InstanceFailover {
             instance,
             ignore_consistency: true,
-            fenced: false,
-            node: None,
-            shutdown_timeout_s: None,
+            ..Default::default()
         }),
         66..70 => Op::BackupExport(v1::BackupExport {
             instance,
@@ -119,12 +117,18 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             shutdown_timeout_s: None,
         }),
         70..72 => Op::BackupRemove(v1::BackupRemove { instance, node }),
-        72..78 => Op::MirrorAdd(v1::MirrorAdd { instance, disk: "sda".to_owned(), node }),
+        72..78 => Op::MirrorAdd(v1::MirrorAdd {
+            instance,
+            disk: "sda".to_owned(),
+            node,
+            placement: Default::default(),
+        }),
         78..82 => mirror_remove(socket, random, instance),
         82..87 => Op::DisksReplace(v1::DisksReplace {
             instance,
             new_secondary: random.permille(500).then_some(node),
             on_primary: false,
+            placement: Default::default(),
         }),
         87..92 => Op::InstanceRemove(v1::InstanceRemove { instance, shutdown_timeout_s: None }),
         92..95 => Op::NodeModify(v1::NodeModify {

@@ -137,7 +137,9 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
             let instance = config.instances.get(&grow.instance)?;
             instance.copies.contains_key(&grow.disk).then_some(())
         }
-        Op::InstanceFailover(failover) => failed_over(config.instances.get_mut(&failover.instance)?),
+        Op::InstanceFailover(failover) => {
+            failed_over(config.instances.get_mut(&failover.instance)?, failover)
+        }
         Op::MirrorAdd(add) => {
             let instance = config.instances.get_mut(&add.instance)?;
             *instance.copies.get_mut(&add.disk)? += 1;
@@ -181,8 +183,13 @@ fn added(add: &v1::InstanceAdd) -> Instance {
     }
 }
 
-/// The nodes change places; of two copies one becomes the disk, and the other goes.
-fn failed_over(instance: &mut Instance) -> Option<()> {
+/// The nodes change places; of two copies one becomes the disk, and the other goes. An instance without disks goes to the
+/// node that its job has chosen.
+fn failed_over(instance: &mut Instance, failover: &v1::InstanceFailover) -> Option<()> {
+    if let Some(node) = &failover.node {
+        let before = std::mem::replace(&mut instance.primary, node.clone());
+        return (instance.template == "diskless" && before != *node).then_some(());
+    }
     let secondary = instance.secondary.replace(instance.primary.clone())?;
     instance.primary = secondary;
     instance.copies.values_mut().for_each(|copies| *copies = 1);

@@ -81,8 +81,8 @@ fn replace_auto_replaces_only_faulty_replicas() {
         );
     }
     let path = "/2/instances/healthy/replace-disks?mode=replace_new_secondary&iallocator=hail";
-    let (status, explain) = send(&web, "POST", path, &Value::Null);
-    assert!(status == 409 && explain.contains("iallocator cannot place healthy"), "{status} {explain}");
+    let error = job_of(&cluster, &send(&web, "POST", path, &Value::Null)).error.unwrap();
+    assert!(error.message.contains("no other node is available"), "{error:?}");
 }
 
 #[test]

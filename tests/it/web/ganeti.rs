@@ -1,12 +1,11 @@
 //! Ganeti's own tests of the remote API, and its tools.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{Web, ask, ganeti, serve};
+use super::{Web, ask, ganeti, htools_env, serve};
 use crate::cluster::{Cluster, run};
 use crate::python::{python, tests_dir};
 
@@ -39,11 +38,8 @@ fn ganetis_own_tests_of_the_api_pass() {
 
 /// A program of Debian's package, which is not installed.
 fn tool(ganeti: &Path, name: &str, web: &Web) -> Command {
-    let series = fs::read_dir(ganeti.join("usr/lib/ganeti")).unwrap().next().unwrap().unwrap().path();
-    let mut command = Command::new(series.join("usr/bin").join(name));
-    let libraries = ["lib", "usr/lib"].map(|place| ganeti.join(place).join("x86_64-linux-gnu"));
-    command.env("LD_LIBRARY_PATH", std::env::join_paths(libraries).unwrap());
-    command.args(["-m", &format!("https://{}", web.address)]);
+    let mut command = Command::new(name);
+    command.envs(htools_env(ganeti)).args(["-m", &format!("https://{}", web.address)]);
     command
 }
 

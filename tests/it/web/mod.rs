@@ -115,3 +115,13 @@ pub(crate) fn ganeti() -> Option<PathBuf> {
     }
     is_there.then_some(directory)
 }
+
+/// Returns the environment in which the unpacked `hbal`, `hcheck` and `hspace` are found by name.
+pub(crate) fn htools_env(ganeti: &std::path::Path) -> [(&'static str, String); 2] {
+    let series = fs::read_dir(ganeti.join("usr/lib/ganeti")).unwrap().next().unwrap().unwrap().path();
+    let libraries = ["lib", "usr/lib"].map(|place| format!("{}/{place}/x86_64-linux-gnu", ganeti.display()));
+    [
+        ("PATH", format!("{}/usr/bin:/usr/bin:/bin", series.display())),
+        ("LD_LIBRARY_PATH", libraries.join(":")),
+    ]
+}

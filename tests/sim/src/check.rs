@@ -69,6 +69,8 @@ pub enum Checker {
     MissedPostRunIsDelivered,
     /// A node starts such a run only after those of all jobs that had finished before its commit.
     PostRunsKeepTheirOrder,
+    /// No commit gives the instances of a node more memory than it has.
+    NoNodeIsOverfull,
     /// In the end nodes hold what the configuration says, but for what failed undos and cleanups name.
     NodesHoldWhatIsConfigured,
     /// In the end a running guest has exactly its configured disks open, with the same exceptions.

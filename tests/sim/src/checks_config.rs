@@ -32,6 +32,7 @@ impl Simulation {
         }
         if let Some(cluster) = published {
             self.check_configuration(&cluster);
+            self.check_capacity(&cluster);
             self.switch_marked_off(&cluster);
             self.see_offline(&cluster);
             self.seen = cluster;

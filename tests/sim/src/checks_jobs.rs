@@ -180,6 +180,7 @@ impl Simulation {
             priority: asked,
             depends: asked_depends,
         });
+        track.locks = job.submission.locks();
         track.has_begun = job.started_ms.is_some() && !job.is_unlocked();
         if job.started_ms.is_some() || job.deferral.is_some() {
             track.begun_ms.get_or_insert(now);
@@ -217,6 +218,9 @@ impl Simulation {
             let what = format!("job {id} was committed and ended as {text:?}");
             self.context.violate(Checker::FailureChangesNothing, what);
         }
+        if is_new && job.placement.as_ref().is_some_and(|it| it.denials > 0) {
+            *self.tracks.outcomes.entry("placed after a denial".to_owned()).or_default() += 1;
+        }
         if is_new {
             self.check_verdict(job);
             self.check_steps(job);
@@ -247,7 +251,9 @@ impl Simulation {
                 // It may have told the next master something else.
                 continue;
             }
-            let place = (job.id(), pre_step(job.deferral.as_ref().map_or(0, |it| it.round)), node);
+            let round = job.deferral.as_ref().map_or(0, |it| it.round)
+                + job.placement.as_ref().map_or(0, |it| it.denials);
+            let place = (job.id(), pre_step(round), node);
             let is_required = Some(name) == master.as_ref() && prepared.policy.master_required;
             let may_be_silent = prepared.policy.unreachable == OnUnreachable::Allow && !is_required;
             let is_silent = self.context.witness.unreached.contains(&place);

@@ -154,11 +154,14 @@ impl Simulation {
 
     fn new_request(&mut self) -> Asked {
         let broken: Vec<u64> = self.tracks.broken();
-        let (op, pending) = if !broken.is_empty() && self.context.random.permille(150) {
+        let (mut op, pending) = if !broken.is_empty() && self.context.random.permille(150) {
             (Op::JobRepair(JobRepair { job: *self.context.random.pick(&broken) }), None)
         } else {
             self.any_operation()
         };
+        if self.options.placement {
+            self.open_nodes(&mut op);
+        }
         let has_jobs = !self.clients.jobs.is_empty();
         let depends = match self.context.random.below(10) {
             0 if has_jobs => vec![self.dependency()],

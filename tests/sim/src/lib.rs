@@ -8,7 +8,7 @@
 //! - `world`: one seed's everything, and its loop. `event`: what happens, in which order.
 //! - `process`, `stops`, `office`, `channel`: the master daemon around the real driver. `disk`: under its store.
 //! - `node`, `scripts`, `holdings`, `call_store`: a node around the real journals.
-//! - `clients`, `operators`, `workload`, `faults`: what acts from outside.
+//! - `clients`, `operators`, `workload`, `faults`: what acts from outside. `placement`: the same for capacity.
 //! - `tracks`, `witness`, `checks_jobs`, `checks_queue`, `checks_waits`, `checks_config`: the checkers and what they know.
 
 mod call_store;
@@ -28,6 +28,7 @@ mod mutation;
 mod node;
 mod office;
 mod operators;
+mod placement;
 mod process;
 mod random;
 mod run;

@@ -75,10 +75,12 @@ pub enum Mutation {
     ForgetsBacklog,
     /// A restarted master delivers them newest first.
     ReversesBacklog,
+    /// The master believes that nodes have twice their memory.
+    OverstatesMemory,
 }
 
 /// Every mutation, with the checker that must see it.
-pub const MUTATIONS: [(Mutation, Checker); 36] = [
+pub const MUTATIONS: [(Mutation, Checker); 37] = [
     (Mutation::AnswersForNodes, Checker::CommitFollowsVerdict),
     (Mutation::SkipsSteps, Checker::CommitFollowsSteps),
     (Mutation::ChangesEnvironment, Checker::RepeatHasSameEnvironment),
@@ -115,4 +117,5 @@ pub const MUTATIONS: [(Mutation, Checker); 36] = [
     (Mutation::IgnoresDeferrals, Checker::CommitFollowsVerdict),
     (Mutation::ForgetsBacklog, Checker::MissedPostRunIsDelivered),
     (Mutation::ReversesBacklog, Checker::PostRunsKeepTheirOrder),
+    (Mutation::OverstatesMemory, Checker::NoNodeIsOverfull),
 ];

@@ -88,6 +88,7 @@ impl Simulation {
             queue,
             next_job: record(records, keys::NEXT_JOB),
             alive_ms: u64::MAX,
+            hosts: self.hosts(),
         };
         let driver: SimDriver =
             Driver::new(local, loaded, store, clock, self.ids.clone(), Failpoints::default());

@@ -178,6 +178,9 @@ impl Process {
             Effect::ExecuteAfter { id, call, job, calls } => {
                 self.execute_after(id, call, job, &calls, context)
             }
+            Effect::RunAllocator(call) => {
+                self.answer(super::scripts::allocate(&call, &mut context.random), context)
+            }
             Effect::StopCall { id, call } => self.stop_call(id, call, context),
             Effect::EndJob { job, nodes, calls } => {
                 let calls: Rc<[String]> = calls.iter().map(|id| self.wire(id)).collect();

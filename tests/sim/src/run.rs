@@ -34,6 +34,8 @@ pub struct Options {
     pub one_lies: bool,
     /// Every directory that can has the policy `defer` or `redeliver`.
     pub waits: bool,
+    /// Nodes are small, their capacity is enforced, and most requests name none.
+    pub placement: bool,
     /// What is broken on purpose.
     pub mutation: Option<Mutation>,
 }
@@ -47,6 +49,7 @@ impl Default for Options {
             ordered_calls: true,
             one_lies: false,
             waits: false,
+            placement: false,
             mutation: None,
         }
     }
@@ -112,7 +115,13 @@ pub fn first_caught(mutation: Mutation, checker: Checker, from: u64, count: u64)
     let one_lies = mutation == Mutation::EndsAtRefusal;
     let waits =
         [Mutation::IgnoresDeferrals, Mutation::ForgetsBacklog, Mutation::ReversesBacklog].contains(&mutation);
-    let options = Options { mutation: Some(mutation), one_lies, waits, ..Options::default() };
+    let options = Options {
+        mutation: Some(mutation),
+        one_lies,
+        waits,
+        placement: mutation == Mutation::OverstatesMemory,
+        ..Options::default()
+    };
     let seen =
         |report: &Report| report.violation.as_ref().is_some_and(|violation| violation.checker == checker);
     (from..from + count).map(|seed| run_seed(seed, &options)).find(seen)

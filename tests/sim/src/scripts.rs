@@ -1,6 +1,10 @@
-//! What a node's hook directories hold, and what its scripts do.
+//! What a node's hook directories hold, and what its scripts and the site's allocator do.
 
-use muster_core::hooks::{Captured, HookResult, ScriptOutcome, ScriptResult};
+use muster_core::{
+    engine::{AllocatorCall, Input},
+    hooks::{Captured, HookResult, ScriptOutcome, ScriptResult},
+    placement::iallocator::Task,
+};
 
 use super::{event::NodeId, random::Random};
 
@@ -55,4 +59,13 @@ pub(crate) fn fate(random: &mut Random, scripts: u64, faults_on: bool) -> (HookR
 /// What a run that was ended reports.
 pub(crate) fn ended() -> HookResult {
     HookResult { scripts: vec![script(0, ScriptOutcome::Ended, 1)], ..HookResult::default() }
+}
+
+/// Answers like an allocator that knows nothing about capacity, or fails.
+pub(crate) fn allocate(call: &AllocatorCall, random: &mut Random) -> Input {
+    let question = &call.question;
+    let count =
+        if question.task == Task::Allocate && question.instance.template.has_copies() { 2 } else { 1 };
+    let nodes = (0..count).map(|_| random.pick(&question.candidates).clone()).collect();
+    Input::AllocatorAnswered(call.id, if random.permille(100) { Err("failed".to_owned()) } else { Ok(nodes) })
 }

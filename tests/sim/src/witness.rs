@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    engine::{HooksCall, ROUND_ATTEMPTS},
+    engine::{CallId, CallStep, HooksCall, ROUND_ATTEMPTS},
     hooks::{DELAY_VARIABLE, Env, HookPhase},
 };
 use uuid::Uuid;
@@ -16,11 +16,16 @@ use super::{
 /// A phase of a job on a node, all attempts together: job, step, node.
 pub(crate) type Place = (u64, String, NodeId);
 
-/// Returns the place of a hook call. Each round of a deferred job has its own.
+/// Returns the place of a hook call. Each round of a job that is deferred or chooses again has its own.
 pub(crate) fn place_of(call: &HooksCall, node: NodeId) -> Place {
-    let is_pre = call.phase == HookPhase::Pre;
-    let step =
-        if is_pre { pre_step((call.id.attempt - 1) / ROUND_ATTEMPTS) } else { call.id.step.to_string() };
+    let CallId { step, attempt, .. } = call.id;
+    let step = if step == CallStep::Hooks(HookPhase::Pre) {
+        pre_step((attempt - 1) / ROUND_ATTEMPTS)
+    } else if matches!(step, CallStep::Place | CallStep::Retract) {
+        format!("{step} {attempt}")
+    } else {
+        step.to_string()
+    };
     (call.id.job, step, node)
 }
 

@@ -87,6 +87,10 @@ impl Simulation {
         if options.waits {
             cluster.hooks.directories = waiting_policies();
         }
+        if options.placement {
+            cluster.defaults.ipolicy.enforce_capacity = Some(true);
+            cluster.defaults.ipolicy.host_memory_mib = Some(0);
+        }
         let mut records = muster_master::store::Records::new();
         records.extend(records_of(Some(&cluster), [&ConfigPart::All]).puts);
         let node = |id: usize| {

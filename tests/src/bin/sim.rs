@@ -39,6 +39,9 @@ struct Args {
     /// Pre scripts defer jobs, and missed post runs are redelivered.
     #[arg(long)]
     waits: bool,
+    /// Nodes are small, and most requests leave their choice to placement.
+    #[arg(long)]
+    placement: bool,
     /// Prints how many jobs ended how.
     #[arg(long)]
     outcomes: bool,
@@ -59,6 +62,7 @@ fn main() -> io::Result<ExitCode> {
         ordered_calls: !args.unordered_calls,
         one_lies: args.one_lies,
         waits: args.waits,
+        placement: args.placement,
         mutation: None,
     };
     let mut out = io::stdout().lock();

@@ -168,6 +168,7 @@ const OF_INSTANCES: &[Action] = &[
                 fenced: form.switch("fenced"),
                 node: form.text("node"),
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             }))
         },
     },
@@ -284,7 +285,7 @@ const NEW: &[Action] = &[
         is_harsh: false,
         fields: &[
             needed("name", "Name", "", Suggest::Nothing),
-            needed("primary", "Node", "", Suggest::Nodes),
+            text("primary", "Node", "Leave empty for the best node that has room", Suggest::Nodes),
             Field {
                 name: "template",
                 label: "Disk",
@@ -298,7 +299,7 @@ const NEW: &[Action] = &[
             text(
                 "secondary",
                 "Secondary node",
-                "Required for a mirrored disk; otherwise leave empty",
+                "Only for a mirrored disk; leave empty for the best node that has room",
                 Suggest::Nodes,
             ),
             text("disk", "Disk size in MiB", "", Suggest::Nothing),

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use super::params::Params;
 use crate::answer::Refusal;
 
-/// The ratios of a policy that sets none. They are high, because Muster itself does not limit overcommitment.
+/// The ratios of a policy that sets none and is not enforced. They are high, because Muster accepts such overcommitment.
 const VCPU_RATIO: u32 = 64;
 const SPINDLE_RATIO: u32 = 1024;
 
@@ -43,9 +43,11 @@ pub(super) fn own(group: &HashMap<String, String>) -> Value {
 pub(super) fn complete(cluster: &HashMap<String, String>, group: &HashMap<String, String>) -> Value {
     let policy = from_wire(group).inheriting(&from_wire(cluster));
     let InstancePolicy { bounds, std, .. } = policy.filled();
+    let vcpu_ratio =
+        if policy.enforces_capacity() { policy.overcommit().vcpus.into() } else { Value::from(VCPU_RATIO) };
     let mut all = parts(&InstancePolicy { bounds, std, ..policy });
     all.entry("disk-templates").or_insert_with(templates);
-    all.entry("vcpu-ratio").or_insert(VCPU_RATIO.into());
+    all.entry("vcpu-ratio").or_insert(vcpu_ratio);
     all.entry("spindle-ratio").or_insert(SPINDLE_RATIO.into());
     all.into()
 }

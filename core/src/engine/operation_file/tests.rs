@@ -17,7 +17,8 @@ fn all_files() -> Vec<(bool, Value)> {
     let file = |(cluster, context, op): (Cluster, _, Op)| {
         let job = Job::new(Submission { context, ..Submission::example(7, op.clone()) });
         let context = &job.submission.context;
-        let given = CheckInput { cluster: &cluster, context, local: &cluster.master, undone: &[] };
+        let given =
+            CheckInput { cluster: &cluster, context, local: &cluster.master, undone: &[], hosts: None };
         let prepared = op.prepare(given, &job.facts()).ok()?;
         let stored = Some(&cluster).filter(|_| context.new_cluster.is_none());
         let text = operation_file(&job, stored, Some(&prepared.plan));

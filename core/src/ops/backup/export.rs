@@ -288,8 +288,13 @@ mod tests {
     #[test]
     fn the_manifest_is_json_that_names_every_disk() {
         for (cluster, context, op) in BackupExport::examples() {
-            let given =
-                CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+            let given = CheckInput {
+                cluster: &cluster,
+                context: &context,
+                local: &cluster.master,
+                undone: &[],
+                hosts: None,
+            };
             let checked = op.check(given).unwrap();
             let text = manifest(&checked.export, &checked.instance);
             let json: serde_json::Value = serde_json::from_str(&text).unwrap();

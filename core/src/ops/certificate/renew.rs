@@ -132,7 +132,13 @@ mod tests {
         let op = CertificatesRenew { nodes: Vec::new(), new_ca: false };
         let context = examples::context();
         let names = op
-            .check(CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] })
+            .check(CheckInput {
+                cluster: &cluster,
+                context: &context,
+                local: &cluster.master,
+                undone: &[],
+                hosts: None,
+            })
             .unwrap();
         assert_eq!(names, ["node1", "node3"].map(examples::node_name));
         let warnings = |op| examples::prepared(&op, &cluster, &context, &cluster.master).plan.warnings;

@@ -10,6 +10,7 @@ use crate::{
     edit::Edit,
     hooks::{Env, HooksVersion},
     hypervisor::HypervisorKind,
+    ipolicy::PolicyChange,
     locks::Locks,
     master_address::MasterAddress,
     model::{Cluster, Node},
@@ -52,9 +53,11 @@ pub struct Checked {
 }
 
 /// Returns the defaults that a new cluster has and an upgraded one lacks.
-fn initial_defaults() -> DefaultsChange {
+fn initial_defaults(hypervisor: HypervisorKind) -> DefaultsChange {
     let be = ParamChange::parse("on_failure=restart").expect("it is a valid list");
-    DefaultsChange { be, ..DefaultsChange::default() }
+    let enforce = hypervisor.needs_qemu().then(|| ("enforce-capacity".to_owned(), "yes".to_owned()));
+    let ipolicy = PolicyChange::from_pairs(enforce.into_iter().collect()).expect("it is a valid option");
+    DefaultsChange { be, ipolicy, ..DefaultsChange::default() }
 }
 
 impl Operation for ClusterInit {
@@ -97,7 +100,7 @@ impl Operation for ClusterInit {
         }
         let allow = NodeAccessChange { allow_paths: self.allow_paths.clone(), ..NodeAccessChange::default() };
         let configured = Cluster {
-            defaults: self.defaults.apply(&initial_defaults().apply(&cluster.defaults)?)?,
+            defaults: self.defaults.apply(&initial_defaults(self.hypervisor).apply(&cluster.defaults)?)?,
             ganeti_compat: self.ganeti_compat,
             allowed: allow.apply(&cluster.allowed).map_err(Refusal)?,
             ..(**cluster).clone()

@@ -14,8 +14,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row,
+        Submitter, examples, guest, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
     },
     text,
 };
@@ -32,6 +32,8 @@ pub struct DiskGrow {
     /// Turns violations of the instance policy into warnings.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_ipolicy: bool,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -62,6 +64,10 @@ impl Operation for DiskGrow {
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
         vec![KnownName::Instance(&mut self.instance)]
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
     }
 
     fn locks(&self) -> Locks {
@@ -140,6 +146,7 @@ impl Operation for DiskGrow {
             by_mib: 64,
             absolute: false,
             ignore_ipolicy: false,
+            placement: Default::default(),
         };
         let shared = DiskGrow { instance: examples::instance_name("web1"), ..grow.clone() };
         let absolute = DiskGrow { disk: DeviceRef::Last, by_mib: 100, absolute: true, ..shared.clone() };

@@ -15,8 +15,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
+        Refusal, Row, Submitter, examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
     },
 };
 
@@ -28,6 +28,8 @@ pub struct DisksRecreate {
     pub disks: Vec<DeviceRef>,
     /// Its primary node afterwards, and its secondary; empty where its nodes stay.
     pub nodes: Vec<NodeName>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -115,6 +117,19 @@ impl Operation for DisksRecreate {
             .collect()
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        let is_asked = self.placement.allocator.is_some() && self.nodes.is_empty();
+        OpenRoles::of(is_asked, is_asked && cluster.instances.get(&self.instance)?.template.has_copies())
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, secondary: Option<NodeName>) {
+        self.nodes = primary.into_iter().chain(secondary).collect();
+    }
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         let on = |locks: Locks, node: &NodeName| {
@@ -193,6 +208,7 @@ impl Operation for DisksRecreate {
                     instance,
                     disks: disks.iter().copied().map(examples::device).collect(),
                     nodes,
+                    placement: Default::default(),
                 },
             )
         };
@@ -219,6 +235,7 @@ mod tests {
             instance: examples::instance_name(name),
             disks: disks.iter().copied().map(examples::device).collect(),
             nodes: nodes.iter().map(|node| examples::node_name(node)).collect(),
+            placement: Default::default(),
         };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }

@@ -13,8 +13,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
+        Plan, Refusal, Row, Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, Replica},
         network::allocation,
         plan_parts,
@@ -32,6 +32,8 @@ pub struct DisksReplace {
     pub new_secondary: Option<NodeName>,
     /// The primary's files are made anew, from the copies, instead of the copies.
     pub on_primary: bool,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -154,6 +156,20 @@ impl Operation for DisksReplace {
             .collect()
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        let is_asked = self.placement.is_proposal
+            || (self.placement.allocator.is_some() && self.new_secondary.is_none());
+        OpenRoles::of(false, is_asked && cluster.instances.get(&self.instance)?.template.has_copies())
+    }
+
+    fn set_nodes(&mut self, _primary: Option<NodeName>, secondary: Option<NodeName>) {
+        self.new_secondary = secondary;
+    }
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         match &self.new_secondary {
@@ -238,7 +254,11 @@ impl Operation for DisksReplace {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let replace = |cluster: Cluster, name: &str, node: Option<&str>| {
             let (instance, new_secondary) = (examples::instance_name(name), node.map(examples::node_name));
-            (cluster, examples::context(), DisksReplace { instance, new_secondary, on_primary: false })
+            (
+                cluster,
+                examples::context(),
+                DisksReplace { instance, new_secondary, on_primary: false, placement: Default::default() },
+            )
         };
         vec![
             replace(examples::cluster(), "mail1", Some("node1")),
@@ -253,6 +273,7 @@ impl Operation for DisksReplace {
                     instance: examples::instance_name("db1"),
                     new_secondary: None,
                     on_primary: true,
+                    placement: Default::default(),
                 },
             ),
         ]
@@ -265,7 +286,7 @@ mod tests {
 
     fn check(cluster: &Cluster, name: &str, node: Option<&str>, text: &str) {
         let (instance, new_secondary) = (examples::instance_name(name), node.map(examples::node_name));
-        let op = DisksReplace { instance, new_secondary, on_primary: false };
+        let op = DisksReplace { instance, new_secondary, on_primary: false, placement: Default::default() };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 

@@ -2,10 +2,10 @@
 //! operation, and the hooks of events that are not operations, such as a host activating the master address.
 
 use crate::{
-    hooks::{Env, HookPhase, HooksVersion},
+    hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX},
     master_address::MasterAddress,
-    model::Cluster,
-    ops::{JobFacts, ObjectKind, Op, Row},
+    model::{Cluster, Instance},
+    ops::{JobFacts, ObjectKind, Op, OpenRoles, Row},
 };
 
 /// The prefix of the directories that every operation runs on the master: `global-pre.d`, `global-post.d`.
@@ -18,6 +18,21 @@ pub const SYNC_VARIABLES: [(&str, &str); 3] = [
     ("HOOK_SET_OLD", "the digest of the set in use on this node; empty if there is none"),
     ("HOOK_SET_NEW", "the digest of the new set"),
     ("HOOK_SET_PATH", "the directory that contains the new set on this node"),
+];
+
+/// The variable that names the file with the candidates of `instance-place.d`.
+pub const PLACE_CANDIDATES: &str = "PLACE_CANDIDATES_PATH";
+/// The variables of `instance-place.d` beside the common ones: name without prefix, and meaning.
+pub const PLACE_VARIABLES: [(&str, &str); 9] = [
+    (PLACE_CANDIDATES, "a file with the candidate nodes, one per line, removed after the run"),
+    ("PLACE_ROLES", "the roles to fill: primary, secondary, or both separated by a space"),
+    ("PLACE_DISK_TEMPLATE", "the instance's disk template"),
+    ("PLACE_DISK_MIB", "the total size of its disks"),
+    ("INSTANCE_NAME", "its name"),
+    ("INSTANCE_MEMORY", "its memory in MiB"),
+    ("INSTANCE_VCPUS", "its number of vCPUs"),
+    ("INSTANCE_OS_TYPE", "its OS"),
+    ("INSTANCE_TAGS", "its tags, separated by spaces"),
 ];
 
 /// The hook point at which a host activates or releases the master address. Scripts run on that host before and after,
@@ -124,12 +139,16 @@ pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoi
     points.iter().flat_map(|point| [HookPhase::Pre, HookPhase::Post].map(|phase| (*point, phase)))
 }
 
-/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`] and [`SYNC_PREFIX`].
+/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`] and [`PLACE_PREFIX`].
 pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
     let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
     let address = address_points(version).map(|(point, phase)| phase.directory(point.prefix));
-    global.into_iter().chain(events).chain(address).chain([HookPhase::Pre.directory(SYNC_PREFIX)])
+    global
+        .into_iter()
+        .chain(events)
+        .chain(address)
+        .chain([SYNC_PREFIX, PLACE_PREFIX].map(|it| HookPhase::Pre.directory(it)))
 }
 
 /// What every script sees, whatever it is run for.
@@ -164,6 +183,24 @@ pub(crate) fn operation_env(row: &Row, target: String, cluster: Option<&Cluster>
 /// What scripts see of a job that was not prepared: it was refused, or was over before it began.
 pub fn job_env(op: &Op, cluster: Option<&Cluster>, job: &JobFacts<'_>) -> Env {
     operation_env(op.row(), op.target(), cluster, job)
+}
+
+/// Builds the environment of `instance-place.d` from that of the job, without the file variables.
+pub fn place_env(job: Env, cluster: &Cluster, instance: &Instance, roles: OpenRoles) -> Env {
+    let be = cluster.be_of(instance);
+    job.set("HOOKS_PATH", PLACE_PREFIX)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
+        .set("PLACE_ROLES", roles.as_str())
+        .set("PLACE_DISK_TEMPLATE", instance.template.as_str())
+        .set(
+            "PLACE_DISK_MIB",
+            instance.data_disks().iter().map(|disk| disk.size_mib).sum::<u64>().to_string(),
+        )
+        .set("INSTANCE_NAME", instance.name.as_str())
+        .set("INSTANCE_MEMORY", be.memory_mib().to_string())
+        .set("INSTANCE_VCPUS", be.vcpus.0.to_string())
+        .set("INSTANCE_OS_TYPE", instance.os.as_str())
+        .list("INSTANCE_TAGS", &instance.tags.to_texts())
 }
 
 /// What scripts see of an event.
@@ -227,6 +264,7 @@ mod tests {
             "master-ip-turndown-pre.d",
             "master-ip-turndown-post.d",
             "hooks-sync-pre.d",
+            "instance-place.d",
         ];
         assert_eq!(names, all);
         let of_both: Vec<String> = point_directories(HooksVersion::V1).collect();

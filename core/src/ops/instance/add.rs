@@ -14,8 +14,8 @@ use crate::{
     model::{Cluster, CopyState, Export, Instance},
     names::{InstanceName, NodeName, OsName},
     ops::{
-        CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, guest, hooks, lookup,
+        CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, OpenRoles, Operation,
+        PlacementOptions, Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts,
     },
@@ -27,9 +27,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceAdd {
     pub name: InstanceName,
-    /// The node that it runs on.
-    pub primary: NodeName,
-    /// The node that has the replicas; only for the template `mirror`.
+    /// The node that it runs on; by default placement chooses one.
+    pub primary: Option<NodeName>,
+    /// The node that has the replicas; only for the template `mirror`, and by default placement chooses one.
     pub secondary: Option<NodeName>,
     pub template: DiskTemplate,
     /// In an import, each item overrides the exported disk at its index.
@@ -69,6 +69,8 @@ pub struct InstanceAdd {
     pub tags: Tags,
     /// The export to take the disks from.
     pub source: Option<ImportSource>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 /// The result of the check: the new instance (not yet started) and, for an import, the export.
@@ -89,18 +91,19 @@ fn check_os(op: &InstanceAdd, export: Option<&Export>) -> Result<OsName, Refusal
         .ok_or_else(|| Refusal("an OS definition is required (`none` creates empty disks)".to_owned()))
 }
 
-/// Both nodes may get instances, and the template agrees with their number.
-fn check_nodes(op: &InstanceAdd, cluster: &Cluster) -> Result<(), Refusal> {
-    lookup::node_for_instances(cluster, &op.primary)?;
+/// Checks that both nodes may get instances and that the template agrees with their number. Returns the primary.
+fn check_nodes<'a>(op: &'a InstanceAdd, cluster: &Cluster) -> Result<&'a NodeName, Refusal> {
+    let primary = op.primary.as_ref().ok_or_else(|| Refusal("no primary node was chosen".to_owned()))?;
+    lookup::node_for_instances(cluster, primary)?;
     let template = op.template.as_str();
     match (op.template.has_copies(), &op.secondary) {
         (true, None) => Err(Refusal(format!("the disk template {template} needs a secondary node"))),
-        (true, Some(secondary)) if *secondary == op.primary => {
+        (true, Some(secondary)) if secondary == primary => {
             Err(Refusal(format!("node {secondary} cannot be both primary and secondary")))
         }
-        (true, Some(secondary)) => lookup::node_for_instances(cluster, secondary).map(|_| ()),
+        (true, Some(secondary)) => lookup::node_for_instances(cluster, secondary).map(|_| primary),
         (false, Some(_)) => Err(Refusal(format!("the disk template {template} has no secondary node"))),
-        (false, None) => Ok(()),
+        (false, None) => Ok(primary),
     }
 }
 
@@ -108,6 +111,7 @@ fn check_nodes(op: &InstanceAdd, cluster: &Cluster) -> Result<(), Refusal> {
 fn bare_instance(
     op: &InstanceAdd,
     given: CheckInput<'_>,
+    primary: &NodeName,
     export: Option<&Export>,
 ) -> Result<Instance, Refusal> {
     let tags =
@@ -115,7 +119,7 @@ fn bare_instance(
     Ok(Instance {
         uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
         name: op.name.clone(),
-        primary: op.primary.clone(),
+        primary: primary.clone(),
         template: op.template,
         disks: Vec::new(),
         nics: Vec::new(),
@@ -262,17 +266,27 @@ impl Operation for InstanceAdd {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        let nodes = std::iter::once(&mut self.primary).chain(&mut self.secondary);
+        let nodes = self.primary.iter_mut().chain(&mut self.secondary);
         nodes.map(KnownName::Node).chain(self.source.iter_mut().map(KnownName::Import)).collect()
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, _cluster: &Cluster) -> Option<OpenRoles> {
+        OpenRoles::of(self.primary.is_none(), self.template.has_copies() && self.secondary.is_none())
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, secondary: Option<NodeName>) {
+        self.primary = primary.or(self.primary.take());
+        self.secondary = secondary.or(self.secondary.take());
+    }
+
     fn locks(&self) -> Locks {
-        let mut locks = Locks::within_cluster()
-            .exclusive(LockName::Instance(&self.name))
-            .shared(LockName::Node(&self.primary));
-        if let Some(secondary) = &self.secondary {
-            locks = locks.shared(LockName::Node(secondary));
-        }
+        let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.name));
+        let nodes = self.primary.iter().chain(&self.secondary);
+        let locks = nodes.fold(locks, |locks, node| locks.shared(LockName::Node(node)));
         match &self.source {
             None => nics::lock(locks, &self.nics, &[]),
             Some(source) => source.lock(locks, &self.nics),
@@ -284,9 +298,9 @@ impl Operation for InstanceAdd {
         if cluster.instances.contains_key(&self.name) {
             return Err(Refusal(format!("instance {} already exists", self.name)));
         }
-        check_nodes(self, cluster)?;
+        let primary = check_nodes(self, cluster)?;
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
-        let mut instance = bare_instance(self, given, export)?;
+        let mut instance = bare_instance(self, given, primary, export)?;
         set_up_os(self, cluster, &mut instance, export)?;
         let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
         let mut draft = Draft::new(given, instance, self.secondary.clone());

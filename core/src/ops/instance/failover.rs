@@ -11,8 +11,8 @@ use crate::{
     model::{Cluster, CopyState, Disk, Instance, Mirror},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, lookup,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
+        Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
@@ -39,6 +39,8 @@ pub struct InstanceFailover {
     /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_timeout_s: Option<u32>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -124,6 +126,18 @@ impl Operation for InstanceFailover {
         std::iter::once(KnownName::Instance(&mut self.instance))
             .chain(self.node.as_mut().map(KnownName::Node))
             .collect()
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        self.placement.open_target(cluster, &self.instance, self.node.as_ref())
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, _secondary: Option<NodeName>) {
+        self.node = primary;
     }
 
     fn locks(&self) -> Locks {
@@ -234,6 +248,7 @@ impl Operation for InstanceFailover {
                 ignore_consistency,
                 fenced: false,
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             };
             (cluster, examples::context(), op)
         };
@@ -267,6 +282,7 @@ mod tests {
             ignore_consistency: false,
             fenced: false,
             shutdown_timeout_s: None,
+            placement: Default::default(),
         };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
@@ -335,6 +351,7 @@ mod tests {
                 ignore_consistency: false,
                 fenced,
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().map(|step| step.call.text()).collect()
@@ -362,6 +379,7 @@ mod tests {
                 ignore_consistency,
                 fenced: false,
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().take(3).map(|step| step.call.text()).collect()

@@ -14,8 +14,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
+        Refusal, Row, Submitter, examples, hooks, mirror::mirroring, plan_parts,
     },
     spec::GuestSpec,
 };
@@ -34,6 +34,8 @@ pub struct InstanceMigrate {
     /// Fails over an instance that cannot be migrated, because it is down or its hypervisor cannot migrate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_failover: bool,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,7 @@ impl InstanceMigrate {
             ignore_consistency: false,
             fenced: false,
             shutdown_timeout_s: None,
+            placement: self.placement.clone(),
         }
     }
 
@@ -121,6 +124,18 @@ impl Operation for InstanceMigrate {
         std::iter::once(KnownName::Instance(&mut self.instance))
             .chain(self.node.as_mut().map(KnownName::Node))
             .collect()
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        self.placement.open_target(cluster, &self.instance, self.node.as_ref())
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, _secondary: Option<NodeName>) {
+        self.node = primary;
     }
 
     fn locks(&self) -> Locks {
@@ -213,7 +228,13 @@ impl Operation for InstanceMigrate {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let migrate = |name: &str, node: Option<&str>| {
             let (instance, node) = (examples::instance_name(name), node.map(examples::node_name));
-            let op = InstanceMigrate { instance, node, ignore_cpu_mismatch: false, allow_failover: false };
+            let op = InstanceMigrate {
+                instance,
+                node,
+                ignore_cpu_mismatch: false,
+                allow_failover: false,
+                placement: Default::default(),
+            };
             (examples::in_sync("mail1"), examples::context(), op)
         };
         let (_, context, shared) = migrate("web1", Some("node2"));

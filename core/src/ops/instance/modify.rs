@@ -19,8 +19,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NetworkName, NodeName, OsName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
+        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
@@ -72,6 +72,8 @@ pub struct InstanceModify {
     /// master fills this in for changes that give such a NIC an address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expected_networks: Vec<NetworkName>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 impl InstanceModify {
@@ -95,6 +97,7 @@ impl InstanceModify {
             offline: None,
             hotplug: Hotplug::default(),
             expected_networks: Vec::new(),
+            placement: Default::default(),
         }
     }
 
@@ -266,6 +269,20 @@ impl Operation for InstanceModify {
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
         vec![KnownName::Modified(self)]
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        let converts = self.template == Some(DiskTemplate::Mirror)
+            && cluster.instances.get(&self.instance)?.template == DiskTemplate::File;
+        OpenRoles::of(false, converts && self.secondary.is_none())
+    }
+
+    fn set_nodes(&mut self, _primary: Option<NodeName>, secondary: Option<NodeName>) {
+        self.secondary = secondary;
     }
 
     fn locks(&self) -> Locks {

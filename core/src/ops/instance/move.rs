@@ -13,18 +13,21 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, guest, hooks, lookup, network::allocation, plan_parts,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
+        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceMove {
     pub instance: InstanceName,
-    pub node: NodeName,
+    /// By default placement chooses one.
+    pub node: Option<NodeName>,
     /// Seconds to wait for a clean shutdown; 0 forces it at once; default 120.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_timeout_s: Option<u32>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -73,14 +76,27 @@ impl Operation for InstanceMove {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        vec![KnownName::Instance(&mut self.instance), KnownName::Node(&mut self.node)]
+        std::iter::once(KnownName::Instance(&mut self.instance))
+            .chain(self.node.as_mut().map(KnownName::Node))
+            .collect()
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        let is_movable = !cluster.instances.get(&self.instance)?.template.has_copies();
+        OpenRoles::of(is_movable && self.node.is_none(), false)
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, _secondary: Option<NodeName>) {
+        self.node = primary;
     }
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster()
-            .exclusive(LockName::Instance(&self.instance))
-            .shared(LockName::Node(&self.node))
-            .shared(LockName::InstanceNetworks)
+        let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
+        plan_parts::lock_next_primary(locks, self.node.as_ref())
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
@@ -92,21 +108,22 @@ impl Operation for InstanceMove {
                  then migrate it or fail it over",
                 self.instance,
                 before.template.as_str(),
-                self.node
+                self.node.as_ref().map_or("another node", NodeName::as_str)
             )));
         }
+        let node = self.node.as_ref().ok_or_else(|| Refusal("no target node was chosen".to_owned()))?;
         if lookup::node(given.cluster, &before.primary)?.offline {
             check_left(&before)?;
         } else {
             plan_parts::instance_reachable(given.cluster, &self.instance)?;
         }
-        if self.node == before.primary {
-            return Err(Refusal(format!("{} is already on node {}", self.instance, self.node)));
+        if *node == before.primary {
+            return Err(Refusal(format!("{} is already on node {node}", self.instance)));
         }
-        lookup::node_for_instances(given.cluster, &self.node)?;
-        allocation::node_for(given.cluster, &before, &self.node)?;
+        lookup::node_for_instances(given.cluster, node)?;
+        allocation::node_for(given.cluster, &before, node)?;
         let generation = before.generation + 1;
-        let mut after = Instance { primary: self.node.clone(), generation, ..before.clone() };
+        let mut after = Instance { primary: node.clone(), generation, ..before.clone() };
         if before.template.reach() == Reach::Primary {
             for (index, disk) in after.disks.iter_mut().enumerate() {
                 disk.volume.name = plan_parts::fresh_uuid(given, plan_parts::FILES + index);
@@ -119,9 +136,9 @@ impl Operation for InstanceMove {
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        let before = &checked.before;
-        let nodes = vec![given.cluster.master.clone(), before.primary.clone(), self.node.clone()];
-        let own = Env::new().set("TARGET_NODE", self.node.as_str()).set(
+        let Checked { before, after } = checked;
+        let nodes = vec![given.cluster.master.clone(), before.primary.clone(), after.primary.clone()];
+        let own = Env::new().set("TARGET_NODE", after.primary.as_str()).set(
             "SHUTDOWN_TIMEOUT",
             hooks::seconds(plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s)),
         );
@@ -162,8 +179,12 @@ impl Operation for InstanceMove {
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let moved = |cluster: Cluster, name: &str, node: &str| {
-            let (instance, node) = (examples::instance_name(name), examples::node_name(node));
-            (cluster, examples::context(), InstanceMove { instance, node, shutdown_timeout_s: None })
+            let (instance, node) = (examples::instance_name(name), Some(examples::node_name(node)));
+            (
+                cluster,
+                examples::context(),
+                InstanceMove { instance, node, shutdown_timeout_s: None, placement: Default::default() },
+            )
         };
         let mut down = examples::cluster();
         down.instances.get_mut(&examples::instance_name("web1")).expect("it is an example").up = false;
@@ -189,8 +210,9 @@ mod tests {
         let check = |cluster: &Cluster, name: &str, node: &str, text: &str| {
             let op = InstanceMove {
                 instance: examples::instance_name(name),
-                node: examples::node_name(node),
+                node: Some(examples::node_name(node)),
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };

@@ -152,7 +152,13 @@ mod tests {
     #[test]
     fn after_shutdown_checks_a_running_instance() {
         let (cluster, context) = (examples::cluster(), examples::context());
-        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let given = CheckInput {
+            cluster: &cluster,
+            context: &context,
+            local: &cluster.master,
+            undone: &[],
+            hosts: None,
+        };
         let os = Some(OsName::parse("debian").unwrap());
         let op = InstanceReinstall {
             instance: examples::instance_name("web1"),

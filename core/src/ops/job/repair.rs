@@ -206,7 +206,8 @@ mod tests {
     fn repaired(cluster: &Cluster, calls: Vec<Call>) -> (Vec<Call>, Vec<Call>) {
         let repair = Repair { locks: Locks::within_cluster(), calls, gave_up: false };
         let context = crate::ops::SubmitContext { repair: Some(repair), ..examples::context() };
-        let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[] };
+        let given =
+            CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
         JobRepair { job: 1 }.check(given).unwrap()
     }
 
@@ -239,7 +240,13 @@ mod tests {
         let cluster = examples::cluster();
         let repair = Repair { gave_up: true, ..Repair::default() };
         let context = crate::ops::SubmitContext { repair: Some(repair), ..examples::context() };
-        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let given = CheckInput {
+            cluster: &cluster,
+            context: &context,
+            local: &cluster.master,
+            undone: &[],
+            hosts: None,
+        };
         assert_eq!(JobRepair { job: 1 }.check(given).unwrap(), (Vec::new(), Vec::new()));
     }
 

@@ -13,8 +13,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row,
+        Submitter, examples, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
@@ -25,6 +25,8 @@ pub struct MirrorAdd {
     pub disk: DeviceRef,
     /// The node that gets the copy.
     pub node: NodeName,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 #[derive(Debug)]
@@ -73,6 +75,10 @@ impl Operation for MirrorAdd {
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
         vec![KnownName::Instance(&mut self.instance), KnownName::Node(&mut self.node)]
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
     }
 
     fn locks(&self) -> Locks {
@@ -131,7 +137,7 @@ impl Operation for MirrorAdd {
             (
                 examples::cluster(),
                 examples::context(),
-                MirrorAdd { instance, disk: examples::device(disk), node },
+                MirrorAdd { instance, disk: examples::device(disk), node, placement: Default::default() },
             )
         };
         let (_, context, real) = add("mail1", "sda", "node3");
@@ -149,7 +155,7 @@ mod tests {
 
     fn check(cluster: &Cluster, name: &str, disk: &str, node: &str, text: &str) {
         let (instance, node) = (examples::instance_name(name), examples::node_name(node));
-        let op = MirrorAdd { instance, disk: examples::device(disk), node };
+        let op = MirrorAdd { instance, disk: examples::device(disk), node, placement: Default::default() };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 

@@ -249,7 +249,13 @@ mod tests {
             (IpAddr::from([10, 9, 0, 3]), true, examples::tags(&["ssd"]));
         let before = node.clone();
         let context = examples::context_pending("node3");
-        let given = CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] };
+        let given = CheckInput {
+            cluster: &cluster,
+            context: &context,
+            local: &cluster.master,
+            undone: &[],
+            hosts: None,
+        };
         let op = NodeAdd { name, primary_ip: None, secondary_ip: None, readd: true, group: None };
         let after = op.check(given).unwrap();
         assert_eq!((after.secondary_ip, after.drained, after.tags), (before.secondary_ip, true, before.tags));

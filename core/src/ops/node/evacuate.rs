@@ -3,12 +3,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{Load, MoveOptions, Relocation, RelocationRequest, primary_after};
+use super::relocate::{MoveOptions, Relocation, RelocationRequest};
 use crate::{
     locks::{LockName, Locks},
-    model::{Cluster, Instance},
+    model::Cluster,
     names::NodeName,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row, Submitter,
+        examples, lookup,
+    },
 };
 
 /// The set of instances that an evacuation moves.
@@ -46,7 +49,7 @@ impl EvacuationScope {
 pub struct NodeEvacuate {
     pub name: NodeName,
     pub which: EvacuationScope,
-    /// Gets the copies; default: the nodes with the least memory in use.
+    /// Gets the copies; by default placement chooses a node for each instance.
     pub new_secondary: Option<NodeName>,
     /// Goes on from copies that miss writes.
     pub ignore_consistency: bool,
@@ -54,25 +57,8 @@ pub struct NodeEvacuate {
     pub fenced: bool,
     /// What can't leave stays, and is told; else nothing leaves then.
     pub ignore_unmovable: bool,
-}
-
-impl NodeEvacuate {
-    /// The node that gets an instance's copies.
-    fn place(
-        &self,
-        cluster: &Cluster,
-        load: &mut Load,
-        instance: &Instance,
-        primary: &NodeName,
-    ) -> Result<NodeName, Refusal> {
-        match &self.new_secondary {
-            Some(node) if node == primary => Err(Refusal(format!(
-                "node {node} is or will be the primary node: the replicas must be on another node"
-            ))),
-            Some(node) => Ok(node.clone()),
-            None => load.place(cluster, instance, &self.name, primary),
-        }
-    }
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 impl Operation for NodeEvacuate {
@@ -120,29 +106,27 @@ impl Operation for NodeEvacuate {
             }
             lookup::node_for_instances(cluster, node)?;
         }
-        let leave = MoveOptions {
+        let options = MoveOptions {
             ignore_consistency: self.ignore_consistency,
             fenced: self.fenced,
             ignore_cpu_mismatch: false,
+            placement: self.placement.clone(),
         };
-        let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
+        let mut relocation = Relocation::new(given, &self.name, options);
         if self.which != EvacuationScope::Secondaries {
-            for instance in cluster.primaries_on(&self.name) {
-                let moved = relocation.leave_primary(given, instance, leave, &mut load);
-                let has_copies = instance.template.has_copies();
-                if moved.is_some() && has_copies && self.which == EvacuationScope::All {
-                    let place = self.place(cluster, &mut load, instance, &primary_after(instance));
-                    relocation.leave_secondary(given, instance, place, moved);
+            for instance in relocation.primaries() {
+                let moved = relocation.leave_primary(instance);
+                if moved.is_some() && instance.template.has_copies() && self.which == EvacuationScope::All {
+                    relocation.leave_secondary(instance, self.new_secondary.as_ref(), moved);
                 }
             }
         }
         if self.which != EvacuationScope::Primaries {
             for instance in cluster.secondaries_on(&self.name) {
-                let place = self.place(cluster, &mut load, instance, &instance.primary);
-                relocation.leave_secondary(given, instance, place, None);
+                relocation.leave_secondary(instance, self.new_secondary.as_ref(), None);
             }
         }
-        relocation.leaving(&self.name, self.ignore_unmovable)
+        relocation.leaving(self.ignore_unmovable)
     }
 
     fn plan(&self, _given: CheckInput<'_>, leaving: &RelocationRequest) -> Plan {
@@ -159,6 +143,7 @@ impl Operation for NodeEvacuate {
                 ignore_consistency: false,
                 fenced: false,
                 ignore_unmovable: false,
+                placement: Default::default(),
             };
             (cluster, examples::context(), op)
         };
@@ -179,7 +164,10 @@ impl Operation for NodeEvacuate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::{FollowUp, Op};
+    use crate::{
+        model::Instance,
+        ops::{FollowUp, Op},
+    };
 
     fn evacuate(name: &str, which: EvacuationScope, new_secondary: Option<&str>) -> NodeEvacuate {
         let new_secondary = new_secondary.map(examples::node_name);
@@ -191,6 +179,7 @@ mod tests {
             ignore_consistency: false,
             fenced: false,
             ignore_unmovable: false,
+            placement: Default::default(),
         }
     }
 

@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::relocate::{Load, MoveOptions, Relocation, RelocationRequest};
+use super::relocate::{MoveOptions, Relocation, RelocationRequest};
 use crate::{
     hooks::Env,
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan,
+        Refusal, Row, Submitter, examples, hooks, lookup,
     },
 };
 
@@ -23,6 +23,8 @@ pub struct NodeMigrate {
     /// Passed on to each migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_cpu_mismatch: bool,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
 }
 
 impl Operation for NodeMigrate {
@@ -54,12 +56,13 @@ impl Operation for NodeMigrate {
     fn check(&self, given: CheckInput<'_>) -> Result<RelocationRequest, Refusal> {
         let cluster = given.cluster;
         lookup::node_online(cluster, &self.name)?;
-        let (mut relocation, mut load) = (Relocation::default(), Load::of(cluster));
-        let options = MoveOptions { ignore_cpu_mismatch: self.ignore_cpu_mismatch, ..MoveOptions::default() };
-        for instance in cluster.primaries_on(&self.name) {
-            relocation.leave_primary(given, instance, options, &mut load);
+        let (ignore_cpu_mismatch, placement) = (self.ignore_cpu_mismatch, self.placement.clone());
+        let options = MoveOptions { ignore_cpu_mismatch, placement, ..MoveOptions::default() };
+        let mut relocation = Relocation::new(given, &self.name, options);
+        for instance in relocation.primaries() {
+            relocation.leave_primary(instance);
         }
-        relocation.leaving(&self.name, self.ignore_unmovable)
+        relocation.leaving(self.ignore_unmovable)
     }
 
     fn hooks(&self, given: CheckInput<'_>, _leaving: &RelocationRequest) -> Hooks {
@@ -81,6 +84,7 @@ impl Operation for NodeMigrate {
                     name: examples::node_name(name),
                     ignore_unmovable: false,
                     ignore_cpu_mismatch: false,
+                    placement: Default::default(),
                 },
             )
         };
@@ -101,6 +105,7 @@ mod tests {
             name: examples::node_name(name),
             ignore_unmovable: false,
             ignore_cpu_mismatch: false,
+            placement: Default::default(),
         };
         examples::prepared(&op, cluster, &examples::context(), &cluster.master).plan.follow_ups
     }
@@ -112,6 +117,7 @@ mod tests {
                 name: examples::node_name(name),
                 ignore_unmovable: false,
                 ignore_cpu_mismatch: false,
+                placement: Default::default(),
             };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
@@ -149,6 +155,7 @@ mod tests {
             name: examples::node_name("node2"),
             ignore_unmovable: false,
             ignore_cpu_mismatch: true,
+            placement: Default::default(),
         };
         let asked = examples::prepared(&op, &cluster, &examples::context(), &cluster.master).plan.follow_ups;
         assert!(matches!(&asked[0].op, Op::InstanceMigrate(op) if op.ignore_cpu_mismatch));

@@ -243,13 +243,25 @@ mod tests {
     fn a_node_with_one_address_keeps_having_one_and_offline_clears_drained() {
         let (cluster, context, op) = NodeModify::examples().remove(1);
         let after = op
-            .check(CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] })
+            .check(CheckInput {
+                cluster: &cluster,
+                context: &context,
+                local: &cluster.master,
+                undone: &[],
+                hosts: None,
+            })
             .unwrap();
         assert_eq!(after.primary_ip, after.secondary_ip);
         let cluster = examples::drained("node2");
         let op = NodeModify { offline: Some(true), ..modify("node2") };
         let after = op
-            .check(CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[] })
+            .check(CheckInput {
+                cluster: &cluster,
+                context: &context,
+                local: &cluster.master,
+                undone: &[],
+                hosts: None,
+            })
             .unwrap();
         assert_eq!((after.offline, after.drained), (true, false));
     }

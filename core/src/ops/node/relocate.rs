@@ -1,89 +1,220 @@
 //! Planning of the jobs that move instances off a node. They are ordinary jobs, and each is checked again when it
 //! starts.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use crate::{
     disk_template::Reach,
-    model::{Cluster, Instance},
+    model::Instance,
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation, Plan, Refusal,
-        lookup, network::allocation, plan_parts,
+        CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation,
+        PlacementOptions, Plan, Refusal, lookup, network::allocation, placing, plan_parts,
     },
+    placement::{Candidates, Guest, Model, Nodes, Request, Severity},
 };
 
 /// Most jobs that one job asks for.
 const FOLLOW_UPS_MAX: usize = 1_000;
 
-/// The operator's options for all failovers and migrations of a relocation.
-#[derive(Debug, Clone, Copy, Default)]
+/// The operator's options for all jobs of a relocation.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct MoveOptions {
     /// Goes on from copies that miss writes.
     pub(crate) ignore_consistency: bool,
     /// The node, which is marked offline, runs nothing any more.
     pub(crate) fenced: bool,
     pub(crate) ignore_cpu_mismatch: bool,
+    pub(crate) placement: PlacementOptions,
 }
 
 /// The jobs collected so far, and the reasons why some instances cannot be moved.
-#[derive(Debug, Default)]
-pub(crate) struct Relocation {
+#[derive(Debug)]
+pub(crate) struct Relocation<'a> {
+    given: CheckInput<'a>,
+    /// The node that the instances leave.
+    node: &'a NodeName,
+    options: MoveOptions,
+    /// The cluster after the jobs so far.
+    model: Model,
     jobs: Vec<FollowUp>,
     /// Each cause of refusal, with the instances to which it applies.
     refused: BTreeMap<String, Vec<InstanceName>>,
 }
 
-impl Relocation {
-    /// The instance goes to its secondary, or to the node with the least memory in use where any will do; the position of the
-    /// job that does it.
-    pub(crate) fn leave_primary(
+impl<'a> Relocation<'a> {
+    /// Starts a plan. Emptying a node is what the N+1 reserve is for, so its jobs may break soft rules.
+    pub(crate) fn new(given: CheckInput<'a>, node: &'a NodeName, mut options: MoveOptions) -> Self {
+        (options.placement.ignore_soft_errors, options.placement.best_effort) = (true, true);
+        let model = Model::of(given.cluster, &given.hosts.cloned().unwrap_or_default());
+        Relocation { given, node, options, model, jobs: Vec::new(), refused: BTreeMap::new() }
+    }
+
+    /// Lists the node's primary instances, largest first, because those are the hardest to place.
+    pub(crate) fn primaries(&self) -> Vec<&'a Instance> {
+        let mut instances: Vec<&Instance> = self.given.cluster.primaries_on(self.node).collect();
+        instances.sort_by_cached_key(|instance| Reverse(self.given.cluster.be_of(instance).memory_mib()));
+        instances
+    }
+
+    /// Sends an instance to its secondary, or to the best node if any will do. Returns the position of that job.
+    pub(crate) fn leave_primary(&mut self, instance: &Instance) -> Option<usize> {
+        let op = self.primary_job(instance).map_err(|why| self.refuse(instance, why)).ok()?;
+        self.jobs.push(FollowUp { op, after: None });
+        Some(self.jobs.len() - 1)
+    }
+
+    /// Sends an instance's replicas to the named node or the best one. `after` is the job that makes the node its secondary.
+    pub(crate) fn leave_secondary(
         &mut self,
-        given: CheckInput<'_>,
         instance: &Instance,
-        leave: MoveOptions,
-        load: &mut Load,
-    ) -> Option<usize> {
-        match leave_job(given, instance, leave, load) {
-            Ok(op) => {
-                self.jobs.push(FollowUp { op, after: None });
-                Some(self.jobs.len() - 1)
-            }
-            Err(why) => {
-                self.refuse(instance, why);
-                None
-            }
+        named: Option<&NodeName>,
+        after: Option<usize>,
+    ) {
+        match self.secondary_job(instance, named, after.is_some()) {
+            Ok(op) => self.jobs.push(FollowUp { op, after }),
+            Err(why) => self.refuse(instance, why),
         }
     }
 
-    /// The copies go to another node, after an earlier job where one is given.
-    pub(crate) fn leave_secondary(
-        &mut self,
-        given: CheckInput<'_>,
-        instance: &Instance,
-        node: Result<NodeName, Refusal>,
-        after: Option<usize>,
-    ) {
-        let job = node.and_then(|node| {
-            let op = DisksReplace {
-                instance: instance.name.clone(),
-                new_secondary: Some(node.clone()),
-                on_primary: false,
-            };
-            match after {
-                // As things are now; the node is looked at alone where the primary is another one by then.
-                None => op.check(given).map(|_| ())?,
-                Some(_) => {
-                    lookup::node_for_instances(given.cluster, &node)?;
-                    allocation::node_for(given.cluster, instance, &node)?;
-                }
+    /// Chooses a migration for a running guest. An instance that is down or offline, has `always_failover`, or is on an
+    /// offline node fails over instead, which does not start it unless it is configured to be up.
+    fn primary_job(&mut self, instance: &Instance) -> Result<Op, Refusal> {
+        let cluster = self.given.cluster;
+        let is_away = lookup::node(cluster, &instance.primary)?.offline;
+        let migrates = cluster.hypervisor.migrates_live() && !cluster.be_of(instance).always_failover;
+        let is_live = instance.up && !is_away && migrates;
+        let template = instance.template.as_str();
+        let node = match instance.template.reach() {
+            Reach::Secondary => None,
+            Reach::AnyNode => Some(self.choose(instance, None, is_live)?),
+            Reach::Primary if is_away => {
+                return Err(Refusal(format!(
+                    "disks are not mirrored (template {template}): run gnt-instance shutdown, then \
+                     gnt-instance recreate-disks -n NODE to create new, empty disks on another node"
+                )));
             }
-            Ok(FollowUp { op: Op::DisksReplace(op), after })
-        });
-        match job {
-            Ok(job) => self.jobs.push(job),
-            Err(why) => self.refuse(instance, why),
+            Reach::Primary => {
+                return Err(Refusal(format!(
+                    "disks are not mirrored (template {template}): use gnt-instance move -n NODE"
+                )));
+            }
+        };
+        let name = instance.name.clone();
+        let MoveOptions { ignore_consistency, fenced, ignore_cpu_mismatch, .. } = self.options;
+        let placement = self.job_options(node.is_some());
+        let op: Op = if is_live {
+            InstanceMigrate { instance: name, node, ignore_cpu_mismatch, allow_failover: false, placement }
+                .into()
+        } else {
+            InstanceFailover {
+                instance: name,
+                node,
+                ignore_consistency,
+                fenced,
+                shutdown_timeout_s: None,
+                placement,
+            }
+            .into()
+        };
+        let after = op.claim(self.given)?.expect("a move commits its instance");
+        self.book(instance, &Nodes::of(&after), is_live)?;
+        Ok(op)
+    }
+
+    fn secondary_job(
+        &mut self,
+        instance: &Instance,
+        named: Option<&NodeName>,
+        has_swapped: bool,
+    ) -> Result<Op, Refusal> {
+        let cluster = self.given.cluster;
+        let primary = plan_parts::secondary(instance)
+            .filter(|_| has_swapped)
+            .unwrap_or_else(|| instance.primary.clone());
+        let node = match named {
+            Some(node) if *node == primary => {
+                return Err(Refusal(format!(
+                    "node {node} is or will be the primary node: the replicas must be on another node"
+                )));
+            }
+            Some(node) => node.clone(),
+            None => self.choose(instance, Some(&primary), false)?,
+        };
+        let placement = self.job_options(named.is_none());
+        let op = DisksReplace {
+            instance: instance.name.clone(),
+            new_secondary: Some(node.clone()),
+            on_primary: false,
+            placement,
+        };
+        if has_swapped {
+            // The operation's own check would see the old primary.
+            lookup::node_for_instances(cluster, &node)?;
+            allocation::node_for(cluster, instance, &node)?;
+        } else {
+            op.check(self.given)?;
         }
+        self.book(instance, &Nodes { primary: primary.into(), secondary: Some(node.into()) }, false)?;
+        Ok(op.into())
+    }
+
+    /// Returns the options of a job. One whose node was chosen here may choose again when it starts.
+    fn job_options(&self, is_proposal: bool) -> PlacementOptions {
+        let allocator = self.options.placement.allocator.clone().filter(|_| is_proposal);
+        PlacementOptions { allocator, group: None, is_proposal, ..self.options.placement.clone() }
+    }
+
+    fn tolerated(&self, instance: &Instance) -> Severity {
+        self.options.placement.tolerated(self.given.cluster, Some(instance), &instance.primary, true)
+    }
+
+    /// Chooses a secondary for this primary, or else a new primary, in the same group.
+    fn choose(
+        &mut self,
+        instance: &Instance,
+        primary: Option<&NodeName>,
+        is_live: bool,
+    ) -> Result<NodeName, Refusal> {
+        let (cluster, own) = (self.given.cluster, primary.unwrap_or(&instance.primary));
+        let nodes = cluster.nodes_in(lookup::node(cluster, own)?.group);
+        let nodes = nodes.filter(|node| {
+            node.name != *self.node && node.name != *own && placing::is_candidate(node).is_ok()
+        });
+        let names: Vec<String> = nodes
+            .filter(|node| lookup::allocatable(cluster, node).is_ok())
+            .map(|node| node.name.to_string())
+            .collect();
+        if names.is_empty() {
+            let (what, hint) = match primary {
+                Some(_) => ("the replicas", "; to remove them instead: gnt-instance remove-mirror"),
+                None => ("the instance", ""),
+            };
+            return Err(Refusal(format!(
+                "no other node in the group of {own} can take {what} (it must be online and not drained){hint}"
+            )));
+        }
+        let (primaries, secondaries) =
+            if primary.is_some() { (vec![own.to_string()], Some(names)) } else { (names, None) };
+        let candidates = vec![Candidates {
+            primaries,
+            secondaries,
+            is_last_resort: false,
+            tolerated: self.tolerated(instance),
+        }];
+        let request =
+            Request { guest: Guest::of(cluster, instance), is_live, candidates, excluded: BTreeMap::new() };
+        let nodes = self.model.choose(&request, 1).map_err(Refusal)?.nodes;
+        Ok(NodeName::parse(&nodes.secondary.unwrap_or(nodes.primary))
+            .expect("the model has the cluster's nodes"))
+    }
+
+    /// Checks that the nodes have room, and counts the instance there from now on.
+    fn book(&mut self, instance: &Instance, nodes: &Nodes, is_live: bool) -> Result<(), Refusal> {
+        let guest = Guest::of(self.given.cluster, instance);
+        self.model.check(&guest, nodes, is_live, self.tolerated(instance)).map_err(Refusal)?;
+        self.model.put(guest, nodes);
+        Ok(())
     }
 
     fn refuse(&mut self, instance: &Instance, why: Refusal) {
@@ -103,12 +234,8 @@ impl Relocation {
 
     /// All jobs. If something speaks against one of them nothing is begun, unless whoever asks lets those stay that can't
     /// leave.
-    pub(crate) fn leaving(
-        self,
-        node: &NodeName,
-        ignore_unmovable: bool,
-    ) -> Result<RelocationRequest, Refusal> {
-        let causes = self.causes();
+    pub(crate) fn leaving(self, ignore_unmovable: bool) -> Result<RelocationRequest, Refusal> {
+        let (node, causes) = (self.node, self.causes());
         let nothing_leaves = self.jobs.is_empty() && !self.refused.is_empty();
         if nothing_leaves || (!self.refused.is_empty() && !ignore_unmovable) {
             let hint = if nothing_leaves { "" } else { " (--ignore-unmovable moves the others)" };
@@ -140,94 +267,4 @@ impl RelocationRequest {
     pub(crate) fn plan(&self) -> Plan {
         Plan { follow_ups: self.jobs.clone(), warnings: self.warnings.clone(), ..Plan::new() }
     }
-}
-
-/// Chooses a migration for a running guest. An instance that is down or offline, has `always_failover`, or is on an offline
-/// node fails over instead, which does not start it unless it is configured to be up.
-fn leave_job(
-    given: CheckInput<'_>,
-    instance: &Instance,
-    leave: MoveOptions,
-    load: &mut Load,
-) -> Result<Op, Refusal> {
-    let is_away = lookup::node(given.cluster, &instance.primary)?.offline;
-    let template = instance.template.as_str();
-    let node = match instance.template.reach() {
-        Reach::Secondary => None,
-        Reach::AnyNode => Some(load.place(given.cluster, instance, &instance.primary, &instance.primary)?),
-        Reach::Primary if is_away => {
-            return Err(Refusal(format!(
-                "disks are not mirrored (template {template}): run gnt-instance shutdown, then \
-                 gnt-instance recreate-disks -n NODE to create new, empty disks on another node"
-            )));
-        }
-        Reach::Primary => {
-            return Err(Refusal(format!(
-                "disks are not mirrored (template {template}): use gnt-instance move -n NODE"
-            )));
-        }
-    };
-    let name = instance.name.clone();
-    let MoveOptions { ignore_consistency, fenced, ignore_cpu_mismatch } = leave;
-    let migrates = given.cluster.hypervisor.migrates_live() && !given.cluster.be_of(instance).always_failover;
-    if instance.up && !is_away && migrates {
-        let op = InstanceMigrate { instance: name, node, ignore_cpu_mismatch, allow_failover: false };
-        op.check(given)?;
-        return Ok(Op::InstanceMigrate(op));
-    }
-    let op = InstanceFailover { instance: name, node, ignore_consistency, fenced, shutdown_timeout_s: None };
-    op.check(given)?;
-    Ok(Op::InstanceFailover(op))
-}
-
-/// The configured memory of each node's instances, counting secondary instances as if they ran there.
-#[derive(Debug)]
-pub(crate) struct Load(BTreeMap<NodeName, u64>);
-
-impl Load {
-    pub(crate) fn of(cluster: &Cluster) -> Self {
-        let mut load: BTreeMap<NodeName, u64> = cluster.nodes.keys().map(|name| (name.clone(), 0)).collect();
-        for instance in cluster.instances.values() {
-            let memory_mib = cluster.be_of(instance).memory_mib();
-            for node in std::iter::once(instance.primary.clone()).chain(instance.secondaries()) {
-                *load.entry(node).or_default() += memory_mib;
-            }
-        }
-        Load(load)
-    }
-
-    /// The node that gets an instance or its copies: of those of its primary's group that may get some, the one with the
-    /// least memory in use; of two equal ones the first by name. It counts from now on.
-    pub(crate) fn place(
-        &mut self,
-        cluster: &Cluster,
-        instance: &Instance,
-        leaving: &NodeName,
-        primary: &NodeName,
-    ) -> Result<NodeName, Refusal> {
-        let group = lookup::node(cluster, primary)?.group;
-        let is_candidate = |name: &NodeName| {
-            name != leaving
-                && name != primary
-                && lookup::node_for_instances(cluster, name).is_ok_and(|node| node.group == group)
-        };
-        let least =
-            self.0.iter().filter(|(name, _)| is_candidate(name)).min_by_key(|(name, load)| (**load, *name));
-        let node = least.map(|(name, _)| name.clone()).ok_or_else(|| {
-            let (what, hint) = match instance.template.has_copies() {
-                true => ("the replicas", "; to remove them instead: gnt-instance remove-mirror"),
-                false => ("the instance", ""),
-            };
-            Refusal(format!(
-                "no other node in the group of {primary} can take {what} (it must be online and not drained){hint}"
-            ))
-        })?;
-        *self.0.entry(node.clone()).or_default() += cluster.be_of(instance).memory_mib();
-        Ok(node)
-    }
-}
-
-/// The node on which a mirrored instance runs once it has changed its places.
-pub(crate) fn primary_after(instance: &Instance) -> NodeName {
-    plan_parts::secondary(instance).unwrap_or_else(|| instance.primary.clone())
 }

@@ -28,7 +28,7 @@ struct Expected {
 
 fn prepare(cluster: &Cluster, context: &crate::ops::SubmitContext, op: &Op) -> Prepared {
     let job = JobFacts { id: 17, user: "root", reason: "", dry_run: false };
-    op.prepare(CheckInput { cluster, context, local: &cluster.master, undone: &[] }, &job)
+    op.prepare(CheckInput { cluster, context, local: &cluster.master, undone: &[], hosts: None }, &job)
         .expect("examples are good")
 }
 

@@ -65,7 +65,8 @@ pub(super) fn prepared() -> Vec<(Op, Prepared)> {
             _ => cluster.master.clone(),
         };
         let job = JobFacts { id: 17, user: "root", reason: "", dry_run: false };
-        let given = CheckInput { cluster: &cluster, context: &context, local: &local, undone: &[] };
+        let given =
+            CheckInput { cluster: &cluster, context: &context, local: &local, undone: &[], hosts: None };
         let prepared = op.prepare(given, &job).expect("examples are good");
         (op, prepared)
     };

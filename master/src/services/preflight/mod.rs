@@ -2,6 +2,7 @@
 //! created for an operation that cannot succeed. It does not wait for an unresponsive node: the job will report that.
 
 mod os;
+mod placement;
 mod protocol;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,9 +20,10 @@ use muster_core::{
 use muster_proto::convert::host::node_facts;
 use tonic::Status;
 
+pub(super) use self::placement::PlacementInput;
 use super::explain;
 use crate::{
-    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsStore},
+    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsStore, state::LeaderState},
     nodes::CallError,
 };
 
@@ -39,30 +41,30 @@ struct Needs {
 
 /// Refuses an operation for which a node lacks something. One that is submitted once more, since its answer was lost, is a job
 /// already.
-pub(super) async fn check(
-    handle: &ClusterHandle,
-    host_facts: &HostFactsStore,
-    op: &Op,
-    request_id: &str,
-) -> Result<(), Status> {
+pub(super) async fn check(term: &LeaderState, op: &Op, request_id: &str) -> Result<PlacementInput, Status> {
     let is_known = || {
-        let view = &handle.view;
+        let view = &term.handle.view;
         let present = || view.jobs().iter().any(|view| view.job.submission.request_id == request_id);
         let finished = || view.finished_jobs().iter().any(|job| job.request_id == request_id);
         !request_id.is_empty() && (present() || finished())
     };
-    check_new(handle, host_facts, op).await.or_else(|refused| if is_known() { Ok(()) } else { Err(refused) })
+    check_new(term, op)
+        .await
+        .or_else(|refused| if is_known() { Ok(PlacementInput::default()) } else { Err(refused) })
 }
 
-async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsStore, op: &Op) -> Result<(), Status> {
+async fn check_new(term: &LeaderState, op: &Op) -> Result<PlacementInput, Status> {
+    let LeaderState { handle, host_facts, .. } = term;
     handle.check_takes_jobs()?;
-    let Some(cluster) = handle.view.cluster() else { return Ok(()) };
+    let Some(cluster) = handle.view.cluster() else { return Ok(PlacementInput::default()) };
     if let Op::ClusterInit(_) = op {
         let text = format!("this host is already the master of cluster {}", cluster.name);
         return Err(Status::failed_precondition(text));
     }
-    let children = follow_ups(handle, &cluster, op);
-    let ops: Vec<&Op> = std::iter::once(op).chain(&children).collect();
+    let children = follow_ups(term, &cluster, op);
+    // Nodes that are still to be chosen cannot be checked: placement avoids those that would fail here.
+    let named = Some(op).filter(|op| op.open_roles(&cluster).is_none());
+    let ops: Vec<&Op> = named.into_iter().chain(&children).collect();
     check_silent(handle, &cluster, &ops).await?;
     check_disks(handle, &cluster, &ops).await?;
     protocol::check(handle, &cluster, &ops).await?;
@@ -70,16 +72,17 @@ async fn check_new(handle: &ClusterHandle, host_facts: &HostFactsStore, op: &Op)
     for needs in ops.iter().flat_map(|op| needs(op, &cluster)).collect::<BTreeSet<_>>() {
         check_host(handle, host_facts, &cluster, &needs).await?;
     }
-    Ok(())
+    placement::gather(term, &cluster, op).await
 }
 
 /// Returns the operations of the jobs that this one would create. They are never submitted, so they are checked with it.
-fn follow_ups(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Vec<Op> {
+fn follow_ups(term: &LeaderState, cluster: &Cluster, op: &Op) -> Vec<Op> {
     // Planning every submission twice would slow down all the others.
     if !matches!(op, Op::NodeEvacuate(_) | Op::NodeMigrate(_)) {
         return Vec::new();
     }
-    let jobs = explain::prepared_now(handle, cluster, op).map(|prepared| prepared.plan.follow_ups);
+    let jobs = explain::prepared_on(&term.handle, cluster, op, Some(&term.hosts()))
+        .map(|prepared| prepared.plan.follow_ups);
     jobs.unwrap_or_default().into_iter().map(|job| job.op).collect()
 }
 
@@ -199,8 +202,8 @@ fn primary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
     let starts =
         |it: &Instance, node: &NodeName| Some(start_needs(node, cluster.hv_of(it), &ParamChange::default()));
     if let Op::InstanceAdd(add) = op {
-        (!add.no_start && !add.no_install)
-            .then(|| start_needs(&add.primary, inherited(cluster, add), &add.hv))
+        let primary = add.primary.as_ref().filter(|_| !add.no_start && !add.no_install)?;
+        Some(start_needs(primary, inherited(cluster, add), &add.hv))
     } else if let Op::InstanceStart(start) = op {
         instance(&start.instance).map(|it| start_needs(&it.primary, cluster.hv_of(it), &start.hv))
     } else if let Op::InstanceReboot(reboot) = op {
@@ -208,7 +211,7 @@ fn primary_needs(op: &Op, cluster: &Cluster) -> Option<Needs> {
             |it: &&Instance| reboot.kind == RebootKind::Full || (cluster.ganeti_compat && !it.up);
         instance(&reboot.instance).filter(gets_new_guest).and_then(|it| starts(it, &it.primary))
     } else if let Op::InstanceMove(relocate) = op {
-        starts(instance(&relocate.instance).filter(|moved| moved.up)?, &relocate.node)
+        starts(instance(&relocate.instance).filter(|moved| moved.up)?, relocate.node.as_ref()?)
     } else if let Op::InstanceFailover(failover) = op {
         instance(&failover.instance).and_then(|it| starts(it, &other_node(it, failover.node.as_ref())?))
     } else if let Op::InstanceMigrate(migrate) = op {

@@ -1,6 +1,9 @@
 //! Checks an operation's OS, variant and OS parameters against the definition on the node.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use muster_core::{
@@ -231,7 +234,7 @@ async fn check_on(
 /// Refuses an OS that the node lacks, and a variant or a parameter that its definition does not list.
 pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
     let uses: Vec<(&NodeName, OsUse)> = if let Op::InstanceAdd(add) = op {
-        Vec::from_iter(of_add(handle, cluster, op, add).map(|used| (&add.primary, used)))
+        Vec::from_iter(add.primary.as_ref().and_then(|node| Some((node, of_add(handle, cluster, op, add)?))))
     } else if let Op::OsModify(modify) = op {
         let used = of_defaults(cluster, modify);
         let nodes =
@@ -242,6 +245,32 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) ->
     };
     let checked = join_all(uses.iter().map(|(node, used)| check_on(handle, cluster, node, used))).await;
     checked.into_iter().collect::<Result<(), _>>().map_err(Status::failed_precondition)
+}
+
+/// Returns the nodes that could not install a new instance's OS, if its primary node is still to be chosen.
+///
+/// # Errors
+/// If none of them could.
+pub(super) async fn unfit_nodes(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    op: &Op,
+    nodes: &[&NodeName],
+) -> Result<BTreeMap<NodeName, String>, Status> {
+    let used = if let Op::InstanceAdd(add @ InstanceAdd { primary: None, .. }) = op {
+        of_add(handle, cluster, op, add)
+    } else {
+        None
+    };
+    let Some(used) = used else { return Ok(BTreeMap::new()) };
+    let checked = join_all(nodes.iter().map(|node| check_on(handle, cluster, node, &used))).await;
+    if let Some(Err(why)) = checked.first().filter(|_| checked.iter().all(Result::is_err)) {
+        return Err(Status::failed_precondition(format!("no node can install {}: {why}", used.os)));
+    }
+    let unfit = nodes.iter().zip(checked).filter(|(_, checked)| checked.is_err());
+    Ok(unfit
+        .map(|(node, _)| ((*node).clone(), format!("cannot install {} (see gnt-os diagnose)", used.os)))
+        .collect())
 }
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ enum At {
 
 fn at(job: &Job) -> At {
     match job.stage() {
-        Some(Stage::PreHooks) => At::Beginning,
+        Some(Stage::Placing(_) | Stage::PreHooks) => At::Beginning,
         Some(Stage::Step { .. } | Stage::Cleanup { .. } | Stage::Undo { .. } | Stage::Blocked { .. }) => {
             At::Work
         }

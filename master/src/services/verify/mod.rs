@@ -14,6 +14,7 @@
 
 mod backlog;
 mod busy;
+mod capacity;
 mod certificates;
 mod cluster;
 mod files;
@@ -22,7 +23,6 @@ mod guest_advice;
 mod hook_sets;
 mod hooks;
 mod instances;
-mod memory;
 mod mirrors;
 mod nodes;
 mod recovery;

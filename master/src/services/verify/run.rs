@@ -9,13 +9,13 @@ use tonic::Status;
 use super::{
     backlog::backlog_findings,
     busy::Busy,
+    capacity::capacity_findings,
     cluster::{advice, cluster_findings},
     findings::Findings,
     guest_advice::guest_advice,
     hook_sets::hook_set_findings,
     hooks::hooks_findings,
     instances::instance_findings,
-    memory::{memory_findings, memory_of_nodes},
     nodes::node_findings,
     recovery::{restart_advice, watcher_findings},
 };
@@ -60,7 +60,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
         findings.warning("node", &node.name, "ENODEOFFLINE", text);
     }
-    memory_findings(&cluster, &memory_of_nodes(&term.handle, &cluster), &mut findings);
+    capacity_findings(&cluster, &term.hosts(), &mut findings);
     let online = cluster.nodes.values().filter(|node| names.contains(&node.name) && !node.offline);
     for node in online {
         node_findings(term, &cluster, node, &busy, &mut findings);

@@ -252,11 +252,17 @@ impl Message for DisksRecreate {
             instance: Field::read("instance", wire.instance)?,
             disks: Field::read("disks", wire.disks)?,
             nodes: Field::read("nodes", wire.nodes)?,
+            placement: Field::read("placement", wire.placement)?,
         })
     }
     fn write(self) -> v1::DisksRecreate {
         let op = self;
-        v1::DisksRecreate { instance: op.instance.write(), disks: op.disks.write(), nodes: op.nodes.write() }
+        v1::DisksRecreate {
+            instance: op.instance.write(),
+            disks: op.disks.write(),
+            nodes: op.nodes.write(),
+            placement: op.placement.write(),
+        }
     }
 }
 

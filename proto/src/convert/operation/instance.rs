@@ -6,8 +6,8 @@ use muster_core::{
     devices::{DeviceChange, DeviceRef, DiskSettings, NicSettings},
     names::NetworkName,
     ops::{
-        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceStart, IpChange, Omitted,
-        OsModify,
+        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove, InstanceStart,
+        IpChange, Omitted, OsModify,
     },
     params::{BeParams, ParamChange},
 };
@@ -88,7 +88,7 @@ impl Message for InstanceAdd {
         let (memory_mib, vcpus) = (Some(wire.memory_mib), Some(wire.vcpus));
         Ok(InstanceAdd {
             name: Field::read("name", wire.name)?,
-            primary: Field::read("primary", wire.primary)?,
+            primary: Field::read("primary", Some(wire.primary).filter(|node| !node.is_empty()))?,
             secondary: Field::read("secondary", wire.secondary)?,
             template,
             disks: read_devices("disks", wire.disks, (disk_field, DiskSettings::from_short_form(sda, sdb)))?,
@@ -108,6 +108,7 @@ impl Message for InstanceAdd {
             no_wait_for_sync: wire.no_wait_for_sync,
             tags: Field::read("tags", wire.tags)?,
             source: wire.source.map(import_source).transpose()?,
+            placement: Field::read("placement", wire.placement)?,
         })
     }
     fn write(self) -> v1::InstanceAdd {
@@ -121,7 +122,8 @@ impl Message for InstanceAdd {
         let nic = op.nics.first().filter(|nic| op.nics.len() == 1 && is_short(nic) && !clears(nic));
         v1::InstanceAdd {
             name: op.name.write(),
-            primary: op.primary.write(),
+            primary: op.primary.write().unwrap_or_default(),
+            placement: op.placement.write(),
             secondary: op.secondary.write(),
             disk_template: op.template.write(),
             disk_size_mib,
@@ -196,6 +198,7 @@ impl Message for InstanceModify {
             offline: wire.offline,
             hotplug: Field::read("hotplug", wire.hotplug)?,
             expected_networks: Vec::new(),
+            placement: Field::read("placement", wire.placement)?,
         })
     }
     fn write(self) -> v1::InstanceModify {
@@ -223,6 +226,31 @@ impl Message for InstanceModify {
             no_wait_for_sync: op.no_wait_for_sync,
             offline: op.offline,
             hotplug: op.hotplug.write(),
+            placement: op.placement.write(),
+        }
+    }
+}
+
+impl Message for InstanceMove {
+    type Wire = v1::InstanceMove;
+    fn read(
+        v1::InstanceMove { instance, node, shutdown_timeout_s, placement }: Self::Wire,
+    ) -> Result<Self, WireError> {
+        Ok(InstanceMove {
+            instance: Field::read("instance", instance)?,
+            node: Field::read("node", Some(node).filter(|node| !node.is_empty()))?,
+            shutdown_timeout_s,
+            placement: Field::read("placement", placement)?,
+        })
+    }
+    fn write(self) -> v1::InstanceMove {
+        let InstanceMove { instance, node, shutdown_timeout_s, placement } = self;
+        let node = node.write().unwrap_or_default();
+        v1::InstanceMove {
+            instance: instance.write(),
+            node,
+            shutdown_timeout_s,
+            placement: placement.write(),
         }
     }
 }

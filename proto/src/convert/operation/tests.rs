@@ -76,7 +76,12 @@ fn bad_input_is_named() {
     check(Wire::InstanceAdd(v1::InstanceAdd { tags: vec!["a b".into()], ..add() }), "tags is not valid");
     let source = Some(v1::ImportSource { node: "node1".into(), export: "../x".into(), ..Default::default() });
     check(Wire::InstanceAdd(v1::InstanceAdd { source, ..add() }), "source.export is not valid");
-    let mirror = v1::MirrorAdd { instance: "a".into(), disk: "sd c".into(), node: "b".into() };
+    let mirror = v1::MirrorAdd {
+        instance: "a".into(),
+        disk: "sd c".into(),
+        node: "b".into(),
+        placement: Default::default(),
+    };
     check(Wire::MirrorAdd(mirror), "disk is not valid: \"sd c\": expected an index, -1, a name or a UUID");
     let sign = |role: &str, csr_der: Vec<u8>| {
         Wire::ClientCertificateSign(v1::ClientCertificateSign {

@@ -66,7 +66,7 @@ impl SimNode {
     fn withdraw(&mut self, wire: &str, context: &Context) -> Result<(), muster_node::JournalError> {
         let id = CallId::parse(wire).expect("wire ids are call ids");
         let journal = match step_of(wire) {
-            "pre" | "post" | END_STEP => &mut self.hooks,
+            "pre" | "post" | "place" | "retract" | END_STEP => &mut self.hooks,
             _ => &mut self.calls,
         };
         journal.as_mut().expect("the daemon is up").withdraw(&id, context.now()).map(drop)

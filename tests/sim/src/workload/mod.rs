@@ -20,7 +20,7 @@ use muster_core::{
     tags::Tags,
 };
 
-use self::modifications::change;
+pub(crate) use self::modifications::change;
 use super::{process::node_id, random::Random, world::Simulation};
 
 /// Names that new instances have.
@@ -37,6 +37,10 @@ fn any_disk(random: &mut Random, instance: &Instance) -> DeviceRef {
     random.pick(&disks).clone()
 }
 
+fn any_name(random: &mut Random) -> InstanceName {
+    InstanceName::parse(random.pick::<&str>(&NAMES)).expect("these names are good")
+}
+
 fn os(name: &str) -> OsName {
     OsName::parse(name).expect("this name is good")
 }
@@ -46,6 +50,7 @@ impl Simulation {
     pub(crate) fn any_operation(&mut self) -> (Op, Option<PendingNode>) {
         let cluster = self.seen.clone();
         let draw = self.context.random.below(115);
+        let draw = if self.options.placement && self.context.random.permille(250) { 0 } else { draw };
         match draw {
             0..20 => (Op::InstanceAdd(self.instance_add(&cluster)), None),
             20..30 => (Op::NodeModify(self.node_modify(&cluster)), None),
@@ -89,14 +94,17 @@ impl Simulation {
                 let kind = *random.pick(&[RebootKind::Soft, RebootKind::Hard, RebootKind::Full]);
                 Op::InstanceReboot(InstanceReboot { instance, kind, shutdown_timeout_s: None })
             }
-            57..60 => {
-                let new_name =
-                    InstanceName::parse(random.pick::<&str>(&NAMES)).expect("these names are good");
-                Op::InstanceRename(InstanceRename { instance, new_name })
-            }
+            57..60 => Op::InstanceRename(InstanceRename { instance, new_name: any_name(random) }),
             60..63 => {
                 let disk = any_disk(random, &found);
-                Op::DiskGrow(DiskGrow { instance, disk, by_mib: 64, absolute: false, ignore_ipolicy: false })
+                Op::DiskGrow(DiskGrow {
+                    instance,
+                    disk,
+                    by_mib: 64,
+                    absolute: false,
+                    ignore_ipolicy: false,
+                    placement: Default::default(),
+                })
             }
             63..65 => Op::InstanceReinstall(InstanceReinstall {
                 instance,
@@ -115,13 +123,15 @@ impl Simulation {
                 ignore_consistency: random.permille(700),
                 fenced: false,
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             }),
             78..83 => Op::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }),
             83..95 => self.on_mirrors(cluster, &found, draw),
             95..97 => Op::InstanceMove(InstanceMove {
                 instance,
-                node: self.any_node(cluster),
+                node: Some(self.any_node(cluster)),
                 shutdown_timeout_s: None,
+                placement: Default::default(),
             }),
             _ => self.on_export(cluster, instance, draw),
         }
@@ -133,7 +143,7 @@ impl Simulation {
             ..88 => {
                 let disk = any_disk(random, found);
                 let node = self.any_node(cluster);
-                Op::MirrorAdd(MirrorAdd { instance, disk, node })
+                Op::MirrorAdd(MirrorAdd { instance, disk, node, placement: Default::default() })
             }
             88..91 => {
                 let disk = any_disk(random, found);
@@ -150,6 +160,7 @@ impl Simulation {
                     instance,
                     new_secondary: change.then_some(node),
                     on_primary: false,
+                    placement: Default::default(),
                 })
             }
         }
@@ -199,8 +210,8 @@ impl Simulation {
         nics.extend(random.permille(200).then(NicSettings::default));
         let sdb_mib = (has_disks && random.permille(300)).then_some(64);
         InstanceAdd {
-            name: InstanceName::parse(random.pick::<&str>(&NAMES)).expect("these names are good"),
-            primary,
+            name: any_name(random),
+            primary: Some(primary),
             secondary: (template == DiskTemplate::Mirror).then_some(secondary),
             template,
             disks: DiskSettings::from_short_form(has_disks.then_some(256), sdb_mib),
@@ -220,6 +231,7 @@ impl Simulation {
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
+            placement: Default::default(),
         }
     }
 
@@ -289,6 +301,7 @@ impl Simulation {
             ignore_consistency: random.permille(700),
             fenced: false,
             ignore_unmovable: random.permille(500),
+            placement: Default::default(),
         }
     }
 

@@ -44,31 +44,17 @@ pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Opera
         by_mib: params.number("amount", 1..=DISK_MIB_MAX)?.ok_or_else(|| params.missing("amount"))?,
         absolute: params.is_on("absolute")?,
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
+        placement: None,
     }))
 }
 
-pub(super) async fn recreate(
-    ask: &ApiRequest,
-    name: &str,
-    params: &mut Params,
-) -> Result<Operation, Refusal> {
-    let disks: Vec<String> = take_disks(params)?.iter().map(ToString::to_string).collect();
-    let on = |nodes| {
-        Operation::DisksRecreate(DisksRecreate { instance: name.to_owned(), disks: disks.clone(), nodes })
-    };
-    let nodes = params.texts("nodes")?.unwrap_or_default();
-    if !placement::is_requested(params)? || !nodes.is_empty() {
-        return Ok(on(nodes));
-    }
-    let instance = instances::one(ask, name).await?;
-    let nodes = placement::in_group_of(ask, &instance, &[]).await?;
-    let candidates = match instance.disk_template.as_str() {
-        "mirror" => {
-            placement::pairs(&nodes, &nodes).into_iter().map(|pair| on(vec![pair.0, pair.1])).collect()
-        }
-        _ => nodes.into_iter().map(|node| on(vec![node.name])).collect(),
-    };
-    placement::first_allowed(ask, candidates).await?.ok_or_else(|| placement::no_node(&instance))
+pub(super) fn recreate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    Ok(Operation::DisksRecreate(DisksRecreate {
+        instance: name.to_owned(),
+        disks: take_disks(params)?.iter().map(ToString::to_string).collect(),
+        nodes: params.texts("nodes")?.unwrap_or_default(),
+        placement: placement::take(params)?,
+    }))
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -89,8 +75,8 @@ const MODES: [(&str, Mode); 4] = [
 pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Change, Refusal> {
     // The old replicas are always kept until the new ones are complete; the result is the same.
     params.without_effect(&["early_release", "ignore_ipolicy"])?;
-    let (node, is_allocated) = (params.text("remote_node")?, placement::is_requested(params)?);
-    let moves = node.is_some() || is_allocated;
+    let (node, placement) = (params.text("remote_node")?, placement::take(params)?);
+    let moves = node.is_some() || placement.is_some();
     let mode = params.choice("mode", &MODES)?.or(moves.then_some(Mode::NewSecondary));
     let mode = mode.ok_or_else(|| params.missing("mode"))?;
     if moves && mode != Mode::NewSecondary {
@@ -114,15 +100,16 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
     }
     let on_primary = mode == Mode::OnPrimary;
     let to = |new_secondary| {
-        Operation::DisksReplace(DisksReplace { instance: name.to_owned(), new_secondary, on_primary })
+        Operation::DisksReplace(DisksReplace {
+            instance: name.to_owned(),
+            new_secondary,
+            on_primary,
+            placement,
+        })
     };
     Ok(match mode {
         Mode::NewSecondary if !moves => {
             return Err(Refusal::bad("mode replace_new_secondary requires remote_node or iallocator"));
-        }
-        Mode::NewSecondary if node.is_none() => {
-            let instance = instances::one(ask, name).await?;
-            Change::Job(placement::on_other_node(ask, &instance, |node| to(Some(node))).await?)
         }
         Mode::Auto if !has_faulty_replica(&instances::one(ask, name).await?) => Change::DryRun(to(None)),
         Mode::OnPrimary | Mode::OnSecondary | Mode::NewSecondary | Mode::Auto => Change::Job(to(node)),

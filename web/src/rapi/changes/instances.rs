@@ -109,83 +109,36 @@ pub(super) async fn migrate(ask: &ApiRequest, name: &str, params: &mut Params) -
     params.without_effect(&["ignore_hvversions"])?;
     params.only_flag("cleanup", false, NO_CLEANUP)?;
     let may_fail_over = params.is_on("allow_failover")?;
-    let target = Target::parse(params)?;
-    let migration = |node| {
-        Operation::InstanceMigrate(InstanceMigrate {
-            instance: name.to_owned(),
-            node,
-            ..InstanceMigrate::default()
-        })
-    };
-    let migration = target.resolve(ask, name, migration).await?;
+    let (instance, node, placement) =
+        (name.to_owned(), params.text("target_node")?, placement::take(params)?);
+    let migration = Operation::InstanceMigrate(InstanceMigrate {
+        instance: instance.clone(),
+        node: node.clone(),
+        placement: placement.clone(),
+        ..InstanceMigrate::default()
+    });
     if !may_fail_over || placement::is_allowed(ask, &migration).await? {
         return Ok(migration);
     }
-    let failover = |node| {
-        Operation::InstanceFailover(InstanceFailover {
-            instance: name.to_owned(),
-            node,
-            ..InstanceFailover::default()
-        })
-    };
-    target.resolve(ask, name, failover).await
+    Ok(Operation::InstanceFailover(InstanceFailover {
+        instance,
+        node,
+        placement,
+        ..InstanceFailover::default()
+    }))
 }
 
-pub(super) async fn failover(
-    ask: &ApiRequest,
-    name: &str,
-    params: &mut Params,
-) -> Result<Operation, Refusal> {
+pub(super) fn failover(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     params.without_effect(&["ignore_ipolicy"])?;
     params.only_flag("cleanup", false, NO_CLEANUP)?;
-    let (ignore_consistency, shutdown_timeout_s) =
-        (params.is_on("ignore_consistency")?, shutdown_timeout(params)?);
-    let failover = |node| {
-        let instance = name.to_owned();
-        Operation::InstanceFailover(InstanceFailover {
-            instance,
-            node,
-            ignore_consistency,
-            fenced: false,
-            shutdown_timeout_s,
-        })
-    };
-    Target::parse(params)?.resolve(ask, name, failover).await
-}
-
-/// Where a migration or a failover goes.
-enum Target {
-    Named(String),
-    Allocated,
-    Secondary,
-}
-
-impl Target {
-    fn parse(params: &mut Params) -> Result<Self, Refusal> {
-        Ok(match (params.text("target_node")?, placement::is_requested(params)?) {
-            (Some(node), _) => Target::Named(node),
-            (None, true) => Target::Allocated,
-            (None, false) => Target::Secondary,
-        })
-    }
-
-    async fn resolve(
-        &self,
-        ask: &ApiRequest,
-        name: &str,
-        operation: impl Fn(Option<String>) -> Operation,
-    ) -> Result<Operation, Refusal> {
-        match self {
-            Target::Named(node) => Ok(operation(Some(node.clone()))),
-            Target::Secondary => Ok(operation(None)),
-            Target::Allocated => match instances::one(ask, name).await? {
-                instance if instance.secondaries.is_empty() => {
-                    placement::on_other_node(ask, &instance, |node| operation(Some(node))).await
-                }
-                _mirrored => Ok(operation(None)),
-            },
-        }
-    }
+    Ok(Operation::InstanceFailover(InstanceFailover {
+        instance: name.to_owned(),
+        ignore_consistency: params.is_on("ignore_consistency")?,
+        shutdown_timeout_s: shutdown_timeout(params)?,
+        node: params.text("target_node")?,
+        placement: placement::take(params)?,
+        fenced: false,
+    }))
 }
 
 /// Plans a shutdown if the instance is up, the reinstallation, and a start.

@@ -42,13 +42,13 @@ async fn parse(
         ("PUT", ["instances", name, "rename"]) => instances::rename(name, params),
         ("PUT", ["instances", name, "modify"]) => modify_instance::modify(ask, name, params).await,
         ("PUT", ["instances", name, "migrate"]) => instances::migrate(ask, name, params).await,
-        ("PUT", ["instances", name, "failover"]) => instances::failover(ask, name, params).await,
+        ("PUT", ["instances", name, "failover"]) => instances::failover(name, params),
         ("POST", ["instances", name, "reinstall"]) => {
             return instances::reinstall(ask, name, params, options).await;
         }
         ("PUT", ["instances", name, "export"]) => disks::export(name, params),
         ("POST", ["instances", name, "disk", index, "grow"]) => disks::grow(name, index, params),
-        ("POST", ["instances", name, "recreate-disks"]) => disks::recreate(ask, name, params).await,
+        ("POST", ["instances", name, "recreate-disks"]) => disks::recreate(name, params),
         ("POST", ["instances", name, "replace-disks"]) => return disks::replace(ask, name, params).await,
         ("POST", ["nodes", name, "migrate"]) => nodes::migrate(name, params),
         ("POST", ["nodes", name, "evacuate"]) => nodes::evacuate(name, params),

@@ -54,6 +54,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         disk_template: template.map(|template| template.as_str().to_owned()),
         secondary: params.text("remote_node")?,
+        placement: placement::take(params)?,
         no_wait_for_sync: params.flag("wait_for_sync")? == Some(false)
             && template == Some(DiskTemplate::Mirror),
         offline: params.flag("offline")?.filter(|offline| *offline || !present.admin_up),
@@ -62,13 +63,6 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
     // A master of release 0.1.0 refuses the field.
     if !change.disks.is_empty() || !change.nics.is_empty() {
         hotplug.as_str().clone_into(&mut change.hotplug);
-    }
-    if placement::is_requested(params)?
-        && template == Some(DiskTemplate::Mirror)
-        && change.secondary.is_none()
-    {
-        let to = |node| Operation::InstanceModify(InstanceModify { secondary: Some(node), ..change.clone() });
-        return placement::on_other_node(ask, &present, to).await;
     }
     Ok(Operation::InstanceModify(change))
 }

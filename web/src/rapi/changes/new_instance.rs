@@ -7,7 +7,7 @@ use muster_core::{
     params::{BeParams, HvParams, OsParams, Params as _, PrivateOsParams},
 };
 use muster_proto::{
-    convert::params::resolved,
+    convert::params::{policy, resolved},
     v1::{self, ClusterInfo, InstanceAdd, NodeInfo, operation::Operation},
 };
 
@@ -31,17 +31,14 @@ pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operati
             return Err(Refusal::bad(format!("group_name is {group:?}; pnode {node} is in group {other}")));
         }
     }
-    match placement::is_requested(params)? {
-        true => {
-            let mut be: BeParams = resolved(&cluster.be_params);
-            wanted.be_params.iter().for_each(|(name, value)| be.set(name, value));
-            place(ask, wanted, be.memory_mib(), group).await
+    let placement = placement::take(params)?.map(|options| v1::PlacementOptions { group, ..options });
+    if wanted.primary.is_empty() {
+        if placement.is_none() {
+            return Err(Refusal::bad("pnode is missing: specify a node, or an iallocator to choose one"));
         }
-        false if wanted.primary.is_empty() => {
-            Err(Refusal::bad("pnode is missing: specify a node, or an iallocator to choose one"))
-        }
-        false => Ok(Operation::InstanceAdd(wanted)),
+        check_free_memory(ask, &cluster, &wanted).await?;
     }
+    Ok(Operation::InstanceAdd(InstanceAdd { placement, ..wanted }))
 }
 
 async fn group_named(ask: &ApiRequest, name: &str) -> Result<String, Refusal> {
@@ -136,38 +133,23 @@ fn nics(params: &mut Params, cluster: &ClusterInfo) -> Result<Option<Vec<v1::Dev
     devices(params, "nics", NICS_MAX)?.map(|all| all.into_iter().map(nic).collect()).transpose()
 }
 
-/// Chooses the nodes that the request does not name, by their free memory.
-async fn place(
+/// Refuses an instance for which no node has memory free. Where capacity is not enforced, its job would only warn.
+async fn check_free_memory(
     ask: &ApiRequest,
-    wanted: InstanceAdd,
-    memory_mib: u64,
-    group: Option<String>,
-) -> Result<Operation, Refusal> {
-    let is_mirrored = DiskTemplate::parse(&wanted.disk_template).is_some_and(DiskTemplate::has_copies);
-    let needs_secondary = is_mirrored && wanted.secondary.is_none();
-    if !wanted.primary.is_empty() && !needs_secondary {
-        return Ok(Operation::InstanceAdd(wanted));
+    cluster: &ClusterInfo,
+    wanted: &InstanceAdd,
+) -> Result<(), Refusal> {
+    if policy(&cluster.ipolicy).enforces_capacity() {
+        return Ok(());
     }
-    let fits = |node: &NodeInfo| {
-        placement::free_mib(node) >= memory_mib && group.as_ref().is_none_or(|group| node.group == *group)
-    };
-    let ranked = placement::ranked(ask, fits).await?;
-    let primaries = match wanted.primary.as_str() {
-        "" => ranked.clone(),
-        named => vec![nodes::one(ask, named).await?],
-    };
-    let on =
-        |primary, secondary| Operation::InstanceAdd(InstanceAdd { primary, secondary, ..wanted.clone() });
-    let candidates = match needs_secondary {
-        true => {
-            placement::pairs(&primaries, &ranked).into_iter().map(|pair| on(pair.0, Some(pair.1))).collect()
-        }
-        false => primaries.into_iter().map(|node| on(node.name, wanted.secondary.clone())).collect(),
-    };
-    placement::first_allowed(ask, candidates).await?.ok_or_else(|| {
-        let name = &wanted.name;
-        let explain =
-            format!("iallocator cannot place {name}: too few nodes have {memory_mib} MiB of free memory");
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, explain)
-    })
+    let mut be: BeParams = resolved(&cluster.be_params);
+    wanted.be_params.iter().for_each(|(name, value)| be.set(name, value));
+    let (name, memory_mib) = (&wanted.name, be.memory_mib());
+    let fits = |node: &NodeInfo| node.state.as_ref().is_some_and(|state| state.memory_free_mib >= memory_mib);
+    if nodes::list(ask, &[]).await?.iter().any(fits) {
+        return Ok(());
+    }
+    let explain =
+        format!("iallocator cannot place {name}: too few nodes have {memory_mib} MiB of free memory");
+    Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, explain))
 }

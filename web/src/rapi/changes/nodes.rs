@@ -13,25 +13,23 @@ use crate::{
 
 pub(super) fn migrate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     take_migration_mode(params)?;
-    // The operation always chooses the nodes itself.
-    placement::is_requested(params)?;
+    let placement = placement::take(params)?;
     params.only_text(
         "target_node",
         &[],
         "Muster chooses the target nodes: to specify one, migrate each instance separately",
     )?;
-    Ok(Operation::NodeMigrate(NodeMigrate { name: name.to_owned(), ..NodeMigrate::default() }))
+    Ok(Operation::NodeMigrate(NodeMigrate { name: name.to_owned(), placement, ..NodeMigrate::default() }))
 }
 
 pub(super) fn evacuate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     params.without_effect(&["early_release", "ignore_soft_errors"])?;
-    // Without `remote_node` the operation chooses the nodes itself.
-    placement::is_requested(params)?;
     let modes = [("all", "all"), ("primary-only", "primaries"), ("secondary-only", "secondaries")];
     Ok(Operation::NodeEvacuate(NodeEvacuate {
         name: name.to_owned(),
         which: params.choice("mode", &modes)?.unwrap_or("all").to_owned(),
         new_secondary: params.text("remote_node")?,
+        placement: placement::take(params)?,
         ..NodeEvacuate::default()
     }))
 }

@@ -25,9 +25,12 @@ fn check(change: impl FnOnce(&mut InstanceAdd), text: &str) {
 #[test]
 fn refusals_of_names_and_nodes() {
     check(|op| op.name = examples::instance_name("web1"), "instance web1 already exists");
-    check(|op| op.primary = examples::node_name("node22"), "there is no node node22; did you mean node2?");
+    check(
+        |op| op.primary = Some(examples::node_name("node22")),
+        "there is no node node22; did you mean node2?",
+    );
     check(|op| op.secondary = None, "the disk template mirror needs a secondary node");
-    check(|op| op.secondary = Some(op.primary.clone()), "cannot be both primary and secondary");
+    check(|op| op.secondary = op.primary.clone(), "cannot be both primary and secondary");
     check(|op| op.template = DiskTemplate::File, "the disk template file has no secondary node");
     check(|op| op.os = None, "an OS definition is required");
     refused(&mirrored(|_| ()), &examples::offline("node3"), "node node3 is marked offline");

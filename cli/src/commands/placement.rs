@@ -1,0 +1,203 @@
+//! `gnt-cluster balance`, `capacity` and `export-state`. With `--from`, the searches run in this process.
+
+use std::{fs, path::Path, time::Duration};
+
+use muster_client::{Master, answer, words::denial};
+use muster_core::{
+    engine::{Dependency, Ending},
+    placement::{self, Model},
+    text::counted,
+};
+use muster_host::{UserFile, error_chain};
+use muster_proto::{
+    convert::placement::{balance_plan, capacity_request},
+    v1::{self, BalancePlan, BalanceStep, Job, operation::Operation},
+};
+use serde_json::json;
+use tonic::{Response, Status};
+
+use super::{confirm::confirm, hardware, operation, texts};
+use crate::{
+    args::{BalanceFlags, CapacityFlags, ConnectionFlags, OperationFlags},
+    exit::Failure,
+    output::{jobs, note, placement as render, print, print_json, progress::Detail},
+};
+
+/// A cluster of 200,000 instances takes a third of this.
+const FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The wait for a search on the master. An unoptimized build needs minutes for a large cluster.
+const SEARCH_LIMIT: Duration = Duration::from_secs(900);
+
+fn read_model(path: &Path) -> Result<Model, Failure> {
+    let file = UserFile::read_or_stdin(path, FILE_BYTES_MAX)
+        .map_err(|error| Failure::Refused(error_chain(&error)))?;
+    placement::text::read(file.text()).map_err(|error| Failure::Refused(format!("{}, {error}", file.name())))
+}
+
+fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
+    fs::write(path, text)
+        .map_err(|error| Failure::Refused(format!("cannot write {}: {error}", path.display())))
+}
+
+async fn searched<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Failure> {
+    let late = |_| Status::deadline_exceeded(format!("the timeout is {} s", SEARCH_LIMIT.as_secs()));
+    Ok(tokio::time::timeout(SEARCH_LIMIT, call).await.map_err(late)??.into_inner())
+}
+
+pub(super) async fn export_state(connection: &ConnectionFlags, file: Option<&Path>) -> Result<(), Failure> {
+    let master = Master::connect(connection).await?;
+    let text = answer(master.placement().export_state(v1::ExportStateRequest {})).await?.text;
+    file.map_or_else(|| print(&text), |file| write_file(file, &text))
+}
+
+pub(super) async fn capacity(connection: &ConnectionFlags, flags: CapacityFlags) -> Result<(), Failure> {
+    let request = v1::GetCapacityRequest {
+        disk_template: flags.disk_template.map(|template| template.as_str().to_owned()),
+        be_params: hardware::backend(&flags.be, flags.memory, flags.vcpus)?.to_map().into_iter().collect(),
+        disk_mib: flags.disk_size,
+        tags: texts(flags.tags),
+        group: flags.source.node_group,
+    };
+    let capacity = match &flags.source.from {
+        Some(path) => {
+            let request = capacity_request(request).map_err(Status::from)?;
+            placement::capacity(read_model(path)?, None, &request).map_err(Failure::Refused)?.into()
+        }
+        None => searched(Master::connect(connection).await?.placement().get_capacity(request)).await?,
+    };
+    if flags.output.json {
+        print_json(&render::capacity_json(&capacity))
+    } else {
+        print(&render::capacity_text(&capacity))
+    }
+}
+
+pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -> Result<(), Failure> {
+    let request = v1::PlanBalanceRequest {
+        only_violations: flags.only_violations,
+        max_copied_mib: flags.max_copied,
+        max_steps: flags.max_steps,
+        group: flags.source.node_group.clone(),
+        seed: flags.seed,
+        with_end_state: flags.state_out.is_some(),
+    };
+    let (plan, master) = match &flags.source.from {
+        Some(_) if flags.operation.submit => {
+            return Err(Failure::Usage(
+                "a plan for a file cannot be run: omit --submit or --from".to_owned(),
+            ));
+        }
+        Some(path) => {
+            let plan =
+                placement::balance(&read_model(path)?, &(&request).into()).map_err(Failure::Refused)?;
+            (balance_plan(plan, request.with_end_state), None)
+        }
+        None => {
+            let master = Master::connect(connection).await?;
+            (searched(master.placement().plan_balance(request)).await?, Some(master))
+        }
+    };
+    flags.plan_out.iter().try_for_each(|path| write_file(path, &render::plan_file(&plan)))?;
+    flags.state_out.iter().try_for_each(|path| write_file(path, &plan.end_state))?;
+    let operation = &flags.operation;
+    if !operation.json && !operation.print_jobid {
+        print(&render::plan_text(&plan))?;
+    }
+    let mut run = Run::default();
+    let mut result = Ok(());
+    if let Some(master) = master.filter(|_| !plan.steps.is_empty() && !operation.dry_run) {
+        let question = format!(
+            "This runs {}; instances that cannot migrate live are restarted.",
+            counted(plan.steps.len(), "job")
+        );
+        confirm(&question, flags.force, operation)?;
+        result = run.carry_out(&master, &plan, operation).await;
+    }
+    if operation.json {
+        let mut whole = render::plan_json(&plan);
+        let submitted = run.ids.iter().skip(run.ended.len()).map(|id| json!({ "id": id }));
+        whole["jobs"] = run.ended.iter().map(jobs::job_json).chain(submitted).collect();
+        print_json(&whole)?;
+    } else if operation.submit && !operation.print_jobid {
+        print(&run.ids.iter().map(|id| format!("JobID: {id}\n")).collect::<String>())?;
+    }
+    result
+}
+
+/// Returns the job of a step. Its target is named, so a job fails if its instance has moved since the plan was made.
+fn job_of(step: &BalanceStep) -> v1::Operation {
+    let instance = step.instance.clone();
+    let operation = if render::is_migration(step) {
+        let node = Some(step.primary.clone());
+        Operation::InstanceMigrate(v1::InstanceMigrate {
+            instance,
+            node,
+            allow_failover: true,
+            ..Default::default()
+        })
+    } else {
+        Operation::DisksReplace(v1::DisksReplace {
+            instance,
+            new_secondary: step.secondary.clone(),
+            ..Default::default()
+        })
+    };
+    v1::Operation { operation: Some(operation) }
+}
+
+/// The jobs of a plan so far.
+#[derive(Default)]
+struct Run {
+    ids: Vec<u64>,
+    ended: Vec<Job>,
+}
+
+impl Run {
+    /// Submits the batches in order, and stops after one in which a job fails. With `--submit` it waits for none, and makes
+    /// each batch depend on the one before.
+    async fn carry_out(
+        &mut self,
+        master: &Master,
+        plan: &BalancePlan,
+        given: &OperationFlags,
+    ) -> Result<(), Failure> {
+        let reason = Some(given.reason.clone().unwrap_or_else(|| "gnt-cluster balance".to_owned()));
+        let mut flags = OperationFlags { reason, ..given.clone() };
+        let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
+        for batch in plan.steps.chunk_by(|one, next| one.batch == next.batch) {
+            let first = self.ids.len();
+            for step in batch {
+                let id = operation::submit(master, job_of(step), &flags)
+                    .await
+                    .inspect_err(|_| self.note_stop(plan))?;
+                self.ids.push(id);
+            }
+            let ids = self.ids[first..].to_vec();
+            if flags.submit {
+                flags.depend = ids
+                    .into_iter()
+                    .map(|job| Dependency { job, endings: [Ending::Success].into() })
+                    .collect();
+                continue;
+            }
+            for (id, (number, step)) in ids.into_iter().zip((first + 1..).zip(batch)) {
+                note(&format!("step {number} of {}: {}, job {id}", plan.steps.len(), step.instance));
+                let job = operation::follow_labeled(true, master, id, detail, None).await;
+                self.ended.push(job.inspect_err(|_| self.note_stop(plan))?);
+            }
+            if !self.ended.iter().all(denial::succeeded) {
+                note(denial::end_texts(&self.ended[first..]).trim_end());
+                self.note_stop(plan);
+                return Err(Failure::Told);
+            }
+        }
+        Ok(())
+    }
+
+    fn note_stop(&self, plan: &BalancePlan) {
+        let (submitted, all) = (self.ids.len(), plan.steps.len());
+        note(&format!(
+            "stopped after submitting {submitted} of {all} steps; run gnt-cluster balance again for a new plan"
+        ));
+    }
+}

@@ -1,0 +1,177 @@
+//! Capacity planning: adds instances of one size, exactly as `gnt-instance add` would, until none fits.
+
+use std::collections::BTreeMap;
+
+use super::{
+    choose::{Candidates, Request},
+    layout::{Amounts, amount},
+    model::{Guest, Model, Power},
+    rules::{Change, Severity},
+};
+use crate::{
+    disk_template::{DiskTemplate, Reach},
+    groups::AllocPolicy,
+    ipolicy::{InstancePolicy, Limit},
+    model::Cluster,
+    params::{BeParams, Overrides, ParamChange, ParamError, resolve},
+    tags::Tags,
+};
+
+/// The count stops here, or at [`TRIES_MAX`] divided by the number of nodes, whichever is less.
+const COUNT_MAX: usize = 100_000;
+const TRIES_MAX: usize = 10_000_000;
+
+/// The disk of an instance for which neither the request nor the policy gives one, in MiB.
+const DISK_MIB_DEFAULT: u64 = 10 * 1024;
+
+/// The instance to count, as far as the user has described it.
+#[derive(Debug, Clone, Default)]
+pub struct CapacityRequest {
+    pub template: Option<DiskTemplate>,
+    pub be: ParamChange<BeParams>,
+    pub disk_mib: Option<u64>,
+    pub tags: Tags,
+    /// Counts in this group alone.
+    pub group: Option<String>,
+}
+
+/// The instance that is counted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Size {
+    pub template: DiskTemplate,
+    pub be: BeParams,
+    pub disk_mib: u64,
+    tags: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Capacity {
+    pub size: Size,
+    /// The instances that fit in each group that was tried.
+    pub groups: BTreeMap<String, usize>,
+    /// Whether the count was cut off, so that more may fit.
+    pub is_lower_bound: bool,
+    /// The causes that rule out nodes for one more, most frequent first, with the number of those nodes.
+    pub limits: Vec<(String, usize)>,
+    /// The refusal of one more.
+    pub explanation: String,
+}
+
+impl Size {
+    /// Completes a request with the most common disk template, the policy's standard instance, and the cluster's defaults.
+    fn of(request: &CapacityRequest, model: &Model, cluster: Option<&Cluster>) -> Result<Self, ParamError> {
+        let count = |template: &DiskTemplate| {
+            model.entries.iter().filter(|it| it.guest.reach == template.reach()).count()
+        };
+        let if_empty = if model.layout().nodes.len() > 1 { DiskTemplate::Mirror } else { DiskTemplate::File };
+        let common = [DiskTemplate::Mirror, DiskTemplate::File, DiskTemplate::SharedFile, if_empty]
+            .into_iter()
+            .max_by_key(count);
+        let template = request.template.or(common).unwrap_or(if_empty);
+        let std = |limit| model.layout().cluster_policy.std.get(&limit).copied().filter(|value| *value > 0);
+        let standard = [("maxmem", Limit::MemorySize), ("vcpus", Limit::CpuCount)].into_iter();
+        let standard = Overrides::from_pairs(
+            standard.filter_map(|(name, limit)| Some((name, std(limit)?.to_string()))),
+        )?;
+        let defaults = cluster.map(|cluster| cluster.defaults.be.clone()).unwrap_or_default();
+        let disk_mib = request.disk_mib.or(std(Limit::DiskSize)).unwrap_or(DISK_MIB_DEFAULT);
+        Ok(Size {
+            template,
+            be: resolve(&[&defaults, &standard.changed(&request.be)?]),
+            disk_mib: if template.has_disks() { disk_mib } else { 0 },
+            tags: request.tags.to_texts(),
+        })
+    }
+
+    fn guest(&self, overhead: i64) -> Guest {
+        let disk = amount(self.disk_mib);
+        Guest {
+            name: String::new(),
+            size: Amounts {
+                memory: amount(self.be.memory_mib()) + overhead,
+                disk,
+                vcpus: self.be.vcpus.0.into(),
+            },
+            replica_disk: if self.template.has_copies() { disk } else { 0 },
+            template: self.template.ganeti_name(),
+            reach: self.template.reach(),
+            power: Power::Up,
+            auto_balance: self.be.auto_balance,
+            is_pinned: false,
+            tags: self.tags.clone(),
+            required_nodes: self.be.required_nodes.clone(),
+            preferred_nodes: self.be.preferred_nodes.clone(),
+        }
+    }
+
+    /// Returns why a group takes no such instance.
+    fn refused_by(&self, alloc_policy: AllocPolicy, policy: &InstancePolicy) -> Option<String> {
+        if alloc_policy == AllocPolicy::Unallocable {
+            return Some("is unallocable".to_owned());
+        }
+        let disks = Vec::from_iter(self.template.has_disks().then_some(self.disk_mib));
+        let violations = policy.violations(self.template, &self.be, &disks, 1);
+        (!violations.is_empty()).then(|| format!("its instance policy forbids it: {}", violations.join("; ")))
+    }
+
+    fn request(&self, model: &Model, only: Option<&str>) -> Request {
+        let layout = model.layout();
+        let mut request = Request {
+            guest: self.guest(layout.overhead),
+            is_live: false,
+            candidates: Vec::new(),
+            excluded: BTreeMap::new(),
+        };
+        for (index, group) in
+            layout.groups.iter().enumerate().filter(|(_, it)| only.is_none_or(|name| name == it.name))
+        {
+            if let Some(why) = self.refused_by(group.alloc_policy, &group.policy) {
+                request.excluded.insert(format!("group {}", group.name), why);
+                continue;
+            }
+            let nodes = layout.nodes.iter().filter(|node| node.group == index);
+            let primaries: Vec<String> = nodes.map(|node| node.name().to_owned()).collect();
+            request.candidates.push(Candidates {
+                secondaries: (request.guest.reach == Reach::Secondary).then(|| primaries.clone()),
+                primaries,
+                is_last_resort: group.alloc_policy == AllocPolicy::LastResort,
+                tolerated: Severity::None,
+            });
+        }
+        request
+    }
+}
+
+/// Counts the instances of a size that still fit. `cluster` supplies the defaults, unless the model comes from a file.
+///
+/// # Errors
+/// If the group does not exist, or the standard instance is not a valid one.
+pub fn capacity(
+    mut model: Model,
+    cluster: Option<&Cluster>,
+    wanted: &CapacityRequest,
+) -> Result<Capacity, String> {
+    let (layout, group) = (model.usage.layout.clone(), wanted.group.as_deref());
+    let tried = layout.groups_named(group)?.into_iter().map(|index| (layout.groups[index].name.clone(), 0));
+    let mut groups: BTreeMap<String, usize> = tried.collect();
+    let size = Size::of(wanted, &model, cluster).map_err(|error| error.0)?;
+    let request = size.request(&model, group);
+    let (demand, pools) = (model.demand(&request.guest), model.pools(&request.candidates));
+    let change = Change { before: None, demand: &demand, is_live: false };
+    for _ in 0..COUNT_MAX.min(TRIES_MAX / layout.nodes.len().max(1)) {
+        let Some(&at) = model.usage.rank(&change, &pools, 1).first() else {
+            let mut limits: BTreeMap<&str, usize> = BTreeMap::new();
+            for (_, violation) in model.rejected(&change, &pools).1.iter().flat_map(|it| &it.violations) {
+                *limits.entry(violation.cause()).or_default() += 1;
+            }
+            let mut limits: Vec<_> =
+                limits.into_iter().map(|(cause, nodes)| (cause.to_owned(), nodes)).collect();
+            limits.sort_by_key(|(_, nodes)| std::cmp::Reverse(*nodes));
+            let explanation = model.explain(&request, &change, &pools);
+            return Ok(Capacity { size, groups, is_lower_bound: false, limits, explanation });
+        };
+        model.usage.add(&demand, at);
+        *groups.entry(layout.groups[layout.nodes[at.primary].group].name.clone()).or_default() += 1;
+    }
+    Ok(Capacity { size, groups, is_lower_bound: true, limits: Vec::new(), explanation: String::new() })
+}

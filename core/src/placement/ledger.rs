@@ -1,0 +1,93 @@
+//! The engine's model: the committed configuration plus the claims of running jobs, updated by the size of each change.
+//!
+//! A claim is the instance that a job will commit. Until it does, the instance counts where it is going, and what it
+//! leaves behind stays committed too, because the job may still be undone.
+
+use std::collections::BTreeSet;
+
+use super::{
+    hosts::Hosts,
+    layout::Amounts,
+    model::{Guest, Model, Nodes},
+};
+use crate::{
+    edit::ConfigPart,
+    model::{Cluster, Instance},
+    names::InstanceName,
+};
+
+/// With more changed instances than this, the model is dropped and built anew when it is needed.
+const STALE_MAX: usize = 10_000;
+
+#[derive(Debug, Clone, Default)]
+pub struct Ledger {
+    hosts: Hosts,
+    /// `None` until it is needed, and after a change of its layout.
+    model: Option<Model>,
+    /// The instances that may differ from the configuration.
+    stale: BTreeSet<InstanceName>,
+    /// The amounts that claims leave behind, by node.
+    held: Vec<(usize, Amounts)>,
+}
+
+impl Ledger {
+    pub fn hosts(&self) -> &Hosts {
+        &self.hosts
+    }
+
+    pub fn set_hosts(&mut self, hosts: Hosts) {
+        if hosts != self.hosts {
+            *self = Ledger { hosts, ..Ledger::default() };
+        }
+    }
+
+    /// Notes a change of the configuration.
+    pub fn note(&mut self, part: &ConfigPart) {
+        match part {
+            _ if self.model.is_none() => {}
+            ConfigPart::Instance(name) if self.stale.len() < STALE_MAX => _ = self.stale.insert(name.clone()),
+            ConfigPart::Export(_)
+            | ConfigPart::Image(_)
+            | ConfigPart::Client(_)
+            | ConfigPart::Cleanup(_)
+            | ConfigPart::Network(_) => {}
+            ConfigPart::Instance(_)
+            | ConfigPart::Globals
+            | ConfigPart::Node(_)
+            | ConfigPart::Group(_)
+            | ConfigPart::ClusterTags
+            | ConfigPart::All
+            | ConfigPart::Destroyed => {
+                *self = Ledger { hosts: std::mem::take(&mut self.hosts), ..Ledger::default() }
+            }
+        }
+    }
+
+    /// Returns the model with these claims.
+    pub fn model<'a>(&mut self, cluster: &Cluster, claims: impl Iterator<Item = &'a Instance>) -> &mut Model {
+        let model = self.model.get_or_insert_with(|| Model::of(cluster, &self.hosts));
+        for (node, amounts) in self.held.drain(..) {
+            model.usage.hold(node, amounts, -1);
+        }
+        for name in std::mem::take(&mut self.stale) {
+            match cluster.instances.get(&name) {
+                Some(instance) => model.put(Guest::of(cluster, instance), &Nodes::of(instance)),
+                None => model.remove(name.as_str()),
+            }
+        }
+        for claim in claims {
+            let before = model.entry(claim.name.as_str()).cloned();
+            model.put(Guest::of(cluster, claim), &Nodes::of(claim));
+            self.stale.insert(claim.name.clone());
+            let Some((before, after)) = before.zip(model.entry(claim.name.as_str()).cloned()) else {
+                continue;
+            };
+            for node in before.at.nodes() {
+                let left = before.demand.on(node, before.at).beyond(after.demand.on(node, after.at));
+                model.usage.hold(node, left, 1);
+                self.held.push((node, left));
+            }
+        }
+        model
+    }
+}

@@ -1,0 +1,308 @@
+//! The running sums of a model: what each node has committed, and where each shared tag is.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    layout::{Amounts, Layout},
+    score::{Objective, Points, Sums},
+    tags::Affinity,
+};
+use crate::disk_template::Reach;
+
+/// The nodes of an instance, by index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Assignment {
+    pub(super) primary: usize,
+    pub(super) secondary: Option<usize>,
+}
+
+impl Assignment {
+    #[inline]
+    pub(super) fn single(primary: usize) -> Self {
+        Assignment { primary, secondary: None }
+    }
+
+    #[inline]
+    pub(super) fn pair(primary: usize, secondary: usize) -> Self {
+        Assignment { primary, secondary: Some(secondary) }
+    }
+
+    #[inline]
+    pub(super) fn has(self, node: usize) -> bool {
+        self.primary == node || self.secondary == Some(node)
+    }
+
+    pub(super) fn nodes(self) -> impl Iterator<Item = usize> {
+        std::iter::once(self.primary).chain(self.secondary)
+    }
+}
+
+/// The tags and filters of an instance, as indexes.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Rules {
+    pub(super) tags: Vec<(usize, Affinity)>,
+    pub(super) desired: Vec<Option<usize>>,
+    /// By node.
+    pub(super) required: Option<Arc<[bool]>>,
+    pub(super) preferred: Option<Arc<[bool]>>,
+}
+
+/// An instance's requirements, resolved against a layout.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Demand {
+    pub(super) primary: Amounts,
+    pub(super) replica_disk: i64,
+    /// The memory that it needs elsewhere if its primary node fails.
+    pub(super) protected: i64,
+    pub(super) reach: Reach,
+    pub(super) needs_shared_storage: bool,
+    pub(super) rules: Option<Arc<Rules>>,
+}
+
+impl Demand {
+    /// Returns what it takes of a node.
+    #[inline]
+    pub(super) fn on(&self, node: usize, at: Assignment) -> Amounts {
+        if at.primary == node {
+            self.primary
+        } else {
+            Amounts {
+                disk: if at.secondary == Some(node) { self.replica_disk } else { 0 },
+                ..Amounts::default()
+            }
+        }
+    }
+}
+
+/// The commitments of one node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Load {
+    pub(super) used: Amounts,
+    /// The most memory that the failure of one other node would move here.
+    pub(super) reserve: i64,
+    pub(super) primaries: i64,
+    pub(super) replicas: i64,
+}
+
+/// A few keys with nonzero amounts, in the order of the keys.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally(Vec<(usize, i64)>);
+
+impl Tally {
+    #[inline]
+    pub(super) fn get(&self, key: usize) -> i64 {
+        self.0.iter().find(|(known, _)| *known == key).map_or(0, |(_, amount)| *amount)
+    }
+
+    pub(super) fn entries(&self) -> &[(usize, i64)] {
+        &self.0
+    }
+
+    fn add(&mut self, key: usize, amount: i64) {
+        match self.0.binary_search_by_key(&key, |(known, _)| *known) {
+            Ok(index) if self.0[index].1 == -amount => _ = self.0.remove(index),
+            Ok(index) => self.0[index].1 += amount,
+            Err(_) if amount == 0 => {}
+            Err(index) => self.0.insert(index, (key, amount)),
+        }
+    }
+}
+
+/// The online primary nodes of the instances that share a tag.
+#[derive(Debug, Clone)]
+pub(super) struct TagUse {
+    pub(super) tag: String,
+    pub(super) nodes: Tally,
+    locations: Tally,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Usage {
+    pub(super) layout: Arc<Layout>,
+    /// By node.
+    pub(super) loads: Vec<Load>,
+    /// By secondary node: the memory that the failure of each primary would move there.
+    pub(super) takes_over: Vec<Tally>,
+    /// By node: the memory of each instance that could restart on any node, largest first.
+    pub(super) floating: Vec<Vec<i64>>,
+    /// By group: the number of such instances.
+    pub(super) floating_counts: Vec<i64>,
+    pub(super) tags: Vec<TagUse>,
+    tag_indexes: BTreeMap<String, usize>,
+    /// By group.
+    sums: Vec<Sums>,
+}
+
+impl Usage {
+    pub(super) fn new(layout: Layout) -> Self {
+        let count = layout.nodes.len();
+        let mut sums = vec![Sums::default(); layout.groups.len()];
+        for (index, node) in layout.nodes.iter().enumerate() {
+            sums[node.group].add_node(&layout, index, &Load::default(), 1.0);
+        }
+        Usage {
+            loads: vec![Load::default(); count],
+            takes_over: vec![Tally::default(); count],
+            floating: vec![Vec::new(); count],
+            floating_counts: vec![0; layout.groups.len()],
+            tags: Vec::new(),
+            tag_indexes: BTreeMap::new(),
+            sums,
+            layout: Arc::new(layout),
+        }
+    }
+
+    pub(super) fn tag_index(&mut self, tag: &str) -> usize {
+        *self.tag_indexes.entry(tag.to_owned()).or_insert_with(|| {
+            self.tags.push(TagUse {
+                tag: tag.to_owned(),
+                nodes: Tally::default(),
+                locations: Tally::default(),
+            });
+            self.tags.len() - 1
+        })
+    }
+
+    #[inline]
+    pub(super) fn free(&self, node: usize) -> Amounts {
+        self.layout.nodes[node].limit.plus(self.loads[node].used, -1)
+    }
+
+    pub(super) fn add(&mut self, demand: &Demand, at: Assignment) {
+        self.count_points(demand, at, 1.0);
+        self.count(demand, at, 1);
+    }
+
+    pub(super) fn remove(&mut self, demand: &Demand, at: Assignment) {
+        self.count(demand, at, -1);
+        self.count_points(demand, at, -1.0);
+    }
+
+    /// Commits amounts that belong to no instance, or releases them.
+    pub(super) fn hold(&mut self, node: usize, amounts: Amounts, times: i64) {
+        self.set_load(node, Load { used: self.loads[node].used.plus(amounts, times), ..self.loads[node] });
+    }
+
+    fn count_points(&mut self, demand: &Demand, at: Assignment, times: f64) {
+        let points = self.points(demand, at);
+        self.sums[self.layout.nodes[at.primary].group].add_points(points, times);
+    }
+
+    fn count(&mut self, demand: &Demand, at: Assignment, times: i64) {
+        let primary = at.primary;
+        if let Some(rules) = demand.rules.as_ref().filter(|_| self.layout.is_online(primary)) {
+            for (tag, _) in &rules.tags {
+                let tag = &mut self.tags[*tag];
+                tag.nodes.add(primary, times);
+                self.layout.node_tags[primary].locations.iter().for_each(|at| tag.locations.add(*at, times));
+            }
+        }
+        if demand.reach == Reach::AnyNode && demand.protected > 0 {
+            let sizes = &mut self.floating[primary];
+            let index = sizes.partition_point(|size| *size > demand.protected);
+            if times > 0 {
+                sizes.insert(index, demand.protected);
+            } else {
+                sizes.remove(index);
+            }
+            self.floating_counts[self.layout.nodes[primary].group] += times;
+        }
+        let load = self.loads[primary];
+        self.set_load(
+            primary,
+            Load { used: load.used.plus(demand.primary, times), primaries: load.primaries + times, ..load },
+        );
+        if let Some(secondary) = at.secondary {
+            let (load, peers) = (self.loads[secondary], &mut self.takes_over[secondary]);
+            peers.add(primary, times * demand.protected);
+            let reserve = peers.entries().iter().map(|(_, memory)| *memory).max().unwrap_or(0);
+            let used = load.used.plus(demand.on(secondary, at), times);
+            self.set_load(secondary, Load { used, reserve, replicas: load.replicas + times, ..load });
+        }
+    }
+
+    #[inline]
+    fn set_load(&mut self, node: usize, load: Load) {
+        self.sums[self.layout.nodes[node].group].replace_node(&self.layout, node, &self.loads[node], &load);
+        self.loads[node] = load;
+    }
+
+    /// Returns the penalty for the tags and filters of an instance that is not counted at present.
+    #[inline]
+    pub(super) fn points(&self, demand: &Demand, at: Assignment) -> Points {
+        let mut points = Points::default();
+        if !self.layout.is_online(at.primary) {
+            return points;
+        }
+        let locations = &self.layout.node_tags[at.primary].locations;
+        if let Some(secondary) = at.secondary.filter(|_| !locations.is_empty()) {
+            let others = &self.layout.node_tags[secondary].locations;
+            points.preferences += locations.iter().filter(|it| others.contains(it)).map(|_| 1.0).sum::<f64>();
+        }
+        let Some(rules) = &demand.rules else { return points };
+        for (tag, affinity) in &rules.tags {
+            let tag = &self.tags[*tag];
+            match affinity {
+                Affinity::Apart => {
+                    points.violations += f64::from(tag.nodes.get(at.primary) > 0);
+                    let shared = locations.iter().filter(|it| tag.locations.get(**it) > 0);
+                    points.preferences += shared.map(|_| 1.0).sum::<f64>();
+                }
+                Affinity::Together => points.violations += f64::from(tag.is_elsewhere(at.primary)),
+                Affinity::PreferTogether => points.preferences += f64::from(tag.is_elsewhere(at.primary)),
+            }
+        }
+        let missed = rules.desired.iter().filter(|it| it.is_none_or(|it| !locations.contains(&it)));
+        points.preferences += missed.map(|_| 1.0).sum::<f64>();
+        points.preferences += f64::from(rules.preferred.as_ref().is_some_and(|passes| !passes[at.primary]));
+        if let Some(passes) = &rules.required {
+            points.violations += at.nodes().map(|node| f64::from(!passes[node])).sum::<f64>();
+        }
+        points
+    }
+
+    pub(super) fn value(&self, objective: &Objective) -> f64 {
+        (0..self.sums.len()).map(|group| self.group_value(group, objective)).sum()
+    }
+
+    #[inline]
+    pub(super) fn group_value(&self, group: usize, objective: &Objective) -> f64 {
+        self.sums[group].value(self.layout.online[group].len(), objective)
+    }
+
+    /// Returns the value that the primary's group would have with an instance that is not counted at present.
+    #[inline]
+    pub(super) fn trial(&self, demand: &Demand, at: Assignment, objective: &Objective) -> f64 {
+        let (layout, group) = (&*self.layout, self.layout.nodes[at.primary].group);
+        let mut sums = self.sums[group];
+        sums.add_points(self.points(demand, at), 1.0);
+        let load = &self.loads[at.primary];
+        let with = Load { used: load.used.plus(demand.primary, 1), primaries: load.primaries + 1, ..*load };
+        sums.replace_node(layout, at.primary, load, &with);
+        let Some(secondary) = at.secondary else { return sums.value(layout.online[group].len(), objective) };
+        let load = &self.loads[secondary];
+        let reserve = load.reserve.max(self.takes_over[secondary].get(at.primary) + demand.protected);
+        let with = Load {
+            used: load.used.plus(demand.on(secondary, at), 1),
+            reserve,
+            replicas: load.replicas + 1,
+            ..*load
+        };
+        let other = layout.nodes[secondary].group;
+        if other == group {
+            sums.replace_node(layout, secondary, load, &with);
+            return sums.value(layout.online[group].len(), objective);
+        }
+        let mut others = self.sums[other];
+        others.replace_node(layout, secondary, load, &with);
+        let change = others.value(layout.online[other].len(), objective) - self.group_value(other, objective);
+        sums.value(layout.online[group].len(), objective) + change
+    }
+}
+
+impl TagUse {
+    /// Whether instances with the tag are on other nodes, and none is on this one.
+    pub(super) fn is_elsewhere(&self, node: usize) -> bool {
+        !self.nodes.entries().is_empty() && self.nodes.get(node) == 0
+    }
+}
