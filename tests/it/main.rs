@@ -53,6 +53,7 @@ mod operations;
 mod operations_more;
 mod oses;
 mod packages;
+mod placement;
 mod progress;
 mod python;
 mod qemu;

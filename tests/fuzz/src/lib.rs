@@ -18,6 +18,7 @@ mod master;
 mod mounts;
 mod node_requests;
 mod parameters;
+mod placement;
 mod qmp;
 mod records;
 #[cfg(test)]
@@ -50,7 +51,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -63,6 +64,7 @@ pub const TARGETS: [Target; 20] = [
     Target { name: "mounts", read: mounts::read, seeds: mounts::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
+    Target { name: "placement", read: placement::read, seeds: placement::seeds },
     Target { name: "qmp", read: qmp::read, seeds: qmp::seeds },
     Target { name: "records", read: records::read, seeds: records::seeds },
     Target { name: "requests", read: requests::read, seeds: requests::seeds },

@@ -1,0 +1,64 @@
+//! `gnt-cluster balance` on a live cluster.
+
+use std::fs;
+
+use super::{add, counts, small_cluster};
+use crate::cluster::Cluster;
+
+/// Returns three nodes, with six running instances on node1.
+fn lopsided() -> Cluster {
+    let cluster = small_cluster(3, 1000);
+    for index in 0..6 {
+        let (template, nodes) = [("mirror", "-n node1:node2"), ("sharedfile", "-n node1")][index % 2];
+        cluster.ok(&add(&format!("i{index}"), template, nodes).replace("--no-start", ""));
+    }
+    cluster
+}
+
+#[test]
+fn a_plan_is_shown_then_run_as_jobs_and_a_second_run_moves_nothing() {
+    let cluster = lopsided();
+    let (state, jobs) = (cluster.dir().join("state"), cluster.jobs().len());
+    let shown = cluster
+        .ok("cluster balance --dry-run")
+        .says(&["Step", "migrate", "To copy:", "GiB", "Score: ", " -> "]);
+    cluster.ok(&format!("cluster export-state {}", state.display()));
+    assert_eq!(cluster.ok(&format!("cluster balance --from {}", state.display())).stdout, shown.stdout);
+    cluster.gnt("cluster balance").exits(2).says(&["-f"]);
+    assert_eq!(cluster.jobs().len(), jobs);
+
+    cluster.ok("cluster balance -f --only-violations").says(&["Nothing to move"]);
+    cluster.ok("cluster balance -f --max-steps 1").says(&["Steps: 1\n", "step 1 of 1"]);
+    assert_eq!(cluster.last_job().reason, "gnt-cluster balance");
+    cluster.ok("cluster balance -f");
+    assert_eq!(Vec::from_iter(counts(&cluster).into_values()), [2, 2, 2]);
+    cluster.ok("cluster balance -f").says(&["Nothing to move"]);
+    cluster.ok("cluster verify");
+}
+
+#[test]
+fn a_denied_step_stops_the_plan() {
+    let cluster = lopsided();
+    cluster.script(1, "global-pre.d", "10-no", "echo change freeze; exit 1");
+    cluster.gnt("cluster balance -f").exits(1).says(&["change freeze", "stopped after submitting"]);
+    assert_eq!(counts(&cluster)["node1"], 6);
+    cluster.unscript(1, "global-pre.d", "10-no");
+    cluster.ok("cluster balance -f --submit").says(&["JobID: "]);
+    assert_eq!(cluster.job_end(cluster.last_job().id).error, None);
+}
+
+#[test]
+fn bad_files_and_flags_are_refused_by_name() {
+    let cluster = Cluster::up(1);
+    let path = cluster.dir().join("state");
+    let balance = |more: &str| cluster.gnt(&format!("cluster balance --from {} {more}", path.display()));
+    balance("").exits(1).says(&["state", "No such file"]);
+    fs::write(&path, "default|u|preferred||\n\nnode1|lots|0|1|1|1|1|M|u\n").unwrap();
+    balance("").exits(1).says(&["state, line 3", "lots"]);
+    cluster.ok(&format!("cluster export-state {}", path.display()));
+    balance("--submit").exits(2).says(&["--from"]);
+    balance("-g nowhere").exits(1).says(&["nowhere"]);
+    balance("--plan-out /nowhere/plan").exits(1).says(&["cannot write /nowhere/plan"]);
+    balance("--max-copied -5").exits(2).says(&["-5"]);
+    balance("").exits(0).says(&["Nothing to move"]);
+}
