@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use muster_core::calls::AliveJobs;
 use muster_host::{end_writers, error_chain, lock, wall_clock_ms};
 use serde::Serialize;
@@ -52,6 +52,8 @@ pub enum CallError {
 }
 
 /// The work of a call; it gives the answer, or none where the end is unknown.
+///
+/// The closure runs under the registry's lock, in the order in which calls are journaled, and must not block.
 pub type Work<E, A> = Box<dyn FnOnce(CallContext<E>) -> BoxFuture<'static, Option<A>> + Send>;
 
 impl From<JournalError> for CallError {
@@ -213,7 +215,7 @@ where
         W: FnOnce(CallContext<E>) -> F + Send + 'static,
         F: Future<Output = A> + Send + 'static,
     {
-        let work: Work<E, A> = Box::new(move |context| Box::pin(async move { Some(work(context).await) }));
+        let work: Work<E, A> = Box::new(move |context| work(context).map(Some).boxed());
         self.start_or_join_work(call, work).await
     }
 
@@ -255,9 +257,9 @@ where
             events: Arc::clone(&running.events),
         };
         state.running.insert(id.clone(), Arc::clone(&running));
-        let (registry, begun) = (self.clone(), Arc::clone(&running));
+        let (registry, begun, work) = (self.clone(), Arc::clone(&running), work(context));
         tokio::spawn(async move {
-            let end = match tokio::spawn(async move { work(context).await }).await {
+            let end = match tokio::spawn(work).await {
                 Ok(Some(answer)) => End::Answer(answer),
                 Ok(None) => End::Lost,
                 Err(error) => {
@@ -434,8 +436,6 @@ fn stream_of<E, A: DeserializeOwned>(
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
-
-    use futures::FutureExt;
 
     use super::*;
     use crate::{OnLost, RequestDigest};

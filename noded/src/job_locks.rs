@@ -5,11 +5,16 @@
 
 use std::{
     collections::HashMap,
+    future::ready,
     sync::{Arc, Mutex, Weak},
 };
 
+use futures::{FutureExt, future::BoxFuture};
 use muster_host::lock;
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+use tokio::{
+    sync::{Mutex as AsyncMutex, OwnedMutexGuard},
+    task::unconstrained,
+};
 
 /// A call's lock on its job, released to the next call on drop.
 pub(crate) type JobLock = OwnedMutexGuard<()>;
@@ -19,10 +24,15 @@ pub(crate) type JobLock = OwnedMutexGuard<()>;
 pub(crate) struct JobLocks(Mutex<HashMap<u64, Weak<AsyncMutex<()>>>>);
 
 impl JobLocks {
-    /// Waits for the job's earlier calls, in the order in which they came.
-    pub(crate) async fn wait(&self, job: u64) -> JobLock {
-        let queue = self.queue(job);
-        queue.lock_owned().await
+    /// Joins the job's queue at once, so that the order does not depend on which task the runtime polls first. The
+    /// future is ready when the earlier calls have finished.
+    pub(crate) fn enqueue(&self, job: u64) -> BoxFuture<'static, JobLock> {
+        // Tokio's mutex is FIFO by first poll, and an exhausted task budget would postpone that poll.
+        let mut turn = unconstrained(self.queue(job).lock_owned()).boxed();
+        match (&mut turn).now_or_never() {
+            Some(lock) => ready(lock).boxed(),
+            None => turn,
+        }
     }
 
     fn queue(&self, job: u64) -> Arc<AsyncMutex<()>> {
@@ -44,17 +54,31 @@ mod tests {
     #[tokio::test]
     async fn calls_of_a_job_take_turns_and_other_jobs_do_not_wait() {
         let turns = Arc::new(JobLocks::default());
-        let first = turns.wait(1).await;
-        drop(turns.wait(2).await);
+        let first = turns.enqueue(1).await;
+        drop(turns.enqueue(2).await);
         let second = tokio::spawn({
             let turns = turns.clone();
-            async move { turns.wait(1).await }
+            async move { turns.enqueue(1).await }
         });
         tokio::task::yield_now().await;
         assert!(!second.is_finished());
         drop(first);
         drop(second.await.unwrap());
-        drop(turns.wait(3).await);
+        drop(turns.enqueue(3).await);
         assert_eq!(turns.0.lock().unwrap().len(), 1, "queues without calls are forgotten");
+    }
+
+    #[test]
+    fn the_order_is_that_of_arrival_whichever_call_is_polled_first() {
+        let turns = JobLocks::default();
+        let (mut step, mut undo, canceled, mut last) =
+            (turns.enqueue(1), turns.enqueue(1), turns.enqueue(1), turns.enqueue(1));
+        assert!((&mut last).now_or_never().is_none());
+        assert!((&mut undo).now_or_never().is_none());
+        drop(canceled);
+        drop((&mut step).now_or_never().unwrap());
+        assert!((&mut last).now_or_never().is_none());
+        drop(undo.now_or_never().unwrap());
+        assert!(last.now_or_never().is_some());
     }
 }

@@ -5,6 +5,7 @@ mod host_shutdown;
 
 use std::{fs::File, ops::ControlFlow, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use muster_core::calls::{NodeCall, Output};
 use muster_host::error_chain;
 use muster_node::{
@@ -34,6 +35,7 @@ use crate::{
     console_sessions::Device,
     faults,
     image::{ImageError, ImageWriter, Target, Written, read_data},
+    job_locks::JobLock,
     node::Node,
     os::OsReport,
     progress::{Progress, data_bytes},
@@ -155,12 +157,12 @@ impl NodeGrpc {
 async fn work(
     agent: Arc<Agent>,
     node: Arc<Node>,
-    job: u64,
+    turn: BoxFuture<'static, JobLock>,
     call: NodeCall,
     context: CallContext<NodeProgress>,
 ) -> NodeAnswer {
     let context = Arc::new(context);
-    let answer = carry_out(&node, job, call, &context).await;
+    let answer = carry_out(&node, turn, call, &context).await;
     agent.changed();
     match answer {
         Ok(output) => NodeAnswer::Done(output),
@@ -174,7 +176,7 @@ async fn work(
 /// Carries a call out when it is its turn. Once it is cancelled nothing of it is begun, and what was begun ends soon.
 async fn carry_out(
     node: &Arc<Node>,
-    job: u64,
+    turn: BoxFuture<'static, JobLock>,
     call: NodeCall,
     context: &Arc<CallContext<NodeProgress>>,
 ) -> Result<Output, String> {
@@ -183,7 +185,7 @@ async fn carry_out(
     let _turn = tokio::select! {
         biased;
         () = cancelled.cancelled() => return Err(ENDED.to_owned()),
-        turn = node.turns.wait(job) => turn,
+        turn = turn => turn,
     };
     let fault = node.faults.at(&faults::name_of(&call));
     tokio::select! {
@@ -260,7 +262,10 @@ impl NodeService for NodeGrpc {
         let started = self
             .node
             .calls
-            .start_or_join(call, move |context| work(agent, node, job, node_call, context))
+            .start_or_join(call, move |context| {
+                let turn = node.turns.enqueue(job);
+                work(agent, node, turn, node_call, context)
+            })
             .await;
         let stream = started.map_err(|error| call_status(&error))?;
         Ok(Response::new(forward(stream, self.agent.stopping().clone(), going, execute_event)))
