@@ -2,7 +2,11 @@
 //! that is not documented, and what is documented as always set is. Not every operation has to be here, but every variable
 //! that one of them always sets. Of version 2, also what scripts were seen to get from Ganeti 3.0.2 on a real cluster.
 
-use std::{collections::BTreeSet, fs, process::Command};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    process::Command,
+};
 
 use muster_core::{
     hooks::{HookPhase, HooksVersion, VARIABLE_PREFIX},
@@ -324,6 +328,7 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     join_with_a_wrong_token(&cluster, 2);
     cluster.join(2);
     cluster.ok("node add node2");
+    cluster.ok("instance add --dry-run -t diskless -o none --no-start web1");
     cluster.ok("instance add -t diskless -o none --no-start web1");
     change_facts(&cluster, 2);
     let source = cluster.dir().join("hooks-source/lib");
@@ -337,10 +342,14 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
         dumps.extend(more);
         seen == directories
     });
-    let mut found = BTreeSet::new();
+    let mut runs: BTreeMap<String, Vec<Vec<String>>> = BTreeMap::new();
     for Dump { directory, env, .. } in dumps {
         let names = env.keys().filter_map(|name| name.strip_prefix(VARIABLE_PREFIX)).map(str::to_owned);
-        let differ = differences(&document.points[&directory], &[names.collect()], false);
+        runs.entry(directory).or_default().push(names.collect());
+    }
+    let mut found = BTreeSet::new();
+    for (directory, names) in runs {
+        let differ = differences(&document.points[&directory], &names, false);
         found.extend(differ.iter().map(|text| format!("{directory}: {text}")));
     }
     assert!(found.is_empty(), "{}", Vec::from_iter(found).join("\n"));
