@@ -19,7 +19,7 @@ use tokio::{
         UnixStream,
         unix::{OwnedReadHalf, OwnedWriteHalf},
     },
-    sync::{broadcast, oneshot},
+    sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot},
     time::timeout,
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -31,6 +31,8 @@ use super::{
 
 /// Events that a slow listener may lag behind; it learns that it missed some.
 const EVENTS_MAX: usize = 256;
+/// With eight unanswered commands QEMU stops reading, and would not see an out-of-band command that could unblock it.
+const IN_BAND_MAX: usize = 7;
 /// The longest event: a guest that has taken over its QEMU must not fill this daemon's memory with those that wait.
 const EVENT_BYTES_MAX: usize = 64 * 1024;
 /// The longest line: a listing of all block nodes has some tens of KiB.
@@ -43,6 +45,7 @@ pub struct Qmp {
     writer: tokio::sync::Mutex<OwnedWriteHalf>,
     /// Held while a descriptor is passed and used: QEMU keeps only the one that arrived last.
     passing: tokio::sync::Mutex<()>,
+    in_band: Arc<Semaphore>,
     shared: Arc<Shared>,
     ended: CancellationToken,
     _reader: DropGuard,
@@ -57,7 +60,13 @@ struct Shared {
 struct Waiting {
     next: u64,
     /// Gone when the connection has ended: nobody would answer.
-    answers: Option<BTreeMap<u64, oneshot::Sender<Result<Value, Failure>>>>,
+    answers: Option<BTreeMap<u64, Pending>>,
+}
+
+/// A command that QEMU has not answered. An in-band command keeps its slot even after its caller has given up.
+struct Pending {
+    answer: oneshot::Sender<Result<Value, Failure>>,
+    slot: Option<OwnedSemaphorePermit>,
 }
 
 impl Shared {
@@ -66,19 +75,18 @@ impl Shared {
     }
 
     /// A new id, and where its answer will come; `None` when the connection has ended.
-    fn expect(&self) -> Option<(u64, oneshot::Receiver<Result<Value, Failure>>)> {
+    fn expect(
+        &self,
+        slot: Option<OwnedSemaphorePermit>,
+    ) -> Option<(u64, oneshot::Receiver<Result<Value, Failure>>)> {
         let mut waiting = self.lock();
         waiting.next += 1;
         let id = waiting.next;
         let (sender, receiver) = oneshot::channel();
-        waiting.answers.as_mut()?.insert(id, sender);
+        let answers = waiting.answers.as_mut()?;
+        answers.retain(|_, pending| pending.slot.is_some() || !pending.answer.is_closed());
+        answers.insert(id, Pending { answer: sender, slot });
         Some((id, receiver))
-    }
-
-    fn forget(&self, id: u64) {
-        if let Some(answers) = &mut self.lock().answers {
-            answers.remove(&id);
-        }
     }
 }
 
@@ -111,7 +119,8 @@ impl Qmp {
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         tokio::spawn(read(reader, shared.clone(), stop.clone(), ended.clone()));
         let (writer, passing) = (tokio::sync::Mutex::new(writer), tokio::sync::Mutex::new(()));
-        let client = Qmp { writer, passing, shared, ended, _reader: stop.drop_guard() };
+        let in_band = Arc::new(Semaphore::new(IN_BAND_MAX));
+        let client = Qmp { writer, passing, in_band, shared, ended, _reader: stop.drop_guard() };
         let out_of_band = greeting.qmp.capabilities.iter().any(|capability| capability == "oob");
         let enable = if out_of_band { json!({ "enable": ["oob"] }) } else { Value::Null };
         client.execute("qmp_capabilities", enable).await?;
@@ -169,12 +178,16 @@ impl Qmp {
         fd: Option<BorrowedFd<'_>>,
     ) -> Result<Value, QmpError> {
         let ended = || QmpError::Ended { what: command.to_owned() };
-        let (id, answer) = self.shared.expect().ok_or_else(ended)?;
-        let request = Request::new(command, &arguments, out_of_band, id);
-        let mut line = serde_json::to_vec(&request).map_err(|error| QmpError::Protocol(error.to_string()))?;
-        line.push(b'\n');
         let asked = async {
-            write(&mut *self.writer.lock().await, &line, fd).await.map_err(|_| ended())?;
+            let slot = if out_of_band { None } else { self.in_band.clone().acquire_owned().await.ok() };
+            let mut writer = self.writer.lock().await;
+            let (id, answer) = self.shared.expect(slot).ok_or_else(ended)?;
+            let request = Request::new(command, &arguments, out_of_band, id);
+            let mut line =
+                serde_json::to_vec(&request).map_err(|error| QmpError::Protocol(error.to_string()))?;
+            line.push(b'\n');
+            write(&mut writer, &line, fd).await.map_err(|_| ended())?;
+            drop(writer);
             answer.await.map_err(|_| ended())
         };
         match timeout(COMMAND_LIMIT, asked).await {
@@ -183,10 +196,7 @@ impl Qmp {
                 Err(QmpError::Refused { command: command.to_owned(), class, description })
             }
             Ok(Err(error)) => Err(error),
-            Err(_) => {
-                self.shared.forget(id);
-                Err(QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT })
-            }
+            Err(_) => Err(QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT }),
         }
     }
 
@@ -235,7 +245,7 @@ async fn read(
                 let asked = shared.lock().answers.as_mut().and_then(|answers| answers.remove(&id));
                 if let Some(asked) = asked {
                     // Whoever asked may have given up.
-                    let _given_up = asked.send(result);
+                    let _given_up = asked.answer.send(result);
                 }
             }
             Ok(Line::Event(_) | Line::Other) => {}

@@ -124,3 +124,20 @@ fn lines_of_every_kind() {
     assert_eq!(Line::parse(r#"{"return":{}}"#).unwrap(), Line::Other);
     assert!(Line::parse("{").is_err());
 }
+
+#[tokio::test]
+async fn abandoned_commands_do_not_keep_an_out_of_band_one_from_a_blocked_qemu() {
+    let daemon = Daemon::start();
+    let client = daemon.connect().await;
+    // QEMU's main loop waits for the greeting of this server.
+    let path = daemon.folder.path().join("silent");
+    let _silent = UnixListener::bind(&path).unwrap();
+    let node = json!({ "driver": "nbd", "node-name": "n", "server": { "type": "unix", "path": path } });
+    let queries = std::iter::repeat_n(("query-jobs", Value::Null), 20);
+    for (command, arguments) in [("blockdev-add", node)].into_iter().chain(queries) {
+        tokio::time::timeout(Duration::from_millis(20), client.execute(command, arguments))
+            .await
+            .unwrap_err();
+    }
+    assert!(client.execute_out_of_band("query-yank", Value::Null).await.unwrap().is_array());
+}
