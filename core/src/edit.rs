@@ -1,7 +1,7 @@
 //! Configuration edits. They are the only way to change the configuration, and all edits of a job are applied in one
 //! commit.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -11,11 +11,14 @@ use crate::{
     groups::Group,
     hooks::HookPolicy,
     master_address::MasterAddress,
-    model::{CleanupId, Client, Cluster, CopyState, Defaults, Export, Instance, Node},
+    model::{
+        CleanupId, Client, Cluster, CopyState, Defaults, Export, Instance, Mirror, Node, NodeMode, Roll,
+    },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
     os_image::OsImage,
+    recovery::GuardRecord,
     tags::{Tagged, Tags},
 };
 
@@ -74,6 +77,15 @@ pub enum Edit {
         /// The new certificate, filled in from the step's output.
         fingerprint: Option<String>,
     },
+    /// A node enters a mode, or returns to service.
+    NodeModeSet {
+        node: NodeName,
+        mode: Option<NodeMode>,
+    },
+    /// A roll starts, advances or ends.
+    RollSet {
+        roll: Option<Arc<Roll>>,
+    },
     /// A node is gone.
     NodeRemove {
         node: NodeName,
@@ -98,6 +110,12 @@ pub enum Edit {
         instance: InstanceName,
         /// By the name of the replica's volume; filled in from the step's output, empty where it was left out.
         mirrors: BTreeMap<Uuid, MirrorStatus>,
+    },
+    /// A replica's write guard is recorded or released, unless a later record exists.
+    GuardSet {
+        instance: InstanceName,
+        replica: Uuid,
+        record: GuardRecord,
     },
     /// An export is new.
     ExportPut {
@@ -178,6 +196,7 @@ pub enum ConfigPart {
     Network(Uuid),
     /// The record of the cluster's tags.
     ClusterTags,
+    Roll,
     /// Everything: the cluster came to be.
     All,
     Destroyed,
@@ -197,6 +216,7 @@ impl ConfigPart {
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
+            | ConfigPart::Roll
             | ConfigPart::All
             | ConfigPart::Destroyed => None,
         }
@@ -239,6 +259,9 @@ impl Edit {
             | Edit::InstancePut { .. }
             | Edit::InstanceRemove { .. }
             | Edit::CopySet { .. }
+            | Edit::GuardSet { .. }
+            | Edit::NodeModeSet { .. }
+            | Edit::RollSet { .. }
             | Edit::ExportRemove { .. }
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
@@ -269,10 +292,14 @@ impl Edit {
             | Edit::MasterAddressSet { .. }
             | Edit::MasterSet { .. } => ConfigPart::Globals,
             Edit::NodePut { node } => ConfigPart::Node(node.name.clone()),
-            Edit::NodePin { node, .. } | Edit::NodeRemove { node } => ConfigPart::Node(node.clone()),
+            Edit::RollSet { .. } => ConfigPart::Roll,
+            Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeRemove { node } => {
+                ConfigPart::Node(node.clone())
+            }
             Edit::InstancePut { instance } => ConfigPart::Instance(instance.name.clone()),
             Edit::InstanceRemove { instance }
             | Edit::CopySet { instance, .. }
+            | Edit::GuardSet { instance, .. }
             | Edit::CopiesSettle { instance, .. } => ConfigPart::Instance(instance.clone()),
             Edit::ExportPut { export } => ConfigPart::Export(export.uuid),
             Edit::ExportRemove { export } => ConfigPart::Export(*export),
@@ -327,25 +354,25 @@ impl Edit {
                 }
             }
             Edit::NodeRemove { node } => drop(cluster.nodes.remove(&node)),
-            Edit::InstancePut { instance } => {
-                cluster.instances.insert(instance.name.clone(), *instance);
-            }
+            Edit::InstancePut { instance } => cluster.instances.insert(instance.name.clone(), *instance),
             Edit::InstanceRemove { instance } => drop(cluster.instances.remove(&instance)),
             Edit::CopySet { instance, mirror, state } => {
-                let copies =
-                    cluster.instances.get_mut(&instance).into_iter().flat_map(|i| i.disks.iter_mut());
-                let copies = copies.flat_map(|disk| disk.mirrors.iter_mut());
-                for copy in copies.filter(|m| m.id == mirror) {
-                    copy.state = state;
-                }
+                replicas(cluster, &instance)
+                    .filter(|copy| copy.id == mirror)
+                    .for_each(|copy| copy.state = state);
             }
             Edit::CopiesSettle { instance, mirrors } => {
-                let copies =
-                    cluster.instances.get_mut(&instance).into_iter().flat_map(|i| i.disks.iter_mut());
-                for copy in copies.flat_map(|disk| disk.mirrors.iter_mut()) {
+                for copy in replicas(cluster, &instance) {
                     copy.state = settled(copy.state, mirrors.get(&copy.volume.name).copied());
                 }
             }
+            Edit::GuardSet { instance, replica, record } => {
+                cluster.instances.get_mut(&instance).map_or((), |it| it.record_guard(replica, record))
+            }
+            Edit::NodeModeSet { node, mode } => {
+                cluster.nodes.get_mut(&node).map_or((), |it| it.set_mode(mode))
+            }
+            Edit::RollSet { roll } => cluster.roll = roll,
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
             Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
@@ -370,6 +397,11 @@ impl Edit {
             Edit::CleanupRemove { id } => drop(cluster.cleanups.remove(&id)),
         }
     }
+}
+
+fn replicas<'a>(cluster: &'a mut Cluster, instance: &InstanceName) -> impl Iterator<Item = &'a mut Mirror> {
+    let disks = cluster.instances.get_mut(instance).into_iter().flat_map(|instance| &mut instance.disks);
+    disks.flat_map(|disk| &mut disk.mirrors)
 }
 
 /// A copy's state once its mirror was asked.

@@ -32,6 +32,7 @@ pub mod ops;
 pub mod os_image;
 pub mod params;
 pub mod placement;
+pub mod recovery;
 pub mod reference;
 pub mod rehearse;
 pub mod shared_map;

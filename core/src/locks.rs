@@ -71,6 +71,8 @@ pub enum LockName<'a> {
     Groups,
     /// The ranges of all networks. Shared by whoever gives an address outside of them.
     Subnets,
+    /// The progress of `gnt-cluster roll`.
+    Roll,
 }
 
 impl fmt::Display for LockName<'_> {
@@ -94,6 +96,7 @@ impl fmt::Display for LockName<'_> {
             LockName::InstanceNetworks => f.write_str("instance-networks"),
             LockName::Groups => f.write_str("groups"),
             LockName::Subnets => f.write_str("subnets"),
+            LockName::Roll => f.write_str("roll"),
         }
     }
 }

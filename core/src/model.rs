@@ -2,13 +2,16 @@
 
 mod defaults;
 mod export;
+mod guard;
 mod guest;
 mod instance;
 mod instances;
 mod lookup;
+mod node_mode;
 mod policy;
+mod roll;
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -16,8 +19,11 @@ use uuid::Uuid;
 pub use self::{
     defaults::{Defaults, Layers, OS_DEFAULTS_MAX, OsDefaults},
     export::{Export, ExportedDisk, ExportedNic},
+    guard::{Guard, GuardRecord},
     instance::{CopyState, Disk, Instance, InstanceParams, Mirror, Nic},
     instances::Instances,
+    node_mode::{NodeMode, OutOfService},
+    roll::{Roll, RollStage},
 };
 use crate::{
     calls::Cleanup,
@@ -72,6 +78,8 @@ pub struct Cluster {
     pub clients: BTreeMap<ClientName, Client>,
     /// What is still to be destroyed, by its number.
     pub cleanups: BTreeMap<CleanupId, Cleanup>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roll: Option<Arc<Roll>>,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.
@@ -124,6 +132,8 @@ pub struct Node {
     pub offline: bool,
     /// Gets no new instances.
     pub drained: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub out_of_service: Option<OutOfService>,
     /// It runs hooks and holds no instances.
     pub hooks_only: bool,
     /// Its master daemon has a copy of the configuration, the cluster's keys included, and may become the master.

@@ -474,7 +474,7 @@ mod tests {
         assert_eq!(operation.presence(phase, "NODE_NAME"), None);
         assert_eq!(operation.presence(phase, "POST_INSTANCE_NAME"), None);
         assert_eq!(operation.nearest_variable("INSTANCE_NMAE"), Some("INSTANCE_NAME"));
-        assert_eq!(reference.setters("NODE_NAME"), ["OP_ADD_NODE", "OP_REMOVE_NODE"]);
+        assert_eq!(reference.setters("NODE_NAME"), ["OP_ADD_NODE", "OP_REMOVE_NODE", "OP_NODE_RECOVER"]);
         assert!(reference.of_directory("instance-stop-pre.d").is_none());
     }
 

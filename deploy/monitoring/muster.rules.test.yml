@@ -78,3 +78,87 @@ tests:
               summary: Node node3 has missed post hooks that will not be redelivered
               description: "Run: gnt-cluster verify"
       - { alertname: MusterPostHooksDropped, eval_time: 70m, exp_alerts: [] }
+
+  - name: MusterNodeLost fires at once
+    interval: 1m
+    input_series:
+      - { series: 'muster_node_lost{node="node2"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterNodeLost, eval_time: 4m, exp_alerts: [] }
+      - alertname: MusterNodeLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, node: node2 }
+            exp_annotations:
+              summary: "Node node2 is lost"
+              description: "Run: gnt-cluster watcher info"
+
+  - name: MusterRecoveryPending fires after 2 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_guest_recovery_pending{guest="web1"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterRecoveryPending, eval_time: 6m, exp_alerts: [] }
+      - alertname: MusterRecoveryPending
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: critical, guest: web1 }
+            exp_annotations:
+              summary: "Guest web1 has been waiting for its recovery for 2 minutes"
+              description: "Run: gnt-cluster watcher info"
+
+  - name: MusterGuestNotRecoverable fires after 30 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_guest_recoverable{guest="web1"}', values: 1x4 0x40 }
+    alert_rule_test:
+      - { alertname: MusterGuestNotRecoverable, eval_time: 34m, exp_alerts: [] }
+      - alertname: MusterGuestNotRecoverable
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: { severity: warning, guest: web1 }
+            exp_annotations:
+              summary: "Guest web1 would not survive the loss of its host"
+              description: "Run: gnt-instance info web1"
+
+  - name: MusterGuestsFrozen fires after 1 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_node_guests_frozen{node="node2"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterGuestsFrozen, eval_time: 5m, exp_alerts: [] }
+      - alertname: MusterGuestsFrozen
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, node: node2 }
+            exp_annotations:
+              summary: "Node node2 has frozen guests, which wait for a degrade permit"
+              description: "Run: gnt-cluster verify"
+
+  - name: MusterRecoverySuspended fires after 15 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_recovery_suspended', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterRecoverySuspended, eval_time: 19m, exp_alerts: [] }
+      - alertname: MusterRecoverySuspended
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Automatic recovery is suspended"
+              description: "Run: gnt-cluster verify"
+
+  - name: MusterRollStopped fires after 5 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_roll_stopped', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterRollStopped, eval_time: 9m, exp_alerts: [] }
+      - alertname: MusterRollStopped
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "A roll has stopped before its end"
+              description: "Run: gnt-cluster roll --status"

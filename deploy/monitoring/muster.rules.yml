@@ -10,7 +10,7 @@ groups:
           summary: Muster's metrics can't be read
           description: "muster-web or the master does not answer. Run on a master candidate: gnt-cluster getmaster"
       - alert: MusterNodeSilent
-        expr: muster_node_up == 0
+        expr: muster_node_up == 0 unless muster_node_maintenance == 1
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -83,3 +83,44 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} has missed post hooks that will not be redelivered"
           description: "Run: gnt-cluster verify"
+      - alert: MusterNodeLost
+        expr: muster_node_lost > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node }} is lost"
+          description: "Run: gnt-cluster watcher info"
+      - alert: MusterRecoveryPending
+        expr: muster_guest_recovery_pending > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Guest {{ $labels.guest }} has been waiting for its recovery for 2 minutes"
+          description: "Run: gnt-cluster watcher info"
+      - alert: MusterGuestNotRecoverable
+        expr: muster_guest_recoverable == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Guest {{ $labels.guest }} would not survive the loss of its host"
+          description: "Run: gnt-instance info {{ $labels.guest }}"
+      - alert: MusterGuestsFrozen
+        expr: muster_node_guests_frozen > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node }} has frozen guests, which wait for a degrade permit"
+          description: "Run: gnt-cluster verify"
+      - alert: MusterRecoverySuspended
+        expr: muster_recovery_suspended > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Automatic recovery is suspended"
+          description: "Run: gnt-cluster verify"
+      - alert: MusterRollStopped
+        expr: muster_roll_stopped > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A roll has stopped before its end"
+          description: "Run: gnt-cluster roll --status"

@@ -45,7 +45,7 @@ pub use self::{
     pace::Pace,
     processes::{
         GRACE, ProcessId, Status, SurvivedKill, adopt_orphans, adopts_orphans, await_without_argument,
-        end_remains, end_session, has_living_children, left_behind,
+        boot_id, end_remains, end_session, has_living_children, left_behind,
     },
     program::{
         Command, End, Leftovers, Limits, OpenFiles, end_writers, end_writing_scripts, find_program,

@@ -47,7 +47,8 @@ impl ProcessId {
     }
 }
 
-fn boot_id() -> Option<String> {
+/// Returns the kernel's ID of the current boot.
+pub fn boot_id() -> Option<String> {
     static BOOT_ID: LazyLock<Option<String>> =
         LazyLock::new(|| Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned()));
     BOOT_ID.clone()

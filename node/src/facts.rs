@@ -140,7 +140,7 @@ struct FactsRecord {
 
 /// Names the present boot of this host.
 fn boot() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
+    muster_host::boot_id().unwrap_or_default()
 }
 
 impl FactsRecord {

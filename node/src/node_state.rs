@@ -28,6 +28,7 @@ fn gather(agent: &Agent) -> v1::NodeState {
         hooks_only: !agent.runs_guests(),
         epoch_seen: agent.membership().map_or(0, |member| member.epoch_seen),
         facts_serial: agent.facts().serial(),
+        boot_id: muster_host::boot_id().unwrap_or_default(),
         ..v1::NodeState::default()
     };
     if let Some(tls) = agent.credentials().tls() {

@@ -43,6 +43,7 @@ pub(crate) struct NodeProgress(pub(crate) v1::Progress);
 /// A call's answer as stored in the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[expect(clippy::large_enum_variant, reason = "nearly every answer is the large variant")]
 pub(crate) enum NodeAnswer {
     /// Done, with what is told of it.
     Done(Output),
@@ -97,6 +98,7 @@ pub(crate) fn perform(
         }
         NodeCall::DiskRemove { disk } => {
             mirroring(on)?.forget_copies_of(&[*disk]).map_err(|error| error_chain(&error))?;
+            mirroring(on)?.forget_guards_of(*disk);
             done(on.disks.remove(*disk))
         }
         NodeCall::DiskOpen { instance, disk, .. } => {
@@ -123,6 +125,7 @@ pub(crate) fn perform(
             Ok(Output { warnings: stopped.map_err(|error| error_chain(&error))?, ..Output::default() })
         }
         NodeCall::GuestReboot { instance, timeout_ms, .. } => {
+            may_resume(on, *instance)?;
             let limit = Duration::from_millis(*timeout_ms);
             done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
         }
@@ -168,14 +171,23 @@ fn mirror(
     cancel: &Cancel,
 ) -> Result<Output, String> {
     match call {
-        MirrorCall::Serve { copies, peer, listen, write_back } => {
+        MirrorCall::Serve { copies, peer, listen, write_back, guard, resync } => {
             let disks: Vec<Uuid> = copies.iter().map(|(copy, _)| *copy).collect();
             mirroring(on)?.forget_copies_of(&disks).map_err(|error| error_chain(&error))?;
             let ports = on
                 .serving
-                .serve(copies, write_back, peer.as_str(), *listen)
+                .serve(copies, write_back, peer.as_str(), *listen, *guard)
                 .map_err(|error| error_chain(&error))?;
-            Ok(Output { ports, ..Output::default() })
+            let checksums = resync.then_some((peer.as_str(), *listen));
+            let offers = disks
+                .into_iter()
+                .filter_map(|copy| Some((copy, on.serving.offer(copy, checksums)?)))
+                .collect();
+            Ok(Output { ports, offers, ..Output::default() })
+        }
+        MirrorCall::Revoke { copies, peer } => {
+            let mirrors = on.serving.revoke(copies, peer.as_str()).map_err(|error| error_chain(&error))?;
+            Ok(Output { mirrors, ..Output::default() })
         }
         MirrorCall::Release { copies } => done(on.serving.release(copies)),
         MirrorCall::Clean { instance, copies } => {
@@ -183,7 +195,7 @@ fn mirror(
             Ok(Output { same: same.into_keys().collect(), ..Output::default() })
         }
         MirrorCall::Trust { instance, copies, disks } => done(mirroring(on)?.trust(*instance, copies, disks)),
-        MirrorCall::Start { instance, peer, address, mirrors, sync, wait, .. } => {
+        MirrorCall::Start { instance, peer, address, mirrors, sync, wait, guard, .. } => {
             // The guest is this node's for good: that its disks once had all of another one's writes says nothing any more.
             let disks: Vec<Uuid> = mirrors.iter().map(|link| link.disk).collect();
             on.serving.release(&disks).map_err(|error| error_chain(&error))?;
@@ -193,6 +205,7 @@ fn mirror(
                 links: mirrors.clone(),
                 sync: *sync,
                 wait: *wait,
+                guard: *guard,
             };
             done(mirroring(on)?.mirror(*instance, &target, tell, cancel))
         }
@@ -320,6 +333,11 @@ fn resume(on: &Targets<'_>, instance: Uuid, cancel: &Cancel) -> Result<Output, S
 /// A guest's disks are about to be written to: they are not the same as their copies any more.
 fn mark_copies_stale(on: &Targets<'_>, instance: Uuid) -> Result<(), String> {
     mirroring(on)?.mark_copies_stale(instance).map_err(|error| error_chain(&error))
+}
+
+/// Prepares for a call that resumes a guest if it is paused.
+fn may_resume(on: &Targets<'_>, instance: Uuid) -> Result<(), String> {
+    if on.hypervisors.is_up(instance) { mark_copies_stale(on, instance) } else { Ok(()) }
 }
 
 fn mirroring<'a>(on: &Targets<'a>) -> Result<&'a dyn Mirrors, String> {

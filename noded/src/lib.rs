@@ -3,6 +3,7 @@
 
 mod calls;
 mod cancel;
+mod checksums;
 mod console;
 mod console_sessions;
 mod faults;

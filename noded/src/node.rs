@@ -19,7 +19,7 @@ use crate::{
     os::{OsError, Oses},
     os_sources::OsSources,
     serving::{Serving, ServingError, UnservedDisks},
-    share::ShareProbe,
+    share::{Heartbeats, ShareProbe},
     storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
     transfers::Transfers,
 };
@@ -55,6 +55,7 @@ pub(crate) struct Node {
     pub(crate) disks: DiskStores,
     /// `None` without a `shared_storage_dir`.
     pub(crate) share: Option<Arc<ShareProbe>>,
+    pub(crate) heartbeats: Option<Heartbeats>,
     pub(crate) exports: Arc<dyn ExportStore>,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
@@ -102,6 +103,7 @@ impl Node {
             oses,
             disks,
             share,
+            heartbeats: config.shared_storage_dir.as_deref().map(Heartbeats::new),
             serving,
             exports: file_exports(&config.export_dir)?,
             faults: Faults::new(folder.join("faults.toml")),

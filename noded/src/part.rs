@@ -37,24 +37,37 @@ pub const GUESTS: PartOpener = PartOpener {
     runs_guests: true,
     open: |_, config, changes| {
         Box::pin(async {
-            let node: Arc<dyn NodePart> = Arc::new(Node::open(config, changes).await?);
+            let node = Arc::new(Node::open(config, changes).await?);
+            if let Some(heartbeats) = &node.heartbeats {
+                let node = Arc::downgrade(&node);
+                heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
+            }
+            let node: Arc<dyn NodePart> = node;
             Ok(node)
         })
     },
 };
 
 impl Node {
+    fn runs_shared_disks(&self) -> bool {
+        let mut specs =
+            self.hypervisors.states().0.into_iter().filter(|it| it.is_up()).filter_map(|it| it.spec);
+        specs.any(|spec| spec.disks.iter().any(|disk| disk.volume.pool == PoolName::SHARED_FILE))
+    }
+
     fn report_guests(&self, state: &mut v1::NodeState) -> Vec<HypervisorError> {
         let (guests, problems) = self.hypervisors.states();
         let mirrors = self.hypervisors.mirrors().ok();
         let reports = |instance| mirrors.map(|mirrors| mirrors.report(instance)).unwrap_or_default();
+
         for guest in guests {
+            let frozen = mirrors.is_some_and(|mirrors| mirrors.is_frozen(guest.instance));
             // Read first: if they are ending, the guest is known to have halted.
             let mirrors = reports(guest.instance).into_iter().map(mirror_state).collect();
             let has_halted = guest.is_up() && self.hypervisors.has_halted(guest.instance);
             state.guests.push(v1::GuestState {
                 instance_uuid: guest.instance.to_string(),
-                state: run_state(if has_halted { RunState::Paused } else { guest.state }).into(),
+                state: run_state(if has_halted || frozen { RunState::Paused } else { guest.state }).into(),
                 memory_mib: guest.memory_mib,
                 vcpus: guest.vcpus,
                 generation: guest.generation,
@@ -64,8 +77,11 @@ impl Node {
                 io_error: guest.io_error.map(io_error),
                 stats: guest.stats.map(Into::into),
                 disk_io: guest.disk_io.unwrap_or_default(),
+                frozen,
             });
         }
+        // After the mirrors: one that is reported as ready has its guard by now.
+        state.guards.extend(mirrors.iter().flat_map(|mirrors| mirrors.guards()).map(v1::GuardReport::from));
         problems
     }
 

@@ -1,6 +1,6 @@
 //! Processes that outlive this daemon, found again by the pid file that their command lines name.
 
-use std::{io, path::Path};
+use std::{io, os::fd::OwnedFd, path::Path};
 
 use muster_host::ProcessId;
 use rustix::{
@@ -38,20 +38,35 @@ pub(crate) fn has_begun(pid_file: &Path) -> bool {
     arguments(pid_file).is_some_and(|arguments| arguments.first().is_some_and(is_qemu))
 }
 
-/// Kills it, if it is there.
-pub(crate) fn kill(pid_file: &Path) -> io::Result<()> {
-    let Some(found) = find(pid_file) else { return Ok(()) };
-    let Some(pid) = Pid::from_raw(found.pid) else { return Ok(()) };
+/// Whether it has been stopped by a signal.
+pub(crate) fn is_stopped(pid_file: &Path) -> bool {
+    let status =
+        find(pid_file).and_then(|it| std::fs::read_to_string(format!("/proc/{}/status", it.pid)).ok());
+    status.is_some_and(|status| status.contains("\nState:\tT"))
+}
+
+/// Returns its number and a pidfd, if it is there.
+pub(crate) fn open(pid_file: &Path) -> io::Result<Option<(i32, OwnedFd)>> {
+    let Some(found) = find(pid_file) else { return Ok(None) };
+    let Some(pid) = Pid::from_raw(found.pid) else { return Ok(None) };
     let handle = match rustix::process::pidfd_open(pid, PidfdFlags::empty()) {
         Ok(handle) => handle,
-        Err(Errno::SRCH) => return Ok(()),
+        Err(Errno::SRCH) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
     // The number may have become another's between the search and the opening; what the handle means stays the same.
-    if find(pid_file) != Some(found) {
-        return Ok(());
-    }
-    match rustix::process::pidfd_send_signal(&handle, Signal::KILL) {
+    Ok(find(pid_file).filter(|again| *again == found).map(|_| (found.pid, handle)))
+}
+
+/// Kills it, if it is there.
+pub(crate) fn kill(pid_file: &Path) -> io::Result<()> {
+    signal(pid_file, Signal::KILL)
+}
+
+/// Sends it a signal, if it is there.
+pub(crate) fn signal(pid_file: &Path, signal: Signal) -> io::Result<()> {
+    let Some((_, handle)) = open(pid_file)? else { return Ok(()) };
+    match rustix::process::pidfd_send_signal(&handle, signal) {
         Ok(()) | Err(Errno::SRCH) => Ok(()),
         Err(error) => Err(error.into()),
     }

@@ -2,6 +2,7 @@
 
 mod guest_queries;
 mod host_shutdown;
+mod recovery;
 
 use std::{fs::File, ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -392,6 +393,24 @@ impl NodeService for NodeGrpc {
         // Not held while guests are awaited, which would delay a new master.
         drop(self.agent.admit(&peer, MasterContext::parse(request.context)?, Access::Read).await?);
         guest_queries::ask_agents(&self.node, &request.instance_uuids).await.map(Response::new)
+    }
+
+    async fn grant_permits(
+        &self,
+        request: Request<v1::GrantPermitsRequest>,
+    ) -> Result<Response<v1::GrantPermitsResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        let _turn = self.agent.admit(Peer::of(&request)?, context, Access::Write).await?;
+        recovery::grant(Arc::clone(&self.node), &request.get_ref().permits).await.map(Response::new)
+    }
+
+    async fn probe_host(
+        &self,
+        request: Request<v1::ProbeHostRequest>,
+    ) -> Result<Response<v1::ProbeHostResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        recovery::probe(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn console(

@@ -2874,6 +2874,9 @@ pub struct GuestState {
     /// The I/O mode that the node chose for its disks, such as "direct, io_uring"; empty if that is not known.
     #[prost(string, tag = "11")]
     pub disk_io: ::prost::alloc::string::String,
+    /// Its node has stopped its process, because it has neither a replica's answer nor a degrade permit.
+    #[prost(bool, tag = "12")]
+    pub frozen: bool,
 }
 /// The I/O error for which QEMU has paused a guest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2942,6 +2945,30 @@ pub struct MirrorState {
     pub done_bytes: u64,
     #[prost(uint64, tag = "4")]
     pub total_bytes: u64,
+}
+/// One run of a mirror whose guest completes no write without the replica, until the masters permit it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WriteGuard {
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    #[prost(uint64, tag = "2")]
+    pub run: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardedReplica {
+    #[prost(string, tag = "1")]
+    pub copy_uuid: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub guard: ::core::option::Option<WriteGuard>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardReport {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub replica: ::core::option::Option<GuardedReplica>,
+    #[prost(bool, tag = "3")]
+    pub wants_permit: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskFile {
@@ -3023,6 +3050,12 @@ pub struct NodeState {
     /// Settings of its storage that work, but are risky.
     #[prost(string, repeated, tag = "34")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The write guards that it holds, also of guests that are down.
+    #[prost(message, repeated, tag = "35")]
+    pub guards: ::prost::alloc::vec::Vec<GuardReport>,
+    /// The kernel's ID of the current boot; empty in protocol 2.
+    #[prost(string, tag = "36")]
+    pub boot_id: ::prost::alloc::string::String,
 }
 /// The first message says what is to be fenced. Each one that follows is empty: the caller is still the master.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8591,7 +8624,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -8701,6 +8734,18 @@ pub mod operation {
         OsAdd(super::OsAdd),
         #[prost(message, tag = "70")]
         OsRemove(super::OsRemove),
+        #[prost(message, tag = "71")]
+        NodeRecover(super::NodeRecover),
+        #[prost(message, tag = "72")]
+        NodeFence(super::NodeFence),
+        #[prost(message, tag = "73")]
+        NodeRejoin(super::NodeRejoin),
+        #[prost(message, tag = "74")]
+        NodeMaintenance(super::NodeMaintenance),
+        #[prost(message, tag = "75")]
+        NodeRoll(super::NodeRoll),
+        #[prost(message, tag = "76")]
+        ClusterRoll(super::ClusterRoll),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -9104,6 +9149,9 @@ pub struct InstanceFailover {
     /// Seconds for a clean shutdown before it is forced; default 120.
     #[prost(uint32, optional, tag = "10")]
     pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Set by the master for an automatic recovery: the instance must be up with this generation on a lost node.
+    #[prost(uint64, optional, tag = "11")]
+    pub recover_generation: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
 }
@@ -9636,6 +9684,68 @@ pub struct OsAdd {
 pub struct OsRemove {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_RECOVER.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRecover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_FENCE. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFence {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_REJOIN. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRejoin {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ends_probation: bool,
+}
+/// OP_NODE_MAINTENANCE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeMaintenance {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub on: bool,
+    /// Leaves running instances that cannot be moved.
+    #[prost(bool, tag = "3")]
+    pub ignore_unmovable: bool,
+    /// Submits no jobs to move instances.
+    #[prost(bool, tag = "4")]
+    pub keep_instances: bool,
+}
+/// OP_NODE_ROLL. The previous job of a roll submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRoll {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The UUID of its chain of jobs.
+    #[prost(string, tag = "2")]
+    pub chain: ::prost::alloc::string::String,
+}
+/// OP_CLUSTER_ROLL.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterRoll {
+    /// start, resume, skip or abort.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// In order. Empty for all online nodes, with the master last.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Fails unless each host reboots.
+    #[prost(bool, tag = "3")]
+    pub expect_reboot: bool,
+    /// Runs the scripts even though instances that cannot be moved run on the node.
+    #[prost(bool, tag = "4")]
+    pub ignore_unmovable: bool,
+    /// The limit of each wait; default 1800.
+    #[prost(uint32, optional, tag = "5")]
+    pub timeout_s: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12548,7 +12658,7 @@ pub struct DiskSnapshot {
 /// About copies that follow their disks.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MirrorCall {
-    #[prost(oneof = "mirror_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "mirror_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub call: ::core::option::Option<mirror_call::Call>,
 }
 /// Nested message and enum types in `MirrorCall`.
@@ -12571,6 +12681,8 @@ pub mod mirror_call {
         Check(super::MirrorsCheck),
         #[prost(message, tag = "8")]
         Served(super::CopiesServed),
+        #[prost(message, tag = "9")]
+        Revoke(super::CopiesRevoke),
     }
 }
 /// Serves copies to one peer; the output has their ports. One that is served to it is left alone.
@@ -12586,6 +12698,12 @@ pub struct CopiesServe {
     /// The copies whose writes are not flushed one by one: UEFI variable stores.
     #[prost(string, repeated, tag = "4")]
     pub write_back_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Records failed writes from this run on.
+    #[prost(message, optional, tag = "5")]
+    pub guard: ::core::option::Option<WriteGuard>,
+    /// Offers the replicas' checksums to the peer.
+    #[prost(bool, tag = "6")]
+    pub resync: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServedCopy {
@@ -12606,6 +12724,15 @@ pub struct CopiesServed {
     #[prost(string, repeated, tag = "1")]
     pub copy_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The name of the only node that may write them.
+    #[prost(string, tag = "2")]
+    pub peer: ::prost::alloc::string::String,
+}
+/// Stops serving replicas to a lost primary. The output has those as ready that were served without a failed write since
+/// their run began.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CopiesRevoke {
+    #[prost(message, repeated, tag = "1")]
+    pub copies: ::prost::alloc::vec::Vec<GuardedReplica>,
     #[prost(string, tag = "2")]
     pub peer: ::prost::alloc::string::String,
 }
@@ -12647,6 +12774,9 @@ pub struct MirrorsStart {
     /// Ends when all copies hold everything, rather than when copying has begun.
     #[prost(bool, tag = "7")]
     pub wait: bool,
+    /// The guard that the node takes on once a replica is in sync.
+    #[prost(message, optional, tag = "8")]
+    pub guard: ::core::option::Option<WriteGuard>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorLink {
@@ -12657,6 +12787,18 @@ pub struct MirrorLink {
     /// 0 where the peer did not say.
     #[prost(uint32, tag = "3")]
     pub port: u32,
+    #[prost(message, optional, tag = "4")]
+    pub offer: ::core::option::Option<ResyncOffer>,
+}
+/// The information from a replica's node with which a resync can skip unchanged data.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResyncOffer {
+    /// A UUID that changes when anything but a mirror writes to the replica.
+    #[prost(string, tag = "1")]
+    pub lineage: ::prost::alloc::string::String,
+    /// 0 if no checksums are offered.
+    #[prost(uint32, tag = "2")]
+    pub checksum_port: u32,
 }
 /// The copies do not follow any more; none is fine, and a guest that is down.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12832,6 +12974,9 @@ pub struct Output {
     /// GuestStop: the output of a QEMU that failed to receive a migration.
     #[prost(string, repeated, tag = "7")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// CopiesServe: by the copy's uuid.
+    #[prost(map = "string, message", tag = "8")]
+    pub offers: ::std::collections::HashMap<::prost::alloc::string::String, ResyncOffer>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13046,6 +13191,34 @@ pub struct GuestInterface {
     #[prost(string, repeated, tag = "3")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GrantPermitsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, repeated, tag = "2")]
+    pub permits: ::prost::alloc::vec::Vec<GuardedReplica>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GrantPermitsResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeHostRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub node_name: ::prost::alloc::string::String,
+    /// One or two addresses of its daemon, each as IP:PORT.
+    #[prost(string, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only an accepted connection is a sign of life, not a refused one.
+    #[prost(bool, tag = "4")]
+    pub ignore_refusals: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeHostResponse {
+    /// Unset if there is none.
+    #[prost(string, optional, tag = "1")]
+    pub sign_of_life: ::core::option::Option<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum MirrorSync {
@@ -13054,7 +13227,7 @@ pub enum MirrorSync {
     Same = 1,
     /// Nobody has said that they are: refused.
     Unproven = 2,
-    /// The whole disk is copied.
+    /// The whole disk is copied, or only the differences if checksums are offered.
     Full = 3,
 }
 impl MirrorSync {
@@ -13370,6 +13543,56 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "AskAgents"));
             self.inner.unary(req, path, codec).await
         }
+        /// Ends write guards, for which the masters have committed degrade permits.
+        pub async fn grant_permits(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GrantPermitsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GrantPermitsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/GrantPermits",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "GrantPermits"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Looks for signs of life of another node's host, for at most 2 s.
+        pub async fn probe_host(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProbeHostRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProbeHostResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ProbeHost",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ProbeHost"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13457,6 +13680,22 @@ pub mod node_service_server {
             request: tonic::Request<super::AskAgentsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::AskAgentsResponse>,
+            tonic::Status,
+        >;
+        /// Ends write guards, for which the masters have committed degrade permits.
+        async fn grant_permits(
+            &self,
+            request: tonic::Request<super::GrantPermitsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GrantPermitsResponse>,
+            tonic::Status,
+        >;
+        /// Looks for signs of life of another node's host, for at most 2 s.
+        async fn probe_host(
+            &self,
+            request: tonic::Request<super::ProbeHostRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProbeHostResponse>,
             tonic::Status,
         >;
     }
@@ -13891,6 +14130,96 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AskAgentsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/GrantPermits" => {
+                    #[allow(non_camel_case_types)]
+                    struct GrantPermitsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::GrantPermitsRequest>
+                    for GrantPermitsSvc<T> {
+                        type Response = super::GrantPermitsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GrantPermitsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::grant_permits(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GrantPermitsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ProbeHost" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeHostSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ProbeHostRequest>
+                    for ProbeHostSvc<T> {
+                        type Response = super::ProbeHostResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProbeHostRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::probe_host(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProbeHostSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14517,7 +14846,7 @@ pub mod placement_service_server {
 pub struct GetWatcherRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetWatcherRequest {
-    /// Holds automatic restarts for this long from now, replacing an earlier pause. 0 ends the pause.
+    /// Holds automatic restarts and recovery for this long from now, replacing an earlier pause. 0 ends the pause.
     #[prost(uint64, tag = "1")]
     pub pause_ms: u64,
 }
@@ -14526,7 +14855,7 @@ pub struct WatcherInfo {
     /// The end of the pause by the master's clock, in milliseconds since 1970; unset if the watcher is not paused.
     #[prost(uint64, optional, tag = "1")]
     pub paused_until_ms: ::core::option::Option<u64>,
-    /// The cluster's default is on_failure=restart.
+    /// The cluster's default is on_failure=restart or recover.
     #[prost(bool, tag = "2")]
     pub restarts_by_default: bool,
     /// The instances whose guest is down and is to be restarted, by name; at most 1000.
@@ -14535,6 +14864,21 @@ pub struct WatcherInfo {
     /// How many more there are.
     #[prost(uint64, tag = "4")]
     pub waiting_omitted: u64,
+    /// Recovery is suspended until a request ends the pause, because the store may lack commits.
+    #[prost(bool, tag = "5")]
+    pub recovery_suspended: bool,
+    /// The state of each node that is silent, lost or on probation.
+    #[prost(map = "string, string", tag = "6")]
+    pub node_recoveries: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// What each instance on such a node waits for; at most 1000.
+    #[prost(map = "string, string", tag = "7")]
+    pub instance_recoveries: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WaitingInstance {
@@ -14563,6 +14907,19 @@ pub struct RestartInfo {
     /// Why no attempt is scheduled for a guest that is down, or what else it waits for: for example a paused watcher.
     #[prost(string, optional, tag = "5")]
     pub waiting_for: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The automatic recovery of an instance with on_failure=recover that is up.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveryInfo {
+    /// Why it could not be recovered if its primary died now.
+    #[prost(string, optional, tag = "1")]
+    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
+    /// What it waits for, while its primary is silent or lost.
+    #[prost(string, optional, tag = "2")]
+    pub waiting_for: ::core::option::Option<::prost::alloc::string::String>,
+    /// The time of its last recovery, in milliseconds since 1970.
+    #[prost(uint64, optional, tag = "3")]
+    pub recovered_ms: ::core::option::Option<u64>,
 }
 /// Generated client implementations.
 pub mod watcher_service_client {
@@ -15075,6 +15432,28 @@ pub struct ClusterInfo {
     /// The time until automatic restarts continue; unset unless the watcher is paused.
     #[prost(uint64, optional, tag = "69")]
     pub watcher_paused_ms: ::core::option::Option<u64>,
+    /// As in WatcherInfo.
+    #[prost(bool, tag = "70")]
+    pub recovery_suspended: bool,
+    /// Set while a roll is unfinished.
+    #[prost(message, optional, tag = "71")]
+    pub roll: ::core::option::Option<RollInfo>,
+}
+/// The progress of gnt-cluster roll.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollInfo {
+    #[prost(string, repeated, tag = "1")]
+    pub done: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub current: ::prost::alloc::string::String,
+    /// The current node's stage, in words.
+    #[prost(string, tag = "3")]
+    pub stage: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub pending: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The job that advances it next; unset if it has stopped.
+    #[prost(uint64, optional, tag = "5")]
+    pub job: ::core::option::Option<u64>,
 }
 /// The effective value of a parameter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15201,6 +15580,9 @@ pub struct NodeInfo {
     /// The limits on those; unset until the node has reported its resources.
     #[prost(message, optional, tag = "55")]
     pub commit_limit: ::core::option::Option<Amounts>,
+    /// maintenance, lost or probation; empty for a node in normal service.
+    #[prost(string, tag = "56")]
+    pub mode: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyState {
@@ -15313,6 +15695,8 @@ pub struct InstanceInfo {
     /// The state of its guest on the primary node; unspecified if that node is not reached or has no guest.
     #[prost(enumeration = "RunState", tag = "63")]
     pub guest_state: i32,
+    #[prost(message, optional, tag = "64")]
+    pub recovery: ::core::option::Option<RecoveryInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
+use muster_host::lock;
 use openraft::{
     Config, Instant, ServerState, SnapshotPolicy, async_runtime::watch::WatchReceiver,
     errors::ClientWriteError, impls::ProgressResponder,
@@ -87,6 +88,7 @@ pub(crate) struct Inner {
     pub(crate) change: Mutex<()>,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) log: Log,
+    leader_contact: std::sync::Mutex<Option<std::time::Instant>>,
     store: Store,
     copies: SnapshotFiles,
 }
@@ -146,8 +148,18 @@ impl Replica {
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
         let writing = tokio::spawn(store.clone().keep_written());
         let (metrics, store_failure) = (raft.metrics(), store.failure());
-        let inner =
-            Arc::new(Inner { id, format, raft, state, change: Mutex::default(), wire, log, store, copies });
+        let inner = Arc::new(Inner {
+            id,
+            format,
+            raft,
+            state,
+            change: Mutex::default(),
+            wire,
+            log,
+            leader_contact: Default::default(),
+            store,
+            copies,
+        });
         let member = Arc::downgrade(&inner);
         // It would wake up 25 times a second, for elections and heartbeats.
         let ticks = move |needed| {
@@ -184,7 +196,13 @@ impl Replica {
 
     /// A message from another member; the caller has checked who sends it.
     pub async fn receive(&self, message: &[u8]) -> io::Result<Vec<u8>> {
-        wire::answer(&self.0.raft, self.0.format, message).await
+        let on_append = || *lock(&self.0.leader_contact) = Some(std::time::Instant::now());
+        wire::answer(&self.0.raft, self.0.format, message, on_append).await
+    }
+
+    /// Returns the time at which this process last heard from another member as the leader.
+    pub fn last_leader_contact(&self) -> Option<std::time::Instant> {
+        *lock(&self.0.leader_contact)
     }
 
     /// A copy of the store from another member. The file may be gone afterwards.

@@ -100,9 +100,17 @@ pub(crate) async fn last_entry_of(
 }
 
 /// Answers another member's message.
-pub(crate) async fn answer(raft: &Raft, format: u32, message: &[u8]) -> io::Result<Vec<u8>> {
+pub(crate) async fn answer(
+    raft: &Raft,
+    format: u32,
+    message: &[u8],
+    on_append: impl FnOnce(),
+) -> io::Result<Vec<u8>> {
     Ok(match accept(format, message)? {
-        Message::Append(request) => answer_of(raft.append_entries(request).await),
+        Message::Append(request) => {
+            on_append();
+            answer_of(raft.append_entries(request).await)
+        }
         Message::Vote(request) => answer_of(raft.vote(request).await),
         Message::PreVote(request) => answer_of(raft.pre_vote(request).await),
         Message::TransferLeader(request) => answer_of(raft.handle_transfer_leader(request).await),

@@ -330,6 +330,8 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     cluster.ok("node add node2");
     cluster.ok("instance add --dry-run -t diskless -o none --no-start web1");
     cluster.ok("instance add -t diskless -o none --no-start web1");
+    cluster.script(2, "node-roll.d", DUMP, &dump_body(&cluster.dumps()));
+    cluster.ok("cluster roll -f node2");
     change_facts(&cluster, 2);
     let source = cluster.dir().join("hooks-source/lib");
     fs::create_dir_all(&source).unwrap();

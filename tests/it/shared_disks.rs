@@ -7,11 +7,12 @@ use crate::{
     guests::{ask, booted, boots, has_status, last_ack, machines, writes_past},
 };
 
-/// The files in the directory that all nodes see.
+/// The files in the directory that all nodes see, except for their heartbeats.
 fn shared(cluster: &Cluster) -> Vec<String> {
     let entries = fs::read_dir(cluster.dir().join("shared")).unwrap();
     let mut names: Vec<String> =
         entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.retain(|name| !name.starts_with(".heartbeat-"));
     names.sort();
     names
 }

@@ -127,9 +127,10 @@ fn point_section(point: &PointHooks) -> String {
             {
                 after_in_global(name).1
             }
-            (PointKind::Global | PointKind::Event | PointKind::Sync | PointKind::Place, _) => {
-                presence.words(name)
-            }
+            (
+                PointKind::Global | PointKind::Event | PointKind::Sync | PointKind::Place | PointKind::Roll,
+                _,
+            ) => presence.words(name),
         };
         text += &format!("| {name} | {set} | {meaning} |\n");
     }

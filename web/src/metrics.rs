@@ -1,6 +1,7 @@
 //! `/metrics` in the Prometheus text format: the master's histograms, and gauges of the current state.
 
 mod guests;
+mod recovery;
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -83,14 +84,16 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     let queue = |master: Master| async move { master.jobs().get_queue(GetQueueRequest {}).await };
     let counted = |master: Master| async move { master.queries().get_metrics(GetMetricsRequest {}).await };
     let mut page = Page::default();
-    of_cluster(&mut page, &ask_master(master, cluster).await?, &ask_master(master, queue).await?);
-    of_nodes(&mut page, &ask_master(master, nodes).await?.nodes);
+    let (cluster, nodes) = (ask_master(master, cluster).await?, ask_master(master, nodes).await?.nodes);
+    of_cluster(&mut page, &cluster, &ask_master(master, queue).await?);
+    of_nodes(&mut page, &nodes);
     let instances: Vec<InstanceInfo> = ask_master(master, instances).await?.instances;
     let states = instances.iter().map(|instance| instance.status.as_str());
     page.counts("instances", "status", "Number of instances, by status.", states);
     let degraded = instances.iter().filter(|instance| instance.degraded).count();
     page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
     guests::add(&mut page, &instances);
+    recovery::add(&mut page, &cluster, &nodes, &instances);
     histograms(&mut page, &ask_master(master, counted).await?);
     Ok(page.0)
 }

@@ -17,6 +17,7 @@ use muster_core::{
 use super::{
     common::{AsJson, ListFlags, OperationFlags},
     ganeti::{self, NoPrompt},
+    maintenance::RollFlags,
     params::{DefaultsFlags, PolicyFlags},
     placement::{BalanceFlags, CapacityFlags},
     site::{AllowedParameters, CommandFlags, CopyfileFlags},
@@ -64,9 +65,11 @@ Examples:
     /// Show, pause or drain the job queue
     #[command(subcommand)]
     Queue(QueueVerb),
-    /// Show, pause or continue the automatic restarts of guests
+    /// Show, pause or continue the automatic restarts and recovery of guests
     #[command(subcommand)]
     Watcher(WatcherVerb),
+    /// Take nodes through maintenance one at a time, and run the scripts in node-roll.d on each
+    Roll(RollFlags),
     /// Back up configuration and jobs to a file while the master runs; keys are not included
     Backup(BackupStoreFlags),
     /// Save the cluster's private keys to a file (run on the master); required to restore on another host

@@ -22,6 +22,7 @@ mod hooks;
 mod instance;
 mod job;
 mod list;
+pub(crate) mod maintenance;
 mod network;
 mod node;
 mod os;

@@ -9,6 +9,7 @@ use super::{
     common::{AsJson, ListFlags, OperationFlags, ShutdownTimeout},
     ganeti::{self, NoMigrationChecks, NoPrompt},
     list::NodeQuery,
+    maintenance::MaintenanceVerb,
     placement::AllocatorFlags,
     tags::TagsVerb,
     values,
@@ -94,6 +95,20 @@ pub(crate) enum NodeOperation {
         checks: NoMigrationChecks,
         #[command(flatten)]
         placement: AllocatorFlags,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Empty a node for maintenance, or return it to service
+    #[command(subcommand)]
+    Maintenance(MaintenanceVerb),
+    /// Declare a silent node lost now, so that its instances with on_failure=recover are recovered
+    #[command(
+        after_help = "Returns once the node is marked lost; gnt-cluster watcher info shows the recovery."
+    )]
+    Recover {
+        /// The node
+        #[arg(value_name = "NODE", value_parser = values::node)]
+        name: NodeName,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -9,7 +9,7 @@ use super::{amounts, common::AsJson};
 /// Verbs of `gnt-cluster watcher`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum WatcherVerb {
-    /// Hold automatic restarts for a while; restart jobs that are in the queue continue
+    /// Hold automatic restarts and recovery for a while; jobs that are in the queue continue
     Pause {
         /// For example 30m, 2h or 1d; without a unit: seconds
         #[arg(value_parser = pause)]
@@ -17,9 +17,9 @@ pub(crate) enum WatcherVerb {
         #[command(flatten)]
         output: AsJson,
     },
-    /// End the pause
+    /// End the pause, and a suspension of recovery
     Continue(AsJson),
-    /// Show whether restarts are paused, and the instances that wait for one
+    /// Show whether the watcher is paused, and what restarts and recoveries wait for
     Info(AsJson),
 }
 

@@ -21,7 +21,7 @@ use serde_json::json;
 use tonic::Response;
 
 use super::{
-    backup_store, client_cert, cloud_init, master_failover, node_command,
+    backup_store, client_cert, cloud_init, maintenance, master_failover, node_command,
     operation::{self, OperationBatch},
     placement, tags, verify, warn_if_given, watcher,
 };
@@ -66,6 +66,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
             if output.json { print_json(&json!({ "master": master })) } else { print(&master) }
         }
         ClusterVerb::Queue(verb) => queue(&Master::connect(connection).await?, verb).await,
+        ClusterVerb::Roll(flags) => maintenance::roll(connection, flags).await,
         ClusterVerb::Watcher(verb) => watcher::run(&Master::connect(connection).await?, verb).await,
         ClusterVerb::Backup(flags) => backup_store::run(&Master::connect(connection).await?, &flags).await,
         ClusterVerb::ExportKeys(flags) => {
@@ -143,6 +144,7 @@ pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure
         | ClusterVerb::MasterPing
         | ClusterVerb::Queue(_)
         | ClusterVerb::Watcher(_)
+        | ClusterVerb::Roll(_)
         | ClusterVerb::Backup(_)
         | ClusterVerb::ExportKeys(_)
         | ClusterVerb::Command(_)

@@ -70,6 +70,7 @@ impl Action {
                     fenced,
                     shutdown_timeout_s,
                     placement,
+                    recover_generation: None,
                 }
                 .into()
             }

@@ -191,6 +191,7 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
                 fenced,
                 shutdown_timeout_s: timeout.seconds,
                 placement: placement.into(),
+                recover_generation: None,
             };
             OperationBatch::one(failover, operation).after(question, force).about(subject)
         }

@@ -21,6 +21,7 @@ mod hooks_lint;
 mod hooks_sync;
 mod instance;
 mod job;
+mod maintenance;
 mod master_failover;
 mod network;
 mod node;

@@ -5,13 +5,17 @@ use std::time::Duration;
 
 use muster_core::{
     names::NodeName,
-    ops::{EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRemove, PlacementOptions},
+    ops::{
+        EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRecover, NodeRemove,
+        PlacementOptions,
+    },
 };
 use muster_proto::v1::{CreateTokenRequest, ListNodesRequest, ListPendingRequest, RejectPendingRequest};
 use serde_json::json;
 
 use super::{
     deferred::{Action, Deferred},
+    maintenance,
     operation::{self, OperationBatch, Subject},
     show, tags, warn_if_given,
 };
@@ -122,6 +126,8 @@ fn operation(verb: NodeOperation) -> OperationBatch {
                 NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement: placement.into() };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
+        NodeOperation::Maintenance(verb) => maintenance::node(verb),
+        NodeOperation::Recover { name, operation } => OperationBatch::one(NodeRecover { name }, operation),
         NodeOperation::Failover {
             name,
             force,
@@ -134,12 +140,8 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             // As in an evacuation, the N+1 reserve is there to be used.
             let placement =
                 PlacementOptions { ignore_soft_errors: true, best_effort: true, ..placement.into() };
-            let action = Action::Failover {
-                ignore_consistency,
-                fenced,
-                shutdown_timeout_s: timeout.seconds,
-                placement,
-            };
+            let shutdown_timeout_s = timeout.seconds;
+            let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement };
             let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
             OperationBatch::deferred(all, operation).confirmed_by("-f", force)
         }

@@ -39,7 +39,7 @@ const NOT_REPORTED: &str = "Not available: nodes do not report it";
 const COPY_BEHIND_MAX: u64 = 100;
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "state port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
+pub(crate) const OWN: &str = "state mode port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
     cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address \
     mcommit dcommit ccommit mlimit dlimit climit";
 
@@ -91,6 +91,10 @@ pub(crate) const FIELDS: &[Field<NodeRow>] = &[
         .about(Kind::Other, "Tags of the node"),
     field("offline", "Offline", |node: &NodeRow| Value::Bool(node.offline))
         .about(Kind::Bool, "Whether it is marked offline"),
+    field("mode", "Mode", |node: &NodeRow| {
+        Value::text(if node.mode.is_empty() { "normal" } else { &node.mode })
+    })
+    .about(Kind::Text, "normal, maintenance, lost or probation"),
     field("drained", "Drained", |node: &NodeRow| Value::Bool(node.drained))
         .about(Kind::Bool, "Whether it is closed to new instances"),
     field("master_candidate", "MasterC", |node: &NodeRow| Value::Bool(node.master_candidate))

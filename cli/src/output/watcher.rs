@@ -1,5 +1,7 @@
 //! Output of `gnt-cluster watcher`. The sentences about the pause are Ganeti's.
 
+use std::collections::BTreeMap;
+
 use muster_proto::v1::{WaitingInstance, WatcherInfo};
 use serde_json::{Value, json};
 
@@ -16,7 +18,7 @@ pub(crate) fn pause_text(info: &WatcherInfo) -> String {
 
 pub(crate) fn info_text(info: &WatcherInfo) -> String {
     let default = if info.restarts_by_default {
-        "Automatic restarts are on by default (on_failure=restart)."
+        "Automatic restarts are on by default."
     } else {
         "Automatic restarts are off by default; to enable them, run: gnt-cluster modify -B on_failure=restart"
     };
@@ -28,7 +30,25 @@ pub(crate) fn info_text(info: &WatcherInfo) -> String {
     if info.waiting_omitted > 0 {
         lines.push(format!("  and {} more", info.waiting_omitted));
     }
+    lines.extend(recovery_lines(info));
     lines.iter().map(|line| format!("{}\n", visible_line(line))).collect()
+}
+
+fn recovery_lines(info: &WatcherInfo) -> Vec<String> {
+    let suspended = "Recovery is suspended because the store may lack commits; to end that, run: gnt-cluster watcher continue";
+    let mut lines = Vec::from_iter(info.recovery_suspended.then(|| suspended.to_owned()));
+    lines.extend((!info.node_recoveries.is_empty()).then(|| "Recovery:".to_owned()));
+    lines.extend(
+        BTreeMap::from_iter(&info.node_recoveries)
+            .iter()
+            .map(|(name, state)| format!("  node {name} {state}")),
+    );
+    lines.extend(
+        BTreeMap::from_iter(&info.instance_recoveries)
+            .iter()
+            .map(|(name, state)| format!("  instance {name}: {state}")),
+    );
+    lines
 }
 
 fn waiting_lines(instance: &WaitingInstance) -> Vec<String> {
@@ -63,6 +83,9 @@ pub(crate) fn json(info: &WatcherInfo) -> Value {
         "restarts_by_default": info.restarts_by_default,
         "waiting": waiting.collect::<Vec<_>>(),
         "waiting_omitted": info.waiting_omitted,
+        "recovery_suspended": info.recovery_suspended,
+        "node_recoveries": info.node_recoveries,
+        "instance_recoveries": info.instance_recoveries,
     })
 }
 
@@ -92,10 +115,11 @@ mod tests {
             restarts_by_default: true,
             waiting,
             waiting_omitted: 3,
+            ..WatcherInfo::default()
         };
         let expected = [
             "The watcher is paused until 1970-01-01T00:00:01Z.",
-            "Automatic restarts are on by default (on_failure=restart).",
+            "Automatic restarts are on by default.",
             "Waiting for a restart:",
             "  web1 on node2: 2 attempts so far; next attempt in 9 s",
             "    last failure: denied\\u{1b}",

@@ -23,7 +23,7 @@ pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display
 pub use params::{all_settings, param_json};
 pub use recovery::{
     PAUSE_CAUSES, failed_disk, io_error, is_down_with_host, next_attempt, pause_cause, pause_text,
-    restart_attempts,
+    recovery_text, restart_attempts,
 };
 pub use table::{instance_field, instance_fields};
 pub use usage::{byte_count, disk_stats, nic_stats, stats};

@@ -21,6 +21,16 @@ pub fn pause_cause(instance: &InstanceInfo) -> Option<&'static str> {
     io_error(instance).map(|error| if error.no_space { NO_SPACE } else { IO_ERROR })
 }
 
+/// Says whether an instance with `on_failure=recover` could be recovered, or what its recovery waits for.
+pub fn recovery_text(instance: &InstanceInfo) -> Option<String> {
+    let recovery = instance.recovery.as_ref()?;
+    Some(match (&recovery.waiting_for, &recovery.obstacle) {
+        (Some(what), _) => format!("pending: {what}"),
+        (None, Some(why)) => format!("not possible: {why}"),
+        (None, None) => "ready".to_owned(),
+    })
+}
+
 /// Returns the disk that has that error, if it is known.
 pub fn failed_disk(instance: &InstanceInfo) -> Option<&DiskInfo> {
     let volume = &io_error(instance)?.volume_uuid;
@@ -67,5 +77,12 @@ pub(super) fn fields() -> Vec<Field> {
         Field::new("pause_cause", "Pause_cause", Kind::Text, cause, |it| json!(pause_cause(it)))
             .unknown_if(is_unreported),
         Field::new("restart_attempts", "Restarts", Kind::Number, attempts, |it| json!(restart_attempts(it))),
+        Field::new(
+            "recovery",
+            "Recovery",
+            Kind::Text,
+            "State of the automatic recovery of an instance with on_failure=recover",
+            |it| json!(recovery_text(it)),
+        ),
     ]
 }

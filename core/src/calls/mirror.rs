@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    model::Guard,
     names::{InstanceName, NodeName},
     spec::GuestSpec,
 };
@@ -30,7 +31,7 @@ pub enum Sync {
     Same,
     /// [`Sync::Same`] once the output of [`MirrorCall::Clean`] has said so; until then a node refuses it.
     Unproven,
-    /// The whole disk is copied.
+    /// The replica may differ anywhere. The whole disk is copied, unless its server offers a [`ResyncOffer::checksum_port`].
     Full,
 }
 
@@ -43,6 +44,18 @@ pub struct MirrorLink {
     pub copy: Uuid,
     /// Where the peer serves it: filled in from the output of [`MirrorCall::Serve`].
     pub port: Option<u16>,
+    /// Filled in from the same output. A node of release 0.1.0 makes no offer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offer: Option<ResyncOffer>,
+}
+
+/// The information from a replica's node with which a resync can skip unchanged data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResyncOffer {
+    /// Changes when anything but a mirror writes to the replica. A dirty bitmap is valid for one lineage.
+    pub lineage: Uuid,
+    /// The port at which the node sends the replica's checksums, if it was served for a resync.
+    pub checksum_port: Option<u16>,
 }
 
 /// A call about mirrors.
@@ -61,6 +74,12 @@ pub enum MirrorCall {
         /// byte, thousands of times in each boot.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         write_back: Vec<Uuid>,
+        /// Records failed writes from this run on, for [`MirrorCall::Revoke`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        guard: Option<Guard>,
+        /// Offers the replicas' checksums to the peer.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        resync: bool,
     },
     /// Ends serving.
     Release { copies: Vec<Uuid> },
@@ -90,6 +109,9 @@ pub enum MirrorCall {
         sync: Sync,
         /// The call ends when all copies hold everything, rather than when copying has begun.
         wait: bool,
+        /// The write guard that the node takes on once a replica is in sync.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        guard: Option<Guard>,
     },
     /// Ends mirrors: the copies do not follow any more.
     Stop {
@@ -112,6 +134,9 @@ pub enum MirrorCall {
         /// The only node that may write them.
         peer: NodeName,
     },
+    /// Stops serving replicas to a lost primary. The output has a replica as ready if it was served without a failed write
+    /// from the start of that run until now, and as broken otherwise.
+    Revoke { copies: Vec<(Uuid, Guard)>, peer: NodeName },
 }
 
 impl MirrorCall {
@@ -127,6 +152,7 @@ impl MirrorCall {
             MirrorCall::Start { name, peer, sync: Sync::Full, .. } => {
                 format!("copy the disks of {name} to {peer} and mirror them")
             }
+            MirrorCall::Revoke { peer, .. } => format!("revoke {peer}'s access to the replicas"),
             MirrorCall::Stop { .. } => "stop mirroring".to_owned(),
             MirrorCall::Check { .. } => "check mirror status".to_owned(),
             MirrorCall::Served { peer, .. } => format!("check that replicas are still served to {peer}"),
@@ -135,6 +161,7 @@ impl MirrorCall {
 
     pub(super) fn object(&self) -> Option<Uuid> {
         match self {
+            MirrorCall::Revoke { copies, .. } => copies.first().map(|(copy, _)| *copy),
             MirrorCall::Serve { copies, .. } => copies.first().map(|(copy, _)| *copy),
             MirrorCall::Release { copies } | MirrorCall::Served { copies, .. } => copies.first().copied(),
             MirrorCall::Clean { instance, .. }

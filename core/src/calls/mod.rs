@@ -10,13 +10,15 @@ use crate::{
     master_address::MasterAddress, names::NodeName, os_image::OsImage, spec::GuestSpec,
 };
 
+mod host;
 mod hotplug;
 mod mirror;
 mod node;
 mod os;
 
+pub use host::HostCall;
 pub use hotplug::HotplugChange;
-pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
+pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync};
 pub use node::NodeCall;
 pub use os::OsContext;
 
@@ -147,6 +149,8 @@ pub enum MasterCall {
     CandidateAdd { node: NodeName, uuid: Uuid, address: std::net::IpAddr },
     /// The others go on without a node's master daemon, which is not asked.
     CandidateRemove { node: NodeName, uuid: Uuid },
+    /// Observes or services a host.
+    Host(HostCall),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,6 +174,11 @@ pub struct Output {
     pub result: BTreeMap<String, String>,
     /// Where copies, or a guest, are awaited: TCP ports by the copy's or the instance's uuid.
     pub ports: BTreeMap<Uuid, u16>,
+    /// By the UUID of a replica that is served.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub offers: BTreeMap<Uuid, ResyncOffer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot_id: Option<String>,
     /// What mirrors do, by the copy's uuid.
     pub mirrors: BTreeMap<Uuid, MirrorStatus>,
     /// Copies that are the same as their disks, which is more than to miss no write.
@@ -185,6 +194,7 @@ pub struct Output {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[expect(clippy::large_enum_variant, reason = "nearly every answer is the large variant")]
 pub enum CallAnswer {
     Done(Output),
     /// Not carried out, or half; the undo removes what is left.
@@ -212,6 +222,9 @@ impl Call {
     pub fn fill(&mut self, outputs: &[Output]) {
         match self {
             Call::Node(_, call) => call.fill(outputs),
+            Call::Master(MasterCall::Host(HostCall::RunScripts { boot_id, .. })) => {
+                *boot_id = outputs.iter().find_map(|output| output.boot_id.clone());
+            }
             Call::Master(_) => {}
         }
     }
@@ -280,6 +293,7 @@ impl Call {
                 | MasterCall::CandidateAdd { node, .. } => Some(node),
                 // The node is off, or will be: nothing is asked of it.
                 MasterCall::Fence { .. }
+                | MasterCall::Host(_)
                 | MasterCall::CandidateRemove { .. }
                 | MasterCall::ImageDelete { .. }
                 | MasterCall::CaCreate { .. }
@@ -321,6 +335,7 @@ impl MasterCall {
                 format!("wait for {node} to start using its certificate")
             }
             MasterCall::CertificateRenew { node } => format!("renew certificate of {node}"),
+            MasterCall::Host(call) => call.text(),
             MasterCall::Fence { node, .. } => format!("fence {node}"),
             MasterCall::ClientSign { .. } => "sign client certificate".to_owned(),
             MasterCall::TakeAddress { address: Some(address) } => {

@@ -205,6 +205,8 @@ impl NodeCall {
             NodeCall::Mirror(MirrorCall::Start { mirrors, sync, .. }) => {
                 for mirror in &mut *mirrors {
                     mirror.port = port(&mirror.copy);
+                    mirror.offer =
+                        outputs.iter().rev().find_map(|output| output.offers.get(&mirror.copy)).copied();
                 }
                 // Two files are the same the other way round too.
                 let is_same = |copy| outputs.iter().any(|output| output.same.contains(copy));

@@ -280,7 +280,7 @@ pub struct Job {
     pub failed_undos: Vec<FailedUndo>,
     /// What was left out, though the rest is done and stays, and what is to be done about it.
     pub left_out: Vec<String>,
-    /// Edits of optional steps that were left out.
+    /// Edits that follow the plan's: those of optional steps that were left out, and write guards that changed meanwhile.
     pub extra_edits: Vec<Edit>,
     pub result: BTreeMap<String, String>,
     /// How often the master was restarted in the present phase and step.

@@ -190,7 +190,11 @@ impl Engine {
         let failed: Vec<FailedUndo> = steps.iter().rev().filter_map(Step::undo).map(failed).collect();
         self.blocked.remove(&id);
         let job = self.job_mut(id);
-        job.log(now.wall_ms, Level::Warning, LogEntry::Text("abandoned by an operator".to_owned()));
+        job.log(
+            now.wall_ms,
+            Level::Warning,
+            LogEntry::Text("abandoned without the node's confirmation".to_owned()),
+        );
         if !failed.is_empty() {
             job.failed_undos.extend(failed);
             self.undone.insert(id);

@@ -34,6 +34,7 @@ mod deferral;
 mod elected;
 mod ending;
 mod follow_up;
+mod guards;
 mod hooks_phase;
 mod job;
 mod kill;
@@ -82,6 +83,7 @@ use crate::{
     names::NodeName,
     ops::GLOBAL_PREFIX,
     placement::{Hosts, Ledger},
+    recovery::{GuardReport, Permit},
 };
 
 /// Jobs on instances that may hold locks at once.
@@ -135,6 +137,10 @@ pub enum Input {
     Hosts(Hosts),
     /// The nodes that an allocator chose, or what went wrong, to follow its name.
     AllocatorAnswered(CallId, Result<Vec<NodeName>, String>),
+    /// Write guards that a node has reported.
+    Guards(NodeName, Vec<GuardReport>),
+    /// The store may lack commits, after `master-failover --no-voting` or a restore.
+    CommitsLost,
 }
 
 /// An action to perform once the records of the same input are durable.
@@ -144,6 +150,11 @@ pub enum Effect {
     RunHooks(Box<HooksCall>),
     /// Run the site's allocator program on the master.
     RunAllocator(Box<AllocatorCall>),
+    /// Send degrade permits to a primary node. It asks again if they are lost.
+    GrantPermits {
+        node: NodeName,
+        permits: Vec<Permit>,
+    },
     /// Deliver a post run that a node missed. Its job may be finished or archived.
     Redeliver {
         job_uuid: Uuid,
@@ -403,6 +414,8 @@ impl Engine {
             Input::Tick => self.tick(now),
             Input::RetryJob { job, user } => self.retry_job(job, user, now),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
+            Input::Guards(node, reports) => self.guards_reported(node, &reports),
+            Input::CommitsLost => self.discard_proofs(),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),
         }

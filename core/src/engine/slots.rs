@@ -53,6 +53,8 @@ impl Engine {
     pub(super) fn slot(&self, op: &Op, locks: &Locks) -> Slot {
         let is_bounded = locks.is_empty() || locks.iter().any(|(_, mode)| mode == LockMode::Exclusive);
         match op.row().object {
+            // It mostly waits for a lease to expire. The master limits how many it submits.
+            ObjectKind::Instance if op.is_recovery() => Slot::Free,
             ObjectKind::Instance => self.node_of(locks).map_or(Slot::Any, Slot::Node),
             ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network
                 if is_bounded =>

@@ -207,6 +207,15 @@ impl Engine {
 
     /// The configuration changes, the cleanups are recorded and the job goes on, all in one transaction.
     fn commit(&mut self, id: u64, now: Now) {
+        let plan = &self.jobs[&id].work().0.plan;
+        if let Some((condition, cluster)) = plan.condition.as_ref().zip(self.cluster.as_ref())
+            && let Err(refusal) = condition.check(cluster)
+        {
+            return match plan.steps.len().checked_sub(1) {
+                Some(last) => self.step_failed(id, last, refusal.0, now),
+                None => self.refuse(id, &refusal, now),
+            };
+        }
         let since_ms = self.awaited.remove(&id).map_or(now.mono_ms, |awaited| awaited.since_ms);
         let job = self.job_mut(id);
         job.committed = true;

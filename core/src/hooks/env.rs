@@ -21,6 +21,9 @@ pub const DELAY_VARIABLE: &str = "HOOKS_DELAY_S";
 /// The prefix of the scripts that rule out nodes for an instance. They run as pre scripts, but from [`PLACE_DIRECTORY`].
 pub const PLACE_PREFIX: &str = "instance-place";
 pub const PLACE_DIRECTORY: &str = "instance-place.d";
+/// The prefix of the scripts that `gnt-cluster roll` runs as a step. Nodes run them like pre scripts, from [`ROLL_DIRECTORY`].
+pub const ROLL_PREFIX: &str = "node-roll";
+pub const ROLL_DIRECTORY: &str = "node-roll.d";
 /// Longest environment string, name and value and the sign between, in bytes; the kernel's bound is 128 KiB.
 const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
 
@@ -45,6 +48,7 @@ impl HookPhase {
     pub fn directory(self, prefix: &str) -> String {
         match self {
             HookPhase::Pre if prefix == PLACE_PREFIX => PLACE_DIRECTORY.to_owned(),
+            HookPhase::Pre if prefix == ROLL_PREFIX => ROLL_DIRECTORY.to_owned(),
             HookPhase::Pre => format!("{prefix}-pre.d"),
             HookPhase::Post => format!("{prefix}-post.d"),
             HookPhase::Failed => format!("{prefix}-failed.d"),
@@ -53,8 +57,8 @@ impl HookPhase {
 
     /// A directory's prefix and phase: `node-add-pre.d` is `node-add` before the operation.
     pub fn of_directory(directory: &str) -> Option<(&str, Self)> {
-        if directory == PLACE_DIRECTORY {
-            return Some((PLACE_PREFIX, HookPhase::Pre));
+        if [PLACE_DIRECTORY, ROLL_DIRECTORY].contains(&directory) {
+            return Some((directory.strip_suffix(".d")?, HookPhase::Pre));
         }
         [HookPhase::Pre, HookPhase::Post, HookPhase::Failed].into_iter().find_map(|phase| {
             let prefix = directory.strip_suffix(&phase.directory("")).filter(|prefix| !prefix.is_empty())?;

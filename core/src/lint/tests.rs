@@ -157,7 +157,7 @@ fn e2_variables_that_the_operation_does_not_set() {
     let findings = check_content("#!/bin/sh\n\necho $GANETI_NODE_NAME\n", &[Rule::UnknownVariable]);
     assert_eq!(findings[0].line, Some(3));
     assert!(findings[0].surprise.contains("OP_INSTANCE_START does not set GANETI_NODE_NAME"), "{findings:?}");
-    assert!(findings[0].right.contains("OP_ADD_NODE and 1 more"), "{findings:?}");
+    assert!(findings[0].right.contains("OP_ADD_NODE and 2 more"), "{findings:?}");
     let findings = check_content("#!/bin/sh\necho $GANETI_INSTANCE_NMAE\n", &[Rule::UnknownVariable]);
     assert!(findings[0].right.contains("GANETI_INSTANCE_NAME"), "{findings:?}");
     let python = "#!/usr/bin/env python3\nimport os\nprint(os.environ['GANETI_VCPUS'])\n";

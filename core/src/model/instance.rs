@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
+use super::GuardRecord;
 use crate::{
     cloud_init::CloudInit,
     devices::{Device, DeviceName, Mac, Slot, VolumeRef},
@@ -52,6 +53,9 @@ pub struct Mirror {
     pub node: NodeName,
     pub volume: VolumeRef,
     pub state: CopyState,
+    /// The latest write guard that its primary has reported. It changes without the instance's lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<GuardRecord>,
 }
 
 /// A disk of an instance.
@@ -187,9 +191,17 @@ pub struct Instance {
     pub next_mirror_id: u32,
     /// Grows each time that the instance changes its primary.
     pub generation: u64,
+    /// The times of its latest automatic recoveries, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovered_ms: Vec<u64>,
 }
 
 impl Instance {
+    /// Iterates over the replicas of all disks.
+    pub fn replicas(&self) -> impl Iterator<Item = &Mirror> {
+        self.disks.iter().flat_map(|disk| &disk.mirrors)
+    }
+
     /// The nodes that have replicas, each once, by name (one at most by today's rules).
     pub fn secondaries(&self) -> Vec<NodeName> {
         let mut nodes: Vec<NodeName> =

@@ -21,7 +21,7 @@ use crate::{
     master_address::MasterAddress,
     model::{
         Client, Cluster, CopyState, Defaults, Disk, Export, ExportedDisk, Instance, InstanceParams, Mirror,
-        Nic, Node,
+        Nic, Node, NodeMode,
     },
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{Connection, LinkMode, MacPrefix, Network, Subnet},
@@ -29,6 +29,7 @@ use crate::{
     os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
     params::PrivateOsParams,
     params::{Overrides, ParamChange, ParamSet},
+    recovery::{Guard, GuardRecord},
     tags::{Tag, TagObject, Tagged, Tags},
 };
 
@@ -101,6 +102,7 @@ fn node(number: u8) -> Node {
         port: 1811,
         offline: false,
         drained: false,
+        out_of_service: None,
         hooks_only: false,
         master_candidate: false,
         group: Group::first(uuid(1000)).uuid,
@@ -139,7 +141,13 @@ fn instance(
     let disk = |(index, &(file, size_mib, replica)): (usize, &(u32, u64, Option<CopyState>))| {
         let mirror = replica.map(|state| {
             next_mirror_id += 1;
-            Mirror { id: next_mirror_id - 1, node: node_name("node3"), volume: volume(file + 1), state }
+            Mirror {
+                id: next_mirror_id - 1,
+                node: node_name("node3"),
+                volume: volume(file + 1),
+                state,
+                guard: None,
+            }
         });
         Disk {
             id: Uuid::new_v5(&own, DISK_NAMES[index].as_bytes()),
@@ -177,6 +185,7 @@ fn instance(
         serial: 1,
         next_mirror_id,
         generation: 0,
+        recovered_ms: Vec::new(),
         cloud_init: Default::default(),
         os_is_image: false,
     }
@@ -218,6 +227,18 @@ pub fn fenced(name: &str) -> Cluster {
     let primary = cluster.instances[&instance_name(name)].primary.clone();
     cluster.nodes.get_mut(&primary).expect("it is an example").offline = true;
     cluster.fence_command = Some("/usr/local/sbin/fence".to_owned());
+    cluster
+}
+
+/// The same, but the primary is lost, and the instance has `on_failure=recover` and write guards.
+pub fn lost(name: &str) -> Cluster {
+    let mut cluster = fenced(name);
+    let instance = cluster.instances.get_mut(&instance_name(name)).expect("it is an example");
+    instance.params.be = instance.params.be.under(&overrides("on_failure=recover"));
+    let record = GuardRecord { guard: Guard { generation: 0, run: 1 }, released: false };
+    instance.disks.iter_mut().flat_map(|disk| &mut disk.mirrors).for_each(|copy| copy.guard = Some(record));
+    let mode = NodeMode::Lost { since_ms: 1, fenced: false };
+    cluster.nodes.get_mut(&instance.primary).expect("it is an example").set_mode(Some(mode));
     cluster
 }
 
@@ -264,6 +285,7 @@ pub fn new_cluster() -> Cluster {
         fence_command: None,
         master_address: None,
         resume_limit_ms: crate::model::RESUME_LIMIT_DEFAULT_MS,
+        roll: None,
         allowed: NodeAccess::default(),
         tags: Tags::default(),
         groups: BTreeMap::from([(Group::first(uuid(1000)).uuid, Group::first(uuid(1000)))]),

@@ -4,6 +4,7 @@ use super::Refusal;
 use crate::{
     model::{Cluster, Instance},
     params::{BeParams, HvParams, Memory, ParamChange, ParamError, ParamValue, Params},
+    recovery,
     spec::GuestSpec,
 };
 
@@ -51,4 +52,26 @@ pub(super) fn check_policy(
     let group = cluster.group_of(&after.primary).map_or("", |group| group.name.as_str());
     let message = format!("{} violates the instance policy of group {group}: {}", after.name, new.join("; "));
     if ignore { Ok(vec![message]) } else { Err(Refusal(format!("{message} (--ignore-ipolicy allows it)"))) }
+}
+
+/// Refuses an instance that sets `on_failure=recover` and could not be recovered, unless that was so `before`. One that
+/// only inherits the value gets a warning.
+pub(super) fn check_recovery(
+    cluster: &Cluster,
+    before: Option<&Instance>,
+    after: &Instance,
+) -> Result<Option<String>, Refusal> {
+    let obstacle = |instance: &Instance| {
+        let check = || recovery::check_candidates(cluster).and(recovery::check_storage(cluster, instance));
+        let why = cluster.wants_recovery(instance).then(check)?.err()?;
+        Some((why, instance.params.be.get("on_failure").is_some()))
+    };
+    let name = &after.name;
+    match obstacle(after).filter(|new| before.and_then(obstacle).as_ref() != Some(new)) {
+        None => Ok(None),
+        Some((why, true)) => Err(Refusal(format!("{name} cannot have on_failure=recover: {why}"))),
+        Some((why, false)) => {
+            Ok(Some(format!("{name} inherits on_failure=recover, but cannot be recovered: {why}")))
+        }
+    }
 }

@@ -29,6 +29,11 @@ pub(super) fn node_online<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&
     Ok(found)
 }
 
+/// Returns the time at which a node was declared lost, and refuses one that is not.
+pub(super) fn lost_since_ms(cluster: &Cluster, name: &NodeName) -> Result<u64, Refusal> {
+    node(cluster, name)?.lost_since_ms().ok_or_else(|| Refusal(format!("node {name} is not marked lost")))
+}
+
 /// A node that can hold disks, guests and exports: online, and not one that runs hooks only.
 pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node_online(cluster, name)?;

@@ -45,6 +45,7 @@ mod addresses;
 mod backup;
 mod certificate;
 mod cluster;
+mod condition;
 mod disk;
 pub mod examples;
 mod full_names;
@@ -71,11 +72,12 @@ pub use crate::{
     amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
     change::{Change, IpChange},
 };
+pub use condition::Condition;
 pub use full_names::KnownName;
 pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
     EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env,
-    address_points, event_env, job_env, place_env, point_directories, sync_env,
+    address_points, event_env, job_env, place_env, point_directories, roll_env, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
@@ -361,6 +363,11 @@ macro_rules! operations {
                 !matches!(self, Op::MirrorsSettle(_))
             }
 
+            /// Whether it is the failover of an automatic recovery.
+            pub fn is_recovery(&self) -> bool {
+                matches!(self, Op::InstanceFailover(InstanceFailover { recover_generation: Some(_), .. }))
+            }
+
             fn known_names(&mut self) -> Vec<KnownName<'_>> {
                 match self { $(Op::$name(op) => op.known_names(),)+ }
             }
@@ -461,12 +468,19 @@ operations! {
     os::modify::OsModify,
     os::add::OsAdd,
     os::remove::OsRemove,
+    node::recover::NodeRecover,
+    node::fence::NodeFence,
+    node::rejoin::NodeRejoin,
+    node::maintenance::NodeMaintenance,
+    node::roll::NodeRoll,
+    cluster::roll::ClusterRoll,
 }
 
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
+pub use cluster::roll::RollAction;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::hotplug::Hotplug;

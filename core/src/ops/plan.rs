@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Op, mirror::replica_check::ReplicaCheck};
+use super::{Condition, Op, mirror::replica_check::ReplicaCheck};
 use crate::{
     calls::Call,
     edit::Edit,
@@ -73,6 +73,9 @@ impl Step {
 pub struct Plan {
     /// In order; the next starts when the one before is done.
     pub steps: Vec<Step>,
+    /// Fails the job unless it holds at the commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Condition>,
     /// Committed together, after all steps.
     pub edits: Vec<Edit>,
     /// Recorded in the commit, done after it; with whether one try is enough.
@@ -177,6 +180,14 @@ impl Plan {
     #[must_use]
     pub fn edit(mut self, edit: Edit) -> Self {
         self.edits.push(edit);
+        self
+    }
+
+    /// Adds a follow-up job, which waits for the success of the previous one.
+    #[must_use]
+    pub fn then(mut self, op: impl Into<Op>) -> Self {
+        let after = self.follow_ups.len().checked_sub(1);
+        self.follow_ups.push(FollowUp { op: op.into(), after });
         self
     }
 

@@ -7,7 +7,7 @@ use super::{
     CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, hooks, lookup, network::allocation,
 };
 use crate::{
-    calls::{Call, HotplugChange, Image, MasterCall, NodeCall},
+    calls::{Call, HostCall, HotplugChange, Image, MasterCall, NodeCall},
     devices::{PoolName, VolumeRef},
     disk_template::{DiskTemplate, Reach},
     locks::{LockName, Locks},
@@ -104,9 +104,10 @@ pub(super) fn guest_start(cluster: &Cluster, instance: &Instance, force: bool) -
     )
 }
 
-/// Returns how long a start waits for the locks on an instance's disks. Only a primary that is offline may still hold them.
+/// Returns how long a start waits for the locks on an instance's disks. Only a primary that is offline may still hold them,
+/// or one from which the instance was recovered.
 pub(super) fn lock_wait_ms(cluster: &Cluster, before: &Instance) -> u64 {
-    let is_gone = lookup::node_online(cluster, &before.primary).is_err();
+    let is_gone = lookup::node_online(cluster, &before.primary).is_err() || !before.recovered_ms.is_empty();
     if is_gone && before.template.is_shared() { LOCK_WAIT_MS } else { 0 }
 }
 
@@ -182,7 +183,7 @@ pub(super) fn copy(from: (&NodeName, Image), to: (&NodeName, Image)) -> Call {
 pub(super) fn new_mirror(instance: &mut Instance, node: &NodeName, uuid: Uuid, state: CopyState) -> Mirror {
     let id = instance.next_mirror_id;
     instance.next_mirror_id += 1;
-    Mirror { id, node: node.clone(), volume: VolumeRef::new(instance.template, uuid), state }
+    Mirror { id, node: node.clone(), volume: VolumeRef::new(instance.template, uuid), state, guard: None }
 }
 
 /// The one secondary of an instance, where it has one.
@@ -269,4 +270,8 @@ pub(super) fn files<'a>(
 ) -> impl Iterator<Item = (&'a NodeName, Uuid)> + 'a {
     let copies = disk.mirrors.iter().map(|copy| (&copy.node, copy.volume.name));
     std::iter::once((&instance.primary, disk.volume.name)).chain(copies)
+}
+
+pub(super) fn host(call: HostCall) -> Call {
+    Call::Master(MasterCall::Host(call))
 }

@@ -5,7 +5,7 @@ use crate::amounts::VCPUS_MAX;
 
 choice! {
     /// The reaction to a guest that crashed, or that went down with its host.
-    OnFailure { None = "none", Restart = "restart" }
+    OnFailure { None = "none", Restart = "restart", Recover = "recover" }
 }
 
 params! {
@@ -27,7 +27,7 @@ params! {
     /// Share of a node's disk throughput that placement tools charge to the instance.
     spindle_use: Count<0, 1024> = "1", Immediately;
     /// `restart` starts the guest again after a crash or a reboot of its host. `gnt-cluster init` makes that the cluster's
-    /// default. Ganeti does not have this parameter.
+    /// default. `recover` also starts it on another node if its host dies. Ganeti does not have this parameter.
     on_failure: OnFailure = "none", Immediately;
     /// Order of automatic restarts on a node, highest first. Ganeti does not have this parameter.
     start_priority: Count<0, 100> = "50", Immediately;

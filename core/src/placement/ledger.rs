@@ -56,6 +56,7 @@ impl Ledger {
             | ConfigPart::Node(_)
             | ConfigPart::Group(_)
             | ConfigPart::ClusterTags
+            | ConfigPart::Roll
             | ConfigPart::All
             | ConfigPart::Destroyed => {
                 *self = Ledger { hosts: std::mem::take(&mut self.hosts), ..Ledger::default() }

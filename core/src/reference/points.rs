@@ -3,7 +3,7 @@
 
 use super::{COMMON, Presence, Reference};
 use crate::{
-    hooks::{Env, HookPhase, HooksVersion, PLACE_DIRECTORY},
+    hooks::{Env, HookPhase, HooksVersion, PLACE_DIRECTORY, ROLL_DIRECTORY},
     ops::{
         ADDRESS_VARIABLES, AFTER_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX, PLACE_VARIABLES, SYNC_PREFIX,
         SYNC_VARIABLES, address_env, address_points, event_env, examples, sync_env,
@@ -20,6 +20,8 @@ pub enum PointKind {
     Sync,
     /// The choice of an instance's nodes.
     Place,
+    /// A step of `gnt-cluster roll`.
+    Roll,
 }
 
 /// A variable of a hook point: name without prefix, presence, meaning.
@@ -89,6 +91,20 @@ fn place() -> PointHooks {
     }
 }
 
+fn roll() -> PointHooks {
+    let common =
+        COMMON.into_iter().filter(|(name, ..)| ![crate::hooks::DELAY_VARIABLE, "DRY_RUN"].contains(name));
+    let when = "once on each node that gnt-cluster roll has emptied; the last script may reboot the host, and the first \
+                error stops the roll";
+    PointHooks {
+        directory: ROLL_DIRECTORY.to_owned(),
+        phase: HookPhase::Pre,
+        kind: PointKind::Roll,
+        when: when.to_owned(),
+        variables: [("NODE_NAME", "the node")].iter().map(always).chain(common).collect(),
+    }
+}
+
 pub fn points(version: HooksVersion) -> Vec<PointHooks> {
     let cluster = examples::cluster();
     let events = EVENT_POINTS.iter().map(|point| PointHooks {
@@ -135,7 +151,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         .into_iter()
         .chain(events)
         .chain(address)
-        .chain([sync, place()])
+        .chain([sync, place(), roll()])
         .collect()
 }
 

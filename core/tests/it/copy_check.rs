@@ -46,6 +46,7 @@ fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
                 fenced: false,
                 shutdown_timeout_s: None,
                 placement: Default::default(),
+                recover_generation: None,
             })
         };
         let asked = Cell::new(0);
@@ -96,6 +97,7 @@ fn a_failover_from_a_node_that_is_away_does_not_go_on_from_a_copy_that_nobody_se
             fenced,
             shutdown_timeout_s: None,
             placement: Default::default(),
+            recover_generation: None,
         })
     };
     for fenced in [true, false] {
@@ -162,6 +164,7 @@ fn a_copy_that_misses_no_write_is_not_taken_for_the_same() {
         fenced: false,
         shutdown_timeout_s: None,
         placement: Default::default(),
+        recover_generation: None,
     });
     // The guest has crashed: its mirror was ready, and a write that had no answer may be in one file alone.
     let asked = Cell::new(0);

@@ -308,7 +308,7 @@ impl Drive {
     fn follow(&mut self, asked: FollowUps) {
         let job = asked.job;
         let parent = &self.engine.job(job).expect("it asks").submission;
-        let mut id = 999;
+        let mut id = self.stored_jobs.keys().copied().fold(999, u64::max);
         let submissions = asked.submissions(parent, || {
             id += 1;
             let seed = Uuid::from_u128(u128::from(id) << 64);
@@ -430,6 +430,7 @@ impl Drive {
                 let report = self.run_hooks(&call);
                 Some(Input::HooksAnswered(call.id, report))
             }
+            Effect::GrantPermits { .. } => None,
             Effect::RunAllocator(call) => {
                 Some(Input::AllocatorAnswered(call.id, Err("is missing".to_owned())))
             }
@@ -573,6 +574,19 @@ impl Drive {
     /// Asserts that the job did what was asked.
     pub(crate) fn assert_done(&self) {
         assert_eq!(self.outcome(), &Outcome::Success, "{}", self.case.name);
-        self.world.check(self.engine.cluster());
+        self.check_world();
+    }
+
+    /// Compares the world with the configuration. A guest whose start is a follow-up must not run before that job.
+    pub(crate) fn check_world(&self) {
+        let mut cluster = self.engine.cluster().cloned();
+        let is_pending = self.job().committed && !self.faults.follow;
+        let plan = self.job().prepared().filter(|_| is_pending).map(|prepared| &prepared.plan);
+        for job in plan.iter().flat_map(|plan| &plan.follow_ups) {
+            if let (Op::InstanceStart(start), Some(cluster)) = (&job.op, &mut cluster) {
+                cluster.instances.update(|instance| instance.up &= instance.name != start.instance);
+            }
+        }
+        self.world.check(cluster.as_ref());
     }
 }

@@ -151,6 +151,7 @@ fn a_disk_that_is_there_is_not_made_anew() {
         fenced: false,
         shutdown_timeout_s: None,
         placement: Default::default(),
+        recover_generation: None,
     };
     let whole = Case { op: Op::InstanceFailover(failover), ..case.clone() };
     let mut drive = Drive::new(&whole, Faults::default());

@@ -52,7 +52,7 @@ fn kill_everywhere(interrupt: Interrupt, mute_stops: u32) -> u32 {
             if drive.job().committed {
                 drive.handle(Input::Retry);
                 drive.finish();
-                drive.world.check(drive.engine.cluster());
+                drive.check_world();
                 committed += 1;
             } else {
                 drive.assert_unchanged();
@@ -105,7 +105,7 @@ fn what_is_given_up_is_repaired() {
                 drive.submit(JOB + 1, Op::JobRepair(JobRepair { job: JOB }), context);
                 drive.perform_all();
                 assert_eq!(drive.engine.undone_by(JOB), Vec::new(), "{} step {step}", case.name);
-                drive.world.check(drive.engine.cluster());
+                drive.check_world();
                 repaired += 1;
             }
         }

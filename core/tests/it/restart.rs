@@ -142,7 +142,7 @@ fn m9_after_a_change_of_master_at_every_point_each_job_ends_as_it_would() {
                 let place = format!("{} point {point}: {elected} is elected", case.name);
                 match drive.outcome() {
                     Outcome::Success => {
-                        drive.world.check(drive.engine.cluster());
+                        drive.check_world();
                         done += 1;
                     }
                     // It would have taken the new master away, or was a failover itself.

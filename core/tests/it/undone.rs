@@ -26,6 +26,7 @@ pub(crate) fn run(engine: &mut Engine, id: u64, op: Op, answer: impl Fn(&Call) -
             Effect::EndJob { .. }
             | Effect::Redeliver { .. }
             | Effect::StopCall { .. }
+            | Effect::GrantPermits { .. }
             | Effect::RunAllocator(_) => continue,
         };
         effects.extend(engine.handle(input, Now::default()).effects);
@@ -63,6 +64,7 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
         fenced: false,
         shutdown_timeout_s: None,
         placement: Default::default(),
+        recover_generation: None,
     };
     let new_is_silent = |call: &Call| if call.node() == Some(&new) { silent() } else { done() };
     run(&mut engine, 1, Op::InstanceFailover(failover), new_is_silent);

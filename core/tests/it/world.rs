@@ -263,6 +263,10 @@ impl World {
             MirrorCall::Clean { copies, .. } => {
                 return Ok(Output { same: copies.iter().copied().collect(), ..Output::default() });
             }
+            MirrorCall::Revoke { copies, .. } => {
+                let copies: Vec<_> = copies.iter().map(|(copy, _)| *copy).collect();
+                return Ok(Output { mirrors: ready(&copies), ..Output::default() });
+            }
             MirrorCall::Check { copies, .. } | MirrorCall::Served { copies, .. } => {
                 return Ok(Output { mirrors: ready(copies), ..Output::default() });
             }
@@ -391,6 +395,7 @@ impl World {
             MasterCall::PendingDeliver { node, .. } => {
                 self.signed.get(node).ok_or("not signed")?;
             }
+            MasterCall::Host(_) => {}
             MasterCall::Fence { node, .. } => assert!(self.offline.contains(node), "{node} is asked first"),
             MasterCall::CertificateRenew { node } => {
                 let fingerprint = format!("renewed {node}");

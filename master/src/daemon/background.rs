@@ -1,5 +1,5 @@
 //! The master's periodic tasks: retrying cleanups, missed post runs and deferred jobs, renewing certificates that are due,
-//! repairing mirrors and restarting guests.
+//! repairing mirrors, and restarting and recovering guests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors,
+        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, recovery,
         state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
@@ -43,6 +43,11 @@ pub(crate) fn start(master: &Master) {
     let LeaderState { handle, hook_sets, host_facts, .. } = &**term;
     until_stopped(handle, clean_up(term.clone()));
     until_stopped(handle, watcher::keep(term.watcher.clone(), handle.clone()));
+    until_stopped(
+        handle,
+        recovery::keep(term.recovery.clone(), term.watcher.clone(), handle.clone(), term.candidate.clone()),
+    );
+    until_stopped(handle, recovery::keep_guards(handle.clone()));
     let restarts = term.watcher.clone();
     until_stopped(handle, mirrors::keep(handle.clone(), Box::new(move |name| restarts.holds_resync(name))));
     until_stopped(handle, hookset::keep(hook_sets.clone()));

@@ -6,7 +6,7 @@ use std::{
     thread,
 };
 
-use muster_core::model::Cluster;
+use muster_core::{engine::Input, model::Cluster};
 use muster_host::{Config, wall_clock_ms};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     candidate::{Candidate, node_membership},
-    driver::{Driver, Loaded, failpoint::Failpoints, job_log::JobLog, view::View},
+    driver::{Command, Driver, Loaded, failpoint::Failpoints, job_log::JobLog, view::View},
     leader::{
         cluster_handle::{ClusterHandle, Commands},
         commits,
@@ -32,6 +32,7 @@ use crate::{
         host_facts::HostFactsStore,
         master::Master,
         master_address::AddressManager,
+        recovery::Recovery,
         state::LeaderState,
         watcher::Watcher,
     },
@@ -43,7 +44,7 @@ use crate::{
     pki::{accepted_certificates::AcceptedCertificates, cluster_keys::KeyManager},
     store::{
         Batch, MasterStore, Records, Store, StoreError, ValueError, backlog_from, cluster_from, decode,
-        encode, jobs_from, keys,
+        encode, jobs_from, keys, lost_commit_records,
     },
 };
 
@@ -68,12 +69,13 @@ impl Promotion<'_> {
     /// # Errors
     /// When the store can't be used, or the nodes speak against it.
     pub(crate) async fn run(self, mut store: MasterStore) -> Result<Arc<Master>, StartError> {
-        let records = block_in_place(|| store.load())?;
+        let mut records = block_in_place(|| store.load())?;
         let (cluster, jobs) =
             block_in_place(|| side_by_side(|| cluster_from(&records), || jobs_from(&records)));
         let (cluster, (mut jobs, finished)) = (cluster?, jobs?);
         let next_job = optional_record(&records, keys::NEXT_JOB)?;
         if let Some(cluster) = &cluster {
+            self.note_lost_commits(&mut store, &mut records, cluster)?;
             let local = &self.config.name;
             jobs.extend(election_job::job(cluster, local, &jobs, &finished, next_job, wall_clock_ms()));
         }
@@ -97,7 +99,13 @@ impl Promotion<'_> {
         let loaded =
             Loaded { cluster: cluster.clone(), jobs, finished, backlog, hosts, queue, next_job, alive_ms };
         let local = self.config.name.clone();
-        let driver = Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
+        let mut driver =
+            Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
+        if records.contains_key(keys::COMMITS_LOST) {
+            driver.handle(Command::Input(Input::CommitsLost));
+            let done = Batch { deletes: vec![keys::COMMITS_LOST.to_owned()], ..Batch::default() };
+            driver.handle(Command::Write(done, Box::new(|| ())));
+        }
         let job_log =
             JobLog::start(self.config.store(), self.config.state_dir.join("last"), self.config.name.clone());
         let master = Arc::new(Master {
@@ -122,6 +130,21 @@ impl Promotion<'_> {
         // To free as many takes a while.
         spawn_blocking(move || drop(records));
         Ok(master)
+    }
+
+    /// Suspends recovery if this store was forced into service.
+    fn note_lost_commits(
+        &self,
+        store: &mut MasterStore,
+        records: &mut Records,
+        cluster: &Cluster,
+    ) -> Result<(), StoreError> {
+        let puts = if self.candidate.continues_alone() { lost_commit_records(cluster) } else { Vec::new() };
+        if !puts.is_empty() {
+            block_in_place(|| store.commit(&Batch { puts: puts.clone(), ..Batch::default() }))?;
+            records.extend(puts);
+        }
+        Ok(())
     }
 
     /// All parts, each with what the records say.
@@ -166,6 +189,7 @@ impl Promotion<'_> {
             hook_sets,
             host_facts,
             watcher: Arc::new(Watcher::load(records)?),
+            recovery: Arc::new(Recovery::load(records)?),
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),

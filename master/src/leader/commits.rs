@@ -101,6 +101,7 @@ fn leave(master: &Master) {
     term.hook_sets.clear();
     term.host_facts.clear();
     term.watcher.clear();
+    term.recovery.clear();
     term.handle.nodes.end_members();
     *lock(&master.farewell) = Some(tokio::spawn(farewell(term.clone())));
 }

@@ -7,10 +7,11 @@ use std::{
 };
 
 use muster_core::{
-    calls::{Call, CallAnswer, MasterCall, MigrationCall, MirrorCall, NodeCall},
+    calls::{Call, CallAnswer, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall},
     engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
     names::NodeName,
+    recovery::Permit,
     uuids::with_names,
 };
 use muster_host::lock;
@@ -93,6 +94,7 @@ impl Effects {
         match effect {
             Effect::RunHooks(call) => drop(self.runtime.spawn(run_hooks(handle, self.ends.clone(), *call))),
             Effect::RunAllocator(call) => drop(self.runtime.spawn(run_allocator(term, *call))),
+            Effect::GrantPermits { node, permits } => drop(self.runtime.spawn(grant(handle, node, permits))),
             Effect::Redeliver { job_uuid, call } => {
                 drop(self.runtime.spawn(redeliver(handle, job_uuid, *call)))
             }
@@ -136,6 +138,13 @@ async fn redeliver(handle: ClusterHandle, job_uuid: Uuid, call: HooksCall) {
         events::log_report(&what, &report, |outcome| run.policy.class(outcome));
     }
     handle.answer(Input::Redelivered(id.job, report)).await;
+}
+
+async fn grant(handle: ClusterHandle, node: NodeName, permits: Vec<Permit>) {
+    match async { handle.nodes.node(&node)?.grant_permits(&permits).await }.await {
+        Ok(()) => tracing::info!(%node, replicas = permits.len(), "granted degrade permits"),
+        Err(error) => tracing::warn!(%node, %error, "could not deliver degrade permits"),
+    }
 }
 
 async fn run_allocator(term: Arc<LeaderState>, AllocatorCall { id, program, question }: AllocatorCall) {
@@ -211,8 +220,9 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
     let progress: OnProgress = {
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
         let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
-        // A start reports progress only while it waits, and then says for what.
-        let shows_text = matches!(call, Call::Node(_, NodeCall::GuestStart { .. }));
+        // These report progress only while they wait, and then say for what.
+        let shows_text =
+            matches!(call, Call::Node(_, NodeCall::GuestStart { .. }) | Call::Master(MasterCall::Host(_)));
         Arc::new(move |progress| {
             let step = match shows_text {
                 true => {
@@ -275,6 +285,7 @@ fn changes_guests(call: &NodeCall) -> bool {
             | MirrorCall::Clean { .. }
             | MirrorCall::Trust { .. }
             | MirrorCall::Check { .. }
+            | MirrorCall::Revoke { .. }
             | MirrorCall::Served { .. },
         )
         | NodeCall::Migration(MigrationCall::Machine { .. })
@@ -346,7 +357,9 @@ async fn stop_call(handle: ClusterHandle, own_calls: Arc<OwnCalls>, id: CallId, 
                 own_calls.stop(&id).await;
                 if let MasterCall::CopyImage { from_node, to_node, .. } = own {
                     end_on(&handle, [from_node, to_node], id.job, &[]).await?;
-                } else if let MasterCall::ImageFetch { node, .. } = own {
+                } else if let MasterCall::ImageFetch { node, .. }
+                | MasterCall::Host(HostCall::RunScripts { node, .. }) = own
+                {
                     end_on(&handle, [node], id.job, &[]).await?;
                 } else if let MasterCall::Fence { .. } = own {
                     end_on(&handle, [handle.nodes.local().name()], id.job, &[]).await?;

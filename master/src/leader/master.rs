@@ -82,6 +82,7 @@ impl Master {
             port: NODE_PORT,
             offline: false,
             drained: false,
+            out_of_service: None,
             hooks_only: false,
             master_candidate: true,
             group: group.uuid,
@@ -111,6 +112,7 @@ impl Master {
             clients: Default::default(),
             cleanups: Default::default(),
             images: Default::default(),
+            roll: None,
         })))
     }
 }

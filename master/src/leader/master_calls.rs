@@ -6,7 +6,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{CallAnswer, MasterCall, Output},
+    calls::{CallAnswer, HostCall, MasterCall, Output},
     certificates::{ClientRole, Fingerprint},
     hooks::HooksVersion,
     hypervisor::HypervisorNeeds,
@@ -17,7 +17,7 @@ use muster_host::{error_chain, hex_bytes, wall_clock_ms};
 use muster_proto::{convert::host::node_facts, transport::Identity, v1};
 use uuid::Uuid;
 
-use super::{candidate_calls, images, state::LeaderState};
+use super::{candidate_calls, images, recovery, roll, state::LeaderState};
 use crate::{
     nodes::{
         NodeClient, OnProgress,
@@ -75,6 +75,7 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
         MasterCall::NodeLeave { node, address, uuid, fingerprints } => {
             leave(&term.handle.nodes.provisional(node, address, uuid, &fingerprints)).await
         }
+        MasterCall::Host(call) => host_call(term, job, call, progress).await,
         MasterCall::HandOver { to } => candidate_calls::hand_over(term, &to).await,
         MasterCall::CandidateAdd { node, uuid: _, address } => {
             candidate_calls::add(term, &node, address).await
@@ -84,6 +85,26 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
     match result {
         Ok(output) => CallAnswer::Done(output),
         Err(why) => CallAnswer::Failed(why),
+    }
+}
+
+async fn host_call(
+    term: &LeaderState,
+    job: u64,
+    call: HostCall,
+    progress: &OnProgress,
+) -> Result<Output, Failure> {
+    let handle = &term.handle;
+    match call {
+        HostCall::CheckSilent { node } => recovery::check_silent(handle, &node).await,
+        HostCall::AwaitFreeze { node } => Ok(recovery::await_freeze(handle, &node).await),
+        HostCall::CheckScripts { nodes } => roll::check_scripts(handle, &nodes).await,
+        HostCall::AwaitReady { node, timeout_ms } => {
+            roll::await_ready(term, &node, timeout_ms, progress).await
+        }
+        HostCall::RunScripts { node, boot_id, expect_reboot, timeout_ms } => {
+            roll::ScriptRun { handle, progress, node, boot_id, expect_reboot, timeout_ms }.run(job).await
+        }
     }
 }
 

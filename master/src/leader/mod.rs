@@ -30,5 +30,7 @@ pub(crate) mod master_address;
 pub(crate) mod master_calls;
 pub(crate) mod mirrors;
 pub(crate) mod reconcile;
+pub mod recovery;
+pub(crate) mod roll;
 pub(crate) mod state;
 pub(crate) mod watcher;

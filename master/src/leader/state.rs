@@ -21,7 +21,7 @@ use muster_proto::transport::Identity;
 
 use super::{
     cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore,
-    images::Fetches, master_address::AddressManager, watcher::Watcher,
+    images::Fetches, master_address::AddressManager, recovery::Recovery, watcher::Watcher,
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
@@ -40,6 +40,7 @@ pub(crate) struct LeaderState {
     pub(crate) hook_sets: Arc<HookSets>,
     pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) watcher: Arc<Watcher>,
+    pub(crate) recovery: Arc<Recovery>,
     pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,
     pub(crate) port: Arc<TcpPort>,

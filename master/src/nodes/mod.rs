@@ -37,6 +37,7 @@ mod link;
 mod paced_channel;
 mod phase_timeout;
 mod read_to_end;
+mod recovery;
 mod registry;
 mod rehearse;
 mod script;

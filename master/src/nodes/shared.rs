@@ -146,6 +146,7 @@ impl Shared {
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
+            | ConfigPart::Roll
             | ConfigPart::Destroyed => false,
         }
     }

@@ -183,7 +183,7 @@ impl NodeClient {
     }
 }
 
-/// Whether a mirror does something else now, or its guest does. How far it is does not matter.
+/// Whether a mirror does something else now, or its guest or write guard does. How far it is does not matter.
 fn mirrors_differ(old: &v1::NodeState, new: &v1::NodeState) -> bool {
     fn said(state: &v1::NodeState) -> impl Iterator<Item = (&str, i32, &str, i32)> {
         state.guests.iter().flat_map(|guest| {
@@ -191,7 +191,7 @@ fn mirrors_differ(old: &v1::NodeState, new: &v1::NodeState) -> bool {
             mirrors.map(|mirror| (&*guest.instance_uuid, guest.state, &*mirror.copy_uuid, mirror.status))
         })
     }
-    !said(old).eq(said(new))
+    old.guards != new.guards || !said(old).eq(said(new))
 }
 
 /// Whether a guest has appeared, disappeared or changed its state, or the node has begun or ended a host shutdown.

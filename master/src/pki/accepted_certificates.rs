@@ -156,6 +156,7 @@ impl AcceptedCertificates {
                 | ConfigPart::Group(_)
                 | ConfigPart::Network(_)
                 | ConfigPart::ClusterTags
+                | ConfigPart::Roll
                 | ConfigPart::Destroyed => {}
             }
         }
@@ -179,6 +180,7 @@ impl AcceptedCertificates {
                     | ConfigPart::Group(_)
                     | ConfigPart::Network(_)
                     | ConfigPart::ClusterTags
+                    | ConfigPart::Roll
                     | ConfigPart::Destroyed => {}
                 }
             }

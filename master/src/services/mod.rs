@@ -60,7 +60,11 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
     let queries = query::Queries { term: term.clone(), master: master.clone() };
     let data_dir = master.config.data_dir();
     let hook_runs = hook_runs::HookRuns { handle: handle.clone(), store, data_dir };
-    let watcher = watcher::WatcherGrpc { handle: handle.clone(), watcher: term.watcher.clone() };
+    let watcher = watcher::WatcherGrpc {
+        handle: handle.clone(),
+        watcher: term.watcher.clone(),
+        recovery: term.recovery.clone(),
+    };
     Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))

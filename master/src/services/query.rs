@@ -30,6 +30,7 @@ use crate::{
         cluster_handle::ClusterHandle,
         master::Master,
         mirrors::{ObservedMirrors, degraded, mirror_of, mirrors_of},
+        roll,
         state::LeaderState,
     },
     nodes::{NodeClient, inactive_scripts::unused_directories},
@@ -62,6 +63,8 @@ impl QueryService for Queries {
         info.master_key = keys.trust().map(|trust| trust.master_key).unwrap_or_default();
         info.ca_pem = keys.certificate_pem().unwrap_or_default();
         info.watcher_paused_ms = self.term.watcher.paused_for().map(millis);
+        info.recovery_suspended = self.term.recovery.is_suspended();
+        info.roll = roll::info(&self.term.handle.view);
         info.data_dir = self.master.config.state_dir.join("data").display().to_string();
         Ok(Response::new(info))
     }
@@ -125,6 +128,7 @@ impl QueryService for Queries {
                 ..convert::running_guest(&cluster, instance, spec)
             });
             info.guest_state = running.run_state(instance).into();
+            info.recovery = self.term.recovery.info(&cluster, instance);
             let restart = self.term.watcher.restart_info(&self.term.handle, &cluster, instance);
             info.restart = restart.map(bounded_restart);
             info.state_age_ms = age.map(millis);

@@ -1,4 +1,4 @@
-//! The service that shows automatic restarts, and pauses and continues them.
+//! The service that shows automatic restarts and recoveries, and pauses and continues them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +10,7 @@ use muster_host::wall_clock_ms;
 use muster_proto::v1::{self, watcher_service_server::WatcherService};
 use tonic::{Request, Response, Status};
 
-use crate::leader::{cluster_handle::ClusterHandle, reconcile::millis, watcher::Watcher};
+use crate::leader::{cluster_handle::ClusterHandle, reconcile::millis, recovery::Recovery, watcher::Watcher};
 
 /// A longer pause is a mistake: `on_failure=none` turns restarts off.
 const PAUSE_MS_MAX: u64 = 366 * 24 * 3_600_000;
@@ -20,6 +20,7 @@ const WAITING_MAX: usize = 1000;
 pub(super) struct WatcherGrpc {
     pub(super) handle: ClusterHandle,
     pub(super) watcher: Arc<Watcher>,
+    pub(super) recovery: Arc<Recovery>,
 }
 
 #[tonic::async_trait]
@@ -46,6 +47,9 @@ impl WatcherService for WatcherGrpc {
         }
         self.handle.cluster()?;
         self.watcher.set_pause(&self.handle, Duration::from_millis(pause_ms)).await?;
+        if pause_ms == 0 && self.recovery.is_suspended() {
+            self.recovery.resume(&self.handle).await?;
+        }
         match pause_ms {
             0 => tracing::info!("the watcher continues"),
             _ => tracing::info!(length = duration(pause_ms), "the watcher is paused"),
@@ -68,12 +72,25 @@ impl WatcherGrpc {
             })
         });
         let defaults: BeParams = resolve(&[&cluster.defaults.be]);
+        let waits = self.recovery.waits();
         Ok(v1::WatcherInfo {
+            recovery_suspended: self.recovery.is_suspended(),
+            node_recoveries: waits
+                .nodes
+                .iter()
+                .map(|(name, text)| (name.to_string(), text.clone()))
+                .collect(),
+            instance_recoveries: waits
+                .instances
+                .iter()
+                .take(WAITING_MAX)
+                .map(|(name, text)| (name.to_string(), text.clone()))
+                .collect(),
             paused_until_ms: self
                 .watcher
                 .paused_for()
                 .map(|rest| wall_clock_ms().saturating_add(millis(rest))),
-            restarts_by_default: defaults.on_failure == OnFailure::Restart,
+            restarts_by_default: defaults.on_failure != OnFailure::None,
             waiting: waiting.collect(),
             waiting_omitted: u64::try_from(names.len().saturating_sub(WAITING_MAX)).unwrap_or(u64::MAX),
         })

@@ -13,7 +13,6 @@ use muster_core::{
     names::{ClusterName, NodeName},
     networks::Network,
     node_access::NodeAccess,
-    tags::Tags,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
@@ -111,6 +110,7 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::ClusterTags => {
             changes.insert(keys::CLUSTER_TAGS.to_owned(), encode_tags(cluster));
         }
+        ConfigPart::Roll => drop(changes.insert(keys::ROLL.to_owned(), cluster.roll.as_ref().map(encode))),
         ConfigPart::All => change_all(cluster, changes),
     }
 }
@@ -124,6 +124,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.cleanups.iter().map(|(id, cleanup)| (keys::cleanup(*id), Some(encode(cleanup)))));
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
+    changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
     changes.extend(encode_tags(cluster).map(|tags| (keys::CLUSTER_TAGS.to_owned(), Some(tags))));
 }
 
@@ -183,8 +184,6 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         allowed,
         resume_limit_ms,
     } = globals;
-    let tags: Option<Tags> =
-        records.get(keys::CLUSTER_TAGS).map(|tags| decode(keys::CLUSTER_TAGS, tags)).transpose()?;
     let cluster = Cluster {
         uuid,
         name,
@@ -214,11 +213,16 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
             (keys::client(&client.name), client.name.clone())
         })?,
         cleanups: cleanups(records)?,
-        tags: tags.unwrap_or_default(),
+        tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
+        roll: optional(records, keys::ROLL)?,
         groups: objects(records, keys::GROUP, |group: &Group| (keys::group(group.uuid), group.uuid))?,
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,
     };
     Ok(Some(cluster))
+}
+
+fn optional<T: Serialize + DeserializeOwned>(records: &Records, key: &str) -> Result<Option<T>, ValueError> {
+    records.get(key).map(|text| decode(key, text)).transpose()
 }
 
 /// The jobs that the records hold, and what lists show of those that are finished.

@@ -15,6 +15,14 @@ pub const GENERATION: &str = "generation";
 pub const QUEUE: &str = "queue";
 /// The pause of automatic restarts, while there is one.
 pub const WATCHER_PAUSE: &str = "watcher_pause";
+/// Exists from a restore or a forced takeover until the engine has discarded the proofs for recovery.
+pub const COMMITS_LOST: &str = "commits_lost";
+/// Exists from then until an operator lets recovery continue.
+pub const RECOVERY_SUSPENDED: &str = "recovery_suspended";
+/// The nodes that have a known reason to be silent.
+pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
+/// The progress of an unfinished roll.
+pub const ROLL: &str = "roll";
 /// The number that the next job gets, at the least. Written with every commit that archives jobs, since numbers are
 /// otherwise drawn above the highest live job's, and the archive may hold a higher one. Kept when the cluster ends.
 pub const NEXT_JOB: &str = "next_job";

@@ -45,6 +45,7 @@ mod tests;
 #[cfg(test)]
 mod upgrade_tests;
 
+pub(crate) use self::restore::lost_commit_records;
 pub(crate) use self::{
     cluster::with_prefix,
     files::{DirectoryLock, remove_database, remove_leftovers, remove_store},

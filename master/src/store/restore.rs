@@ -105,10 +105,11 @@ pub fn restore(
             .map_err(|reason| RestoreError::Unusable { file: file.to_owned(), reason })?;
         let earlier = [record(store, keys::GENERATION), contents.records.get(keys::GENERATION).cloned()];
         let generation = earlier.into_iter().map(generation).max().unwrap_or_default().max(seen);
-        let puts = vec![
+        let mut puts = vec![
             (keys::CLUSTER_KEYS.to_owned(), keys),
             (keys::GENERATION.to_owned(), encode(&(generation + 1))),
         ];
+        puts.extend(lost_commit_records(&cluster));
         amend(&copy, &Batch { puts, ..Batch::default() })?;
         let kept = set_aside(store, moment)?;
         publish(&copy, store)?;
@@ -119,6 +120,13 @@ pub fn restore(
         remove_leftovers(store).ok();
     }
     restored
+}
+
+/// Returns the records that suspend recovery for a store that may lack commits, such as degrade permits and moves.
+pub(crate) fn lost_commit_records(cluster: &Cluster) -> Vec<(String, String)> {
+    let uses_recovery = cluster.instances.values().any(|instance| cluster.wants_recovery(instance));
+    let keys = [keys::COMMITS_LOST, keys::RECOVERY_SUSPENDED].into_iter().filter(|_| uses_recovery);
+    keys.map(|key| (key.to_owned(), encode(&true))).collect()
 }
 
 type Found = (Cluster, (Vec<Job>, Vec<Arc<JobBrief>>));

@@ -329,6 +329,7 @@ fn node(name: &str) -> Node {
         group: Uuid::nil(),
         tags: Default::default(),
         fingerprints: vec![],
+        out_of_service: None,
     }
 }
 

@@ -54,7 +54,8 @@ fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
             | MirrorCall::Clean { .. }
             | MirrorCall::Trust { .. }
             | MirrorCall::Check { .. }
-            | MirrorCall::Served { .. },
+            | MirrorCall::Served { .. }
+            | MirrorCall::Revoke { .. },
         )
         | NodeCall::Migration(MigrationCall::Machine { .. })
         | NodeCall::DiskCreate { .. }

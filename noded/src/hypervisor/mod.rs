@@ -18,6 +18,7 @@ use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Du
 
 use muster_core::{
     calls::{HotplugChange, MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
+    recovery::{Guard, GuardReport, Permit},
     spec::{DiskSpec, GuestSpec},
 };
 use uuid::Uuid;
@@ -257,6 +258,8 @@ pub struct MirrorTarget {
     pub sync: MirrorSync,
     /// Whether the call ends when all copies hold everything.
     pub wait: bool,
+    /// The write guard that each mirror gets once it is ready.
+    pub guard: Option<Guard>,
 }
 
 /// The mirror status of one replica.
@@ -302,9 +305,22 @@ pub trait Mirrors {
     fn report(&self, instance: Uuid) -> Vec<MirrorReport>;
 
     /// A guest's disks are written to while no mirror follows: those of its copies that follow none miss these writes.
+    /// Waits for a degrade permit for each of them that has a write guard; on failure nothing may be written.
     fn mark_copies_stale(&self, instance: Uuid) -> Result<(), HypervisorError>;
 
     /// What these disks hold is replaced, by another node whose copies they are now or by an image, or they are gone: nothing
     /// is known of their own copies any more. Those of guests that are up are left alone.
     fn forget_copies_of(&self, disks: &[Uuid]) -> Result<(), HypervisorError>;
+
+    /// Lists the write guards that this node holds. Does not wait.
+    fn guards(&self) -> Vec<GuardReport>;
+
+    /// Applies degrade permits. One that is repeated, or is for another run, does nothing.
+    fn grant(&self, permits: &[Permit]);
+
+    /// Whether a guest is frozen for lack of a permit.
+    fn is_frozen(&self, instance: Uuid) -> bool;
+
+    /// Drops the write guards of a disk that has been removed.
+    fn forget_guards_of(&self, disk: Uuid);
 }

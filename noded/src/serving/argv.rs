@@ -34,6 +34,8 @@ pub(super) struct Export<'a> {
     /// The number under which it has its control socket open; it listens there.
     pub(super) control: RawFd,
     pub(super) pid: &'a Path,
+    /// The character device that logs failed writes, for a guarded replica.
+    pub(super) events: Option<&'a str>,
 }
 
 /// Describes the exported node. Without `discard`, QEMU 10 allocates the holes that a mirror sends.
@@ -54,25 +56,36 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
         "addr": { "type": "inet", "host": export.listen.to_string(), "port": export.port.to_string() },
         "max-connections": CONNECTIONS_MAX, "tls-creds": "tls", "tls-authz": "peers",
     });
+    let top = if export.events.is_some() { "checked" } else { "disk" };
     // What the peer is told is written is on stable storage: its guest's flushes don't come here.
     let served = json!({
-        "type": "nbd", "id": EXPORT_ID, "node-name": "disk", "name": export.copy.to_string(), "writable": true,
+        "type": "nbd", "id": EXPORT_ID, "node-name": top, "name": export.copy.to_string(), "writable": true,
         "writethrough": !export.write_back,
     });
     let socket = format!("socket,id=control,fd={},server=on,wait=off", export.control);
     let monitor = json!({ "chardev": "control" });
     let mut arguments = vec!["--pidfile".to_owned(), export.pid.display().to_string()];
     // The export first, the control socket last: who reaches that one finds the copy served.
-    let options = [
-        ("--blockdev", file.to_string()),
-        ("--blockdev", raw_node().to_string()),
+    let mut options = vec![("--blockdev", file.to_string()), ("--blockdev", raw_node().to_string())];
+    if let Some(events) = export.events {
+        // A quorum node drops TRIM requests, as the mirror does on the primary. Writes of zeros still punch holes.
+        let quorum = json!({
+            "driver": "quorum", "node-name": top, "children": ["disk"], "vote-threshold": 1, "discard": "unmap",
+        });
+        options.extend([
+            ("--blockdev", quorum.to_string()),
+            ("--chardev", events.to_owned()),
+            ("--monitor", "chardev=events".to_owned()),
+        ]);
+    }
+    options.extend([
         ("--object", tls.to_string()),
         ("--object", peers.to_string()),
         ("--nbd-server", server.to_string()),
         ("--export", served.to_string()),
         ("--chardev", socket),
         ("--monitor", monitor.to_string()),
-    ];
+    ]);
     for (option, value) in options {
         arguments.extend([option.to_owned(), value]);
     }

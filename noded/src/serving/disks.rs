@@ -22,6 +22,12 @@ impl UnservedDisks {
         let failed = |error| StorageError::Served { disk, source: Box::new(error) };
         self.serving.release(&[disk]).map_err(failed)
     }
+
+    /// Releases a disk whose content is about to be lost.
+    fn discard(&self, disk: Uuid) -> Result<(), StorageError> {
+        self.release(disk)?;
+        self.serving.end_lineage(disk).map_err(|error| StorageError::Served { disk, source: Box::new(error) })
+    }
 }
 
 impl DiskStore for UnservedDisks {
@@ -35,7 +41,7 @@ impl DiskStore for UnservedDisks {
     }
 
     fn remove(&self, disk: Uuid) -> Result<(), StorageError> {
-        self.release(disk)?;
+        self.discard(disk)?;
         self.disks.remove(disk)
     }
 
@@ -52,7 +58,7 @@ impl DiskStore for UnservedDisks {
     }
 
     fn open_write(&self, disk: Uuid) -> Result<File, StorageError> {
-        self.release(disk)?;
+        self.discard(disk)?;
         self.disks.open_write(disk)
     }
 

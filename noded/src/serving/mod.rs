@@ -4,7 +4,9 @@
 mod argv;
 mod disks;
 pub(crate) mod io_probe;
+mod offers;
 mod saturation;
+mod write_errors;
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::{calls::MirrorStatus, params::DiskAio};
+use muster_core::{calls::MirrorStatus, params::DiskAio, recovery::Guard};
 use muster_host::{
     FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
     remove_file,
@@ -99,6 +101,12 @@ struct Record {
     certificates: String,
     /// It was served until this daemon ended that for a guest of this node: nothing is missing since.
     handed_over: bool,
+    /// The run from which on its failed writes are logged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    logged_since: Option<Guard>,
+    /// It was ended for a recovery, and no write had failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    revoked: bool,
 }
 
 /// The files of what serves a copy.
@@ -108,6 +116,8 @@ struct Files {
     pid: PathBuf,
     log: PathBuf,
     control: PathBuf,
+    /// The log of failed writes.
+    events: PathBuf,
 }
 
 /// All replicas that this node serves. Calls block.
@@ -135,7 +145,9 @@ impl Serving {
         disks: Arc<dyn DiskStore>,
         users: GuestUsers,
     ) -> Result<Self, ServingError> {
-        fs::create_dir_all(&state).map_err(failed("create", &state))?;
+        for folder in [&state, &state.with_file_name(offers::LINEAGES)] {
+            fs::create_dir_all(folder).map_err(failed("create", folder))?;
+        }
         let runtime = Handle::current();
         runtime.spawn(cut_logs(state.clone()));
         let serving = Serving { state, run, certificates, disks, users, runtime, turn: Mutex::default() };
@@ -152,6 +164,7 @@ impl Serving {
             pid: folder.join("pid"),
             log: folder.join(LOG),
             control: self.run.join(format!("{copy}.s")),
+            events: self.run.join(format!("{copy}.e")),
             folder,
         }
     }
@@ -164,11 +177,15 @@ impl Serving {
         write_back: &[Uuid],
         peer: &str,
         listen: IpAddr,
+        guard: Option<Guard>,
     ) -> Result<BTreeMap<Uuid, u16>, ServingError> {
         let _turn = lock(&self.turn);
         let mut ports = BTreeMap::new();
         for (copy, size_mib) in copies {
-            ports.insert(*copy, self.serve_one(*copy, *size_mib, write_back.contains(copy), peer, listen)?);
+            ports.insert(
+                *copy,
+                self.serve_one(*copy, *size_mib, write_back.contains(copy), peer, listen, guard)?,
+            );
         }
         Ok(ports)
     }
@@ -180,6 +197,7 @@ impl Serving {
         write_back: bool,
         peer: &str,
         listen: IpAddr,
+        guard: Option<Guard>,
     ) -> Result<u16, ServingError> {
         let disk = |source| ServingError::Disk { copy, source };
         let bytes = self.disks.size(copy).map_err(disk)?;
@@ -193,6 +211,8 @@ impl Serving {
         if let Some(known) = read(&files.record)?
             && (known.peer.as_str(), known.listen, known.handed_over) == (peer, listen, false)
             && known.certificates == certificates
+            && (guard.is_none() || (known.logged_since.is_some() && known.logged_since <= guard))
+            && !has_failed_write(&known, &files)
             && self.lives(&files)
             && self.runtime.block_on(saturation::is_usable(&files.control, (listen, known.port).into()))
         {
@@ -206,8 +226,19 @@ impl Serving {
                 copy,
                 words: format!("cannot listen on {listen}: {source}"),
             })?;
+            if self.is_revoked_port(port)? {
+                continue;
+            }
             let (peer, certificates) = (peer.to_owned(), certificates.clone());
-            let record = Record { peer, listen, port, certificates, handed_over: false };
+            let record = Record {
+                peer,
+                listen,
+                port,
+                certificates,
+                handed_over: false,
+                logged_since: guard,
+                revoked: false,
+            };
             match self.launch(copy, &files, (&address, bytes), write_back, &record)? {
                 None => return Ok(port),
                 Some(words) => {
@@ -259,7 +290,13 @@ impl Serving {
         write(&files.record, record)?;
         let log = program_log::create(&files.log).map_err(failed("write", &files.log))?;
         let failed_start = |source| ServingError::Start { copy, words: format!("{PROGRAM}: {source}") };
+        let mut events = None;
+        if record.logged_since.is_some() {
+            self.users.make(copy, &files.events)?;
+            events = Some(write_errors::chardev(&files.events, &mut open).map_err(failed_start)?);
+        }
         let arguments = argv::arguments(&Export {
+            events: events.as_deref(),
             copy,
             write_back,
             direct,
@@ -283,7 +320,7 @@ impl Serving {
         let mut process = self.users.spawn(copy, program).map_err(failed_start)?;
         self.runtime.block_on(async {
             let serves = async {
-                while Qmp::connect(&files.control).await.is_err() {
+                while Qmp::connect(&files.control).await.is_err() || has_failed_write(record, files) {
                     sleep(AGAIN).await;
                 }
             };
@@ -314,7 +351,8 @@ impl Serving {
         let _turn = lock(&self.turn);
         for copy in copies {
             let files = self.files(*copy);
-            let served = read(&files.record)?.filter(|known| known.handed_over || self.lives(&files));
+            self.end_lineage(*copy)?;
+            let served = read(&files.record)?.filter(|known| self.is_complete(known, &files));
             let Some(known) = served else {
                 self.end(*copy, &files)?;
                 continue;
@@ -322,11 +360,16 @@ impl Serving {
             // Before it ends: whatever breaks off in between, the next attempt finds it.
             write(&files.record, &Record { handed_over: true, ..known })?;
             self.end_process(*copy, &files)?;
-            for path in [&files.control, &files.pid, &files.log] {
+            for path in [&files.control, &files.pid, &files.log, &files.events] {
                 remove_file(path)?;
             }
         }
         Ok(())
+    }
+
+    /// Whether the peer could write to a replica all along.
+    fn is_complete(&self, known: &Record, files: &Files) -> bool {
+        known.handed_over || (self.lives(files) && !has_failed_write(known, files))
     }
 
     fn lives(&self, files: &Files) -> bool {
@@ -339,6 +382,7 @@ impl Serving {
         }
         self.end_process(copy, files)?;
         remove_file(&files.control)?;
+        remove_file(&files.events)?;
         Ok(remove_dir(&files.folder)?)
     }
 
@@ -381,7 +425,7 @@ impl Serving {
         let status = |copy: &Uuid| {
             let files = self.files(*copy);
             let is_served = read(&files.record)?
-                .is_some_and(|known| known.peer == peer && (known.handed_over || self.lives(&files)));
+                .is_some_and(|known| known.peer == peer && self.is_complete(&known, &files));
             Ok((*copy, if is_served { MirrorStatus::Ready } else { MirrorStatus::Broken }))
         };
         copies.iter().map(status).collect()
@@ -401,6 +445,11 @@ impl Serving {
         let names = names(&self.state).map_err(failed("list", &self.state))?;
         Ok(names.iter().filter_map(|name| file_uuid(name)).collect())
     }
+}
+
+/// Whether a guarded replica's log shows a failed write, or does not work yet.
+fn has_failed_write(known: &Record, files: &Files) -> bool {
+    known.logged_since.is_some() && !write_errors::is_clean(&files.events)
 }
 
 /// Lets a storage daemon that a release before 0.2.0 started punch holes. It may have a mirror, so it is not replaced.

@@ -83,6 +83,8 @@ impl Host {
             peer: peer.to_owned(),
             listen_ip: self.address.to_string(),
             write_back_uuids: Default::default(),
+            guard: None,
+            resync: false,
         };
         Ok(self.mirror_call(mirror_call::Call::Serve(serve)).await?.ports[&uuid(copy)])
     }
@@ -112,9 +114,10 @@ impl Host {
             name: "web1".to_owned(),
             peer: to.name.clone(),
             ip: to.address.to_string(),
-            mirrors: vec![MirrorLink { disk_uuid: uuid(disk), copy_uuid: uuid(copy), port }],
+            mirrors: vec![MirrorLink { disk_uuid: uuid(disk), copy_uuid: uuid(copy), port, offer: None }],
             sync: sync.into(),
             wait: true,
+            guard: None,
         };
         self.mirror_call(mirror_call::Call::Start(start)).await
     }

@@ -237,6 +237,7 @@ impl From<Output> for v1::Output {
         v1::Output {
             path: output.path.unwrap_or_default(),
             ports: output.ports.into_iter().map(|(uuid, port)| (uuid.to_string(), port.into())).collect(),
+            offers: output.offers.into_iter().map(|(uuid, offer)| (uuid.to_string(), offer.into())).collect(),
             mirrors: output.mirrors.into_iter().map(mirror).collect(),
             same_uuids: output.same.iter().map(Uuid::to_string).collect(),
             machines: output
@@ -258,6 +259,7 @@ impl TryFrom<v1::Output> for Output {
         Ok(Output {
             path: Some(wire.path).filter(|path| !path.is_empty()),
             ports: mirror::by_uuid("ports", &wire.ports, mirror::output_port)?,
+            offers: mirror::by_uuid("offers", &wire.offers, TryInto::try_into)?,
             mirrors: mirror::by_uuid("mirrors", &wire.mirrors, |status| {
                 mirror::mirror_status("mirrors", status)
             })?,

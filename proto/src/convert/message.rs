@@ -11,7 +11,7 @@ use muster_core::{
     groups::AllocPolicy,
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
-    ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind},
+    ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind, RollAction},
     tags::{Tag, TagObject, Tags},
 };
 
@@ -97,6 +97,8 @@ texts! {
         |mode| mode.as_str().to_owned();
     EvacuationScope: |field, text| word(field, text, EvacuationScope::parse, "expected all, primaries or secondaries"),
         |which| which.as_str().to_owned();
+    RollAction: |field, text| word(field, text, RollAction::parse, "expected start, resume, skip or abort"),
+        |action| action.as_str().to_owned();
     IpChange: ip_change, |change| match change {
         IpChange::Set(ip) => ip.to_string(),
         IpChange::Clear => "none".to_owned(),

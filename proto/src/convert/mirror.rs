@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use muster_core::calls::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, Sync};
+use muster_core::calls::{
+    MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync,
+};
 use uuid::Uuid;
 
 use super::{WireError, fields, guest};
@@ -87,12 +89,33 @@ fn sync_from_wire(wire: i32) -> Result<Sync, WireError> {
     }
 }
 
+impl From<ResyncOffer> for v1::ResyncOffer {
+    fn from(offer: ResyncOffer) -> Self {
+        v1::ResyncOffer {
+            lineage: offer.lineage.to_string(),
+            checksum_port: offer.checksum_port.map_or(0, u32::from),
+        }
+    }
+}
+
+impl TryFrom<v1::ResyncOffer> for ResyncOffer {
+    type Error = WireError;
+
+    fn try_from(wire: v1::ResyncOffer) -> Result<Self, WireError> {
+        Ok(ResyncOffer {
+            lineage: fields::uuid("lineage", &wire.lineage)?,
+            checksum_port: port(wire.checksum_port)?,
+        })
+    }
+}
+
 impl From<MirrorLink> for v1::MirrorLink {
     fn from(link: MirrorLink) -> Self {
         v1::MirrorLink {
             disk_uuid: link.disk.to_string(),
             copy_uuid: link.copy.to_string(),
             port: link.port.map(u32::from).unwrap_or_default(),
+            offer: link.offer.map(Into::into),
         }
     }
 }
@@ -105,6 +128,7 @@ impl TryFrom<v1::MirrorLink> for MirrorLink {
             disk: fields::uuid("mirrors.disk_uuid", &wire.disk_uuid)?,
             copy: fields::uuid("mirrors.copy_uuid", &wire.copy_uuid)?,
             port: port(wire.port)?,
+            offer: wire.offer.map(TryInto::try_into).transpose()?,
         })
     }
 }
@@ -113,7 +137,7 @@ impl From<MirrorCall> for v1::MirrorCall {
     fn from(call: MirrorCall) -> Self {
         use v1::mirror_call::Call as Wire;
         let call = match call {
-            MirrorCall::Serve { copies, peer, listen, write_back } => {
+            MirrorCall::Serve { copies, peer, listen, write_back, guard, resync } => {
                 let copy =
                     |(copy, size_mib): (Uuid, u64)| v1::ServedCopy { copy_uuid: copy.to_string(), size_mib };
                 let copies = copies.into_iter().map(copy).collect();
@@ -122,6 +146,8 @@ impl From<MirrorCall> for v1::MirrorCall {
                     peer: peer.into(),
                     listen_ip: listen.to_string(),
                     write_back_uuids: texts(&write_back),
+                    guard: guard.map(Into::into),
+                    resync,
                 })
             }
             MirrorCall::Release { copies } => Wire::Release(v1::CopiesRelease { copy_uuids: texts(&copies) }),
@@ -134,7 +160,7 @@ impl From<MirrorCall> for v1::MirrorCall {
                 copy_uuids: texts(&copies),
                 disk_uuids: texts(&disks),
             }),
-            MirrorCall::Start { instance, name, peer, address, mirrors, sync, wait } => {
+            MirrorCall::Start { instance, name, peer, address, mirrors, sync, wait, guard } => {
                 Wire::Start(v1::MirrorsStart {
                     instance_uuid: instance.to_string(),
                     name: name.into(),
@@ -143,6 +169,7 @@ impl From<MirrorCall> for v1::MirrorCall {
                     mirrors: mirrors.into_iter().map(Into::into).collect(),
                     sync: sync_to_wire(sync).into(),
                     wait,
+                    guard: guard.map(Into::into),
                 })
             }
             MirrorCall::Stop { instance, copies } => Wire::Stop(v1::MirrorsStop {
@@ -152,6 +179,10 @@ impl From<MirrorCall> for v1::MirrorCall {
             MirrorCall::Check { instance, copies } => Wire::Check(v1::MirrorsCheck {
                 instance_uuid: instance.to_string(),
                 copy_uuids: texts(&copies),
+            }),
+            MirrorCall::Revoke { copies, peer } => Wire::Revoke(v1::CopiesRevoke {
+                copies: copies.into_iter().map(Into::into).collect(),
+                peer: peer.into(),
             }),
             MirrorCall::Served { copies, peer } => {
                 Wire::Served(v1::CopiesServed { copy_uuids: texts(&copies), peer: peer.into() })
@@ -177,6 +208,8 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
                     peer: fields::node("peer", &w.peer)?,
                     listen: fields::ip("listen_ip", &w.listen_ip)?,
                     write_back: copies(&w.write_back_uuids)?,
+                    guard: w.guard.map(Into::into),
+                    resync: w.resync,
                 }
             }
             Wire::Release(w) => MirrorCall::Release { copies: copies(&w.copy_uuids)? },
@@ -196,6 +229,7 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
                 mirrors: w.mirrors.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
                 sync: sync_from_wire(w.sync)?,
                 wait: w.wait,
+                guard: w.guard.map(Into::into),
             },
             Wire::Stop(w) => {
                 MirrorCall::Stop { instance: instance(&w.instance_uuid)?, copies: copies(&w.copy_uuids)? }
@@ -203,6 +237,10 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
             Wire::Check(w) => {
                 MirrorCall::Check { instance: instance(&w.instance_uuid)?, copies: copies(&w.copy_uuids)? }
             }
+            Wire::Revoke(w) => MirrorCall::Revoke {
+                copies: w.copies.iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+                peer: fields::node("peer", &w.peer)?,
+            },
             Wire::Served(w) => {
                 MirrorCall::Served { copies: copies(&w.copy_uuids)?, peer: fields::node("peer", &w.peer)? }
             }

@@ -22,6 +22,7 @@ pub mod params;
 pub mod placement;
 pub mod protocol2;
 pub mod query;
+mod recovery;
 pub mod rehearsal;
 pub mod releases;
 

@@ -157,6 +157,7 @@ operations! {
     ClientCertificateRevoke { name }
     ClusterDestroy { name }
     ClusterRename { new_name }
+    ClusterRoll { action, nodes, expect_reboot, ignore_unmovable, timeout_s }
     ClusterVerify {}
     DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy, placement }
     DisksReplace { instance, new_secondary, on_primary, placement }
@@ -165,7 +166,7 @@ operations! {
     GroupModify { name, alloc_policy, ipolicy }
     GroupRemove { name }
     GroupRename { name, new_name }
-    InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement }
+    InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement, recover_generation }
     InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, placement }
     InstanceReboot { instance, kind, shutdown_timeout_s }
     InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
@@ -183,9 +184,14 @@ operations! {
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
     NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable, placement }
+    NodeFence { name }
+    NodeMaintenance { name, on, ignore_unmovable, keep_instances }
     NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement }
     NodeModify { name, offline, drained, master_candidate, primary_ip, secondary_ip }
+    NodeRecover { name }
+    NodeRejoin { name, ends_probation }
     NodeRemove { name }
+    NodeRoll { name, chain }
     OsAdd { name, node, upload, content }
     OsRemove { name }
     TagsDel { object, tags }

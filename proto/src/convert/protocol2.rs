@@ -2,7 +2,7 @@
 //! refuse what would be carried out wrongly.
 
 use muster_core::{
-    calls::{Image, MigrationCall, NodeCall},
+    calls::{Image, MigrationCall, MirrorCall, NodeCall},
     model::Export,
 };
 use prost::Message;
@@ -16,6 +16,7 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
         NodeCall::GuestStart { guest, .. } => {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
         }
+        NodeCall::Mirror(MirrorCall::Revoke { .. }) => Some("automatic recovery".to_owned()),
         NodeCall::OsVerify { .. } => Some("OS parameters".to_owned()),
         NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => Some("uploaded images".to_owned()),
         NodeCall::OsCreate { guest, context, .. } | NodeCall::OsRename { guest, context, .. } => {
@@ -125,7 +126,7 @@ new_fields! {
         disks, nics, no_nics, hv_params, be_params, os_params, force_variant, ignore_ipolicy, no_install,
         os_params_private, os_params_secret, cloud_init
     }
-    InstanceFailover { shutdown_timeout_s }
+    InstanceFailover { shutdown_timeout_s, recover_generation }
     InstanceMigrate { ignore_cpu_mismatch, allow_failover }
     InstanceModify {
         disks, nics, os, hv_params, be_params, os_params, force_variant, ignore_ipolicy, disk_template, secondary,

@@ -103,6 +103,7 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         hook_backlog_dropped: 0,
         committed: Some(committed(cluster, &node.name, primaries.iter().chain(&secondaries).copied()).into()),
         commit_limit: None,
+        mode: node.mode().map(|mode| mode.as_str().to_owned()).unwrap_or_default(),
     }
 }
 
@@ -197,6 +198,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         degraded: false,
         running: None,
         restart: None,
+        recovery: None,
         guest_state: v1::RunState::Unspecified.into(),
     }
 }

@@ -13,12 +13,14 @@
 
 mod connect;
 mod data;
+mod data_channel;
 mod describe;
 mod expect;
 mod first_byte;
 mod forwarded;
 mod gate;
 mod handshake_pace;
+mod host_probe;
 mod identity;
 mod io;
 mod lease;
@@ -48,11 +50,13 @@ pub use self::{
         channel_tls, channel_tls_watched, channel_unix, connect_tls, connect_unix, ping,
     },
     data::check_data_certificate,
+    data_channel::{DataChannel, DataPeer},
     describe::{describe, dial_error, unanswered},
     expect::{ClientTls, ExpectedPeer, Pins},
     first_byte::FirstByte,
     forwarded::{FORWARDED, Forwarded, Gateway},
     gate::{Admission, Certificate, NotAdmitted, Peer},
+    host_probe::{WITNESS_LIMIT, probe_host},
     identity::{Fingerprint, FingerprintError, Identity, IdentityError, IdentityKind, MASTER_DNS_NAME},
     io::{CONNECTIONS_MAX, Connection, Connections},
     lease::{ADDRESS_TAKEOVER_LIMIT, FENCE_LIMIT, LEASE_LIMIT, LEASE_RENEWAL_INTERVAL},

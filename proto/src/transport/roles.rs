@@ -246,6 +246,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/Screen", Roles::MASTER),
     ("/muster.v1.NodeService/ReadGuestLog", Roles::MASTER),
     ("/muster.v1.NodeService/AskAgents", Roles::MASTER),
+    ("/muster.v1.NodeService/GrantPermits", Roles::MASTER),
+    ("/muster.v1.NodeService/ProbeHost", Roles::MASTER),
     ("/muster.v1.HostShutdownService/StopGuests", Roles::MASTER),
     ("/muster.v1.HostShutdownService/AllowGuests", Roles::MASTER),
     ("/muster.v1.NodeImageService/StoreImage", Roles::MASTER),

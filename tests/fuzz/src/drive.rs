@@ -63,7 +63,7 @@ fn answer(effect: Effect, nodes: &mut impl Nodes) -> Option<Input> {
         | Effect::ExecuteAfter { id, call, .. }
         | Effect::StopCall { id, call } => Some(Input::CallAnswered(id, nodes.execute(&call))),
         Effect::RunAllocator(call) => Some(Input::AllocatorAnswered(call.id, Ok(call.question.candidates))),
-        Effect::EndJob { .. } | Effect::Redeliver { .. } => None,
+        Effect::EndJob { .. } | Effect::Redeliver { .. } | Effect::GrantPermits { .. } => None,
     }
 }
 

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 89] = [
+const TABLE: [(&str, Callers); 91] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -107,6 +107,8 @@ const TABLE: [(&str, Callers); 89] = [
     ("/muster.v1.NodeService/Screen", MASTERS),
     ("/muster.v1.NodeService/ReadGuestLog", MASTERS),
     ("/muster.v1.NodeService/AskAgents", MASTERS),
+    ("/muster.v1.NodeService/GrantPermits", MASTERS),
+    ("/muster.v1.NodeService/ProbeHost", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),
     ("/muster.v1.NodeImageService/StoreImage", MASTERS),

@@ -14,7 +14,7 @@ fn a_pause_holds_restarts_until_it_is_ended_or_over() {
     let cluster = Cluster::up(1);
     add(&cluster, 1, "web1", "");
     add(&cluster, 1, "web2", "");
-    let idle = "The watcher is not paused.\nAutomatic restarts are on by default (on_failure=restart).\n";
+    let idle = "The watcher is not paused.\nAutomatic restarts are on by default.\n";
     assert_eq!(cluster.ok("cluster watcher info").stdout, idle);
     cluster.gnt("cluster watcher pause soon").exits(2).says(&["soon", "for example 30m"]);
     cluster.gnt("cluster watcher pause 100w").exits(2).says(&["700 days", "the limit is 366 days"]);

@@ -290,6 +290,7 @@ impl Simulation {
             | MasterCall::PendingWithdraw { .. }
             | MasterCall::CertificateRenew { .. }
             | MasterCall::Fence { .. }
+            | MasterCall::Host(_)
             | MasterCall::ClientSign { .. }
             | MasterCall::HandOver { .. }
             | MasterCall::CandidateAdd { .. }
@@ -325,6 +326,7 @@ impl Simulation {
             | MasterCall::PendingWithdraw { .. }
             | MasterCall::CertificateRenew { .. }
             | MasterCall::Fence { .. }
+            | MasterCall::Host(_)
             | MasterCall::ClientSign { .. }
             | MasterCall::HandOver { .. }
             | MasterCall::CandidateAdd { .. }

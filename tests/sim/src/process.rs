@@ -178,6 +178,7 @@ impl Process {
             Effect::ExecuteAfter { id, call, job, calls } => {
                 self.execute_after(id, call, job, &calls, context)
             }
+            Effect::GrantPermits { .. } => unreachable!("only the nodes of `recovery` report write guards"),
             Effect::RunAllocator(call) => {
                 self.answer(super::scripts::allocate(&call, &mut context.random), context)
             }

@@ -169,6 +169,7 @@ const OF_INSTANCES: &[Action] = &[
                 node: form.text("node"),
                 shutdown_timeout_s: None,
                 placement: Default::default(),
+                recover_generation: None,
             }))
         },
     },

@@ -73,6 +73,8 @@ fn disk(state: &NodeState) -> Markup {
 
 pub(crate) fn words(node: &NodeInfo) -> (Severity, &'static str) {
     match node {
+        NodeInfo { mode, .. } if mode == "lost" => (Severity::Bad, "lost"),
+        NodeInfo { mode, .. } if mode == "maintenance" => (Severity::Off, "in maintenance"),
         NodeInfo { offline: true, .. } => (Severity::Off, "offline"),
         NodeInfo { incompatible: true, .. } => (Severity::Bad, "incompatible release"),
         NodeInfo { not_reached: Some(_), .. } => (Severity::Bad, "unreachable"),
@@ -114,7 +116,7 @@ pub(crate) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
 fn head(visit: &PageRequest, node: &NodeInfo) -> Markup {
     // What would be refused is not offered.
     let mut offered = Vec::new();
-    if !node.offline {
+    if !node.offline && node.mode != "maintenance" {
         offered.push(if node.drained { "undrain" } else { "drain" });
     }
     if !node.primary_instances.is_empty() || !node.secondary_instances.is_empty() {

@@ -19,6 +19,7 @@ pub(in crate::output) fn status_details(
         shared::pause_text(instance).map(|text| ("Paused", Yaml::text(&text))),
         with_host.then(|| ("Down", Yaml::text("the guest was shut down with its host"))),
         instance.restart.as_ref().map(|restart| ("Automatic restarts", restarts(restart))),
+        shared::recovery_text(instance).map(|text| ("Automatic recovery", Yaml::text(&text))),
     ];
     entries.into_iter().flatten()
 }
@@ -76,6 +77,7 @@ pub(super) fn members(instance: &InstanceInfo) -> impl Iterator<Item = (String, 
         ("io_error", json!(io_error)),
         ("down_with_host", json!(shared::is_down_with_host(instance))),
         ("restart", json!(restart)),
+        ("recovery", json!(shared::recovery_text(instance))),
         ("stats", json!(shared::stats(instance).map(|stats| stats_json(instance, stats)))),
     ];
     members.into_iter().map(|(name, value)| (name.to_owned(), value))

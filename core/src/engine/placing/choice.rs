@@ -77,7 +77,8 @@ impl Engine {
         }) {
             return Ok(Vec::new());
         }
-        let tolerated = options.tolerated(cluster, before, &after.primary, job.open_roles().is_some());
+        let is_automatic = job.open_roles().is_some() || job.submission.op.is_recovery();
+        let tolerated = options.tolerated(cluster, before, &after.primary, is_automatic);
         let is_live = matches!(job.submission.op, Op::InstanceMigrate(_)) && after.up;
         self.model(id).check(&guest, &nodes, is_live, tolerated).map_err(Refusal)
     }

@@ -8,9 +8,10 @@ use crate::{
     model::{Cluster, Defaults},
     ops::Refusal,
     params::{
-        BeParams, DiskParams, HvParams, Memory, NicParams, Overrides, ParamChange, ParamError, ParamValue,
-        Params, resolve,
+        BeParams, DiskParams, HvParams, Memory, NicParams, OnFailure, Overrides, ParamChange, ParamError,
+        ParamValue, Params, resolve,
     },
+    recovery,
     spec::GuestSpec,
 };
 
@@ -82,6 +83,7 @@ impl DefaultsChange {
 
 /// Refuses defaults and allowed directories that contradict each other, or with which a guest could no longer start.
 pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
+    check_recovery(before, after)?;
     let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _ } = &after.defaults;
     let (old, roots) = (&before.defaults, &after.allowed.directories);
     let is_same = (hv, be, nic, disk, os) == (&old.hv, &old.be, &old.nic, &old.disk, &old.os);
@@ -102,6 +104,29 @@ pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Ref
             && check(before).is_ok()
         {
             return Err(Refusal(format!("instance {} could no longer start: {why}", instance.name)));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a default or the removal of the fence command if an instance could then not be recovered as configured.
+fn check_recovery(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
+    let is_default = |cluster: &Cluster| resolve(&[&cluster.defaults.be]).on_failure == OnFailure::Recover;
+    if is_default(after) && !is_default(before) {
+        recovery::check_candidates(after)
+            .map_err(|why| Refusal(format!("on_failure=recover is not possible: {why}")))?;
+    } else if before.fence_command == after.fence_command {
+        return Ok(());
+    }
+    for instance in after.instances.values() {
+        let obstacle =
+            |it: &Cluster| it.wants_recovery(instance).then(|| recovery::check_storage(it, instance))?.err();
+        if let (None, Some(why)) = (obstacle(before), obstacle(after)) {
+            let name = &instance.name;
+            return Err(Refusal(format!(
+                "{name} could not have on_failure=recover: {why}; to exempt it, run gnt-instance modify -B \
+                 on_failure=restart {name}"
+            )));
         }
     }
     Ok(())

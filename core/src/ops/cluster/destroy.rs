@@ -42,6 +42,9 @@ impl Operation for ClusterDestroy {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
+        if given.cluster.roll.is_some() {
+            return Err(Refusal("a roll is unfinished: run gnt-cluster roll --abort first".to_owned()));
+        }
         let cluster = given.cluster;
         if self.name != cluster.name {
             return Err(Refusal(format!("this cluster is named {}, not {}", cluster.name, self.name)));

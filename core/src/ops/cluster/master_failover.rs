@@ -7,7 +7,7 @@ use crate::{
     edit::Edit,
     hooks::Env,
     locks::Locks,
-    model::{Cluster, Node},
+    model::{Cluster, Node, NodeMode},
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, JobFacts, KnownName, ObjectKind, Operation, Plan, Prepared,
@@ -21,14 +21,14 @@ pub struct MasterFailover {
     pub new_master: NodeName,
 }
 
-/// What the configuration says once a node is the master. One that was elected may have been marked offline or drained.
+/// What the configuration says once a node is the master. One that was elected may have been marked offline or drained. One in
+/// maintenance stays there.
 pub(crate) fn master_edits(cluster: &Cluster, new: &NodeName) -> Vec<Edit> {
-    let is_marked = |node: &&Node| node.offline || node.drained;
-    let unmarked = cluster
-        .nodes
-        .get(new)
-        .filter(is_marked)
-        .map(|node| Edit::NodePut { node: Node { offline: false, drained: false, ..node.clone() } });
+    let is_marked =
+        |node: &&Node| (node.offline || node.drained) && node.mode() != Some(NodeMode::Maintenance);
+    let unmarked = cluster.nodes.get(new).filter(is_marked).map(|node| Edit::NodePut {
+        node: Node { offline: false, drained: false, out_of_service: None, ..node.clone() },
+    });
     std::iter::once(Edit::MasterSet { node: new.clone() }).chain(unmarked).collect()
 }
 

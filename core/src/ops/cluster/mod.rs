@@ -7,4 +7,5 @@ pub(super) mod init;
 pub(super) mod master_failover;
 pub(super) mod modify;
 pub(super) mod rename;
+pub(super) mod roll;
 pub(super) mod verify;

@@ -2,9 +2,10 @@
 //! operation, and the hooks of events that are not operations, such as a host activating the master address.
 
 use crate::{
-    hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX},
+    hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
     master_address::MasterAddress,
     model::{Cluster, Instance},
+    names::NodeName,
     ops::{JobFacts, ObjectKind, Op, OpenRoles, Row},
 };
 
@@ -139,7 +140,8 @@ pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoi
     points.iter().flat_map(|point| [HookPhase::Pre, HookPhase::Post].map(|phase| (*point, phase)))
 }
 
-/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`] and [`PLACE_PREFIX`].
+/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`], [`PLACE_PREFIX`] and
+/// [`ROLL_PREFIX`].
 pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
     let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
@@ -148,7 +150,7 @@ pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> 
         .into_iter()
         .chain(events)
         .chain(address)
-        .chain([SYNC_PREFIX, PLACE_PREFIX].map(|it| HookPhase::Pre.directory(it)))
+        .chain([SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX].map(|it| HookPhase::Pre.directory(it)))
 }
 
 /// What every script sees, whatever it is run for.
@@ -201,6 +203,13 @@ pub fn place_env(job: Env, cluster: &Cluster, instance: &Instance, roles: OpenRo
         .set("INSTANCE_VCPUS", be.vcpus.0.to_string())
         .set("INSTANCE_OS_TYPE", instance.os.as_str())
         .list("INSTANCE_TAGS", &instance.tags.to_texts())
+}
+
+/// Builds the environment of `node-roll.d` from that of the job.
+pub fn roll_env(job: Env, version: HooksVersion, node: &NodeName) -> Env {
+    job.set("HOOKS_PATH", ROLL_PREFIX)
+        .set("HOOKS_PHASE", version.phase(HookPhase::Pre))
+        .set("NODE_NAME", node.as_str())
 }
 
 /// What scripts see of an event.
@@ -265,6 +274,7 @@ mod tests {
             "master-ip-turndown-post.d",
             "hooks-sync-pre.d",
             "instance-place.d",
+            "node-roll.d",
         ];
         assert_eq!(names, all);
         let of_both: Vec<String> = point_directories(HooksVersion::V1).collect();

@@ -134,6 +134,7 @@ fn bare_instance(
         modified_ms: given.context.now_ms,
         serial: 1,
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
+        recovered_ms: Vec::new(),
         generation: 0,
     })
 }
@@ -317,6 +318,7 @@ impl Operation for InstanceAdd {
             ));
         }
         warnings.extend(guest::check_policy(cluster, None, &instance, self.ignore_ipolicy)?);
+        warnings.extend(guest::check_recovery(cluster, None, &instance)?);
         Ok(Checked { instance, export: export.cloned(), warnings })
     }
 

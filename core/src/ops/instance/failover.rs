@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::recovery;
 use crate::{
     devices::Device,
     edit::Edit,
@@ -11,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Disk, Instance, Mirror},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        CheckInput, Condition, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
+        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts,
@@ -41,6 +42,24 @@ pub struct InstanceFailover {
     pub shutdown_timeout_s: Option<u32>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
+    /// Makes it an automatic recovery, which is refused unless the instance is up with this generation on a lost node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recover_generation: Option<u64>,
+}
+
+impl InstanceFailover {
+    /// Returns a failover without options.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceFailover {
+            instance,
+            node: None,
+            ignore_consistency: false,
+            fenced: false,
+            shutdown_timeout_s: None,
+            placement: PlacementOptions::default(),
+            recover_generation: None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -50,7 +69,26 @@ pub struct Checked {
     /// Second copies of a disk on the new primary, which have no use there.
     spare: Vec<Mirror>,
     old_primary: OldPrimary,
+    /// Set for an automatic recovery.
+    recovery: Option<Condition>,
     warning: Option<String>,
+}
+
+/// Marks the replicas stale for which an offline primary has a degrade permit. A late answer of that node may have recorded
+/// them as consistent again.
+fn with_permits(cluster: &Cluster, instance: &Instance) -> Instance {
+    let mut marked = instance.clone();
+    if instance.up
+        && cluster.wants_recovery(instance)
+        && lookup::node_online(cluster, &instance.primary).is_err()
+    {
+        let replicas = marked.disks.iter_mut().flat_map(|disk| &mut disk.mirrors);
+        for replica in replicas.filter(|it| it.state == CopyState::Consistent && instance.has_permit_for(it))
+        {
+            replica.state = CopyState::Stale;
+        }
+    }
+    marked
 }
 
 /// Best first.
@@ -88,7 +126,13 @@ fn check_disk(
         CopyState::Consistent => CopyState::Consistent,
         CopyState::Stale | CopyState::Inconsistent => CopyState::Stale,
     };
-    let old = Mirror { id: taken.id, node: instance.primary.clone(), volume: disk.volume.clone(), state };
+    let old = Mirror {
+        id: taken.id,
+        node: instance.primary.clone(),
+        volume: disk.volume.clone(),
+        state,
+        guard: None,
+    };
     Ok((Disk { volume: taken.volume, mirrors: vec![old], ..disk.clone() }, copies.collect()))
 }
 
@@ -147,10 +191,12 @@ impl Operation for InstanceFailover {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
-        let before = lookup::instance(given.cluster, &self.instance)?.clone();
+        let before = with_permits(given.cluster, lookup::instance(given.cluster, &self.instance)?);
+        let recovery = self.recover_generation.map(|_| recovery::check(self, given, &before)).transpose()?;
         let new_primary = plan_parts::next_primary(given.cluster, &before, self.node.as_ref())?;
         let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
-        let old_primary = fencing::check_old_primary(given.cluster, &before, self.fenced)?;
+        let old_primary =
+            fencing::check_old_primary(given.cluster, &before, self.fenced || recovery.is_some())?;
         let generation = before.generation + 1;
         let mut after = Instance { primary: new_primary, generation, ..before.clone() };
         let mut spare = Vec::new();
@@ -164,7 +210,7 @@ impl Operation for InstanceFailover {
         if after.up {
             guest::check(given.cluster, &after)?;
         }
-        Ok(Checked { before, after, spare, old_primary, warning })
+        Ok(Checked { before, after, spare, old_primary, recovery, warning })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -194,10 +240,16 @@ impl Operation for InstanceFailover {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, spare, old_primary, warning } = checked;
+        let Checked { before, after, spare, old_primary, recovery, warning } = checked;
         let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
         plan.warnings.extend(warning.clone());
+        for copy in spare {
+            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.volume.name));
+        }
         let on = relied_on(self, before, after);
+        if recovery.is_some() {
+            return recovery::plan(Plan { condition: recovery.clone(), ..plan }, given, before, after, &on);
+        }
         let rely_on_server =
             |plan| mirroring::plan_rely_on_server(plan, given.cluster, before, &on, ADVICE_UNSERVED);
         match old_primary {
@@ -232,28 +284,19 @@ impl Operation for InstanceFailover {
             plan = mirroring::plan_start(plan, given.cluster, Some(before), after, how);
             turned = mirroring::started(given.cluster, Some(before), after);
         }
-        plan = plan.edit(Edit::InstancePut { instance: Box::new(turned) });
-        for copy in spare {
-            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.volume.name));
-        }
-        plan
+        plan.edit(Edit::InstancePut { instance: Box::new(turned) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let failover = |cluster: Cluster, name: &str, ignore_consistency: bool| {
             let instance = examples::instance_name(name);
-            let op = InstanceFailover {
-                instance,
-                node: None,
-                ignore_consistency,
-                fenced: false,
-                shutdown_timeout_s: None,
-                placement: Default::default(),
-            };
+            let op = InstanceFailover { ignore_consistency, ..InstanceFailover::new(instance) };
             (cluster, examples::context(), op)
         };
         let (cluster, context, mut anywhere) = failover(examples::cluster(), "null1", false);
         anywhere.node = Some(examples::node_name("node3"));
+        let lost = examples::lost("mail1");
+        let recovery = InstanceFailover::recovery(&lost.instances[&examples::instance_name("mail1")]);
         vec![
             failover(examples::cluster(), "mail1", true),
             failover(examples::cluster(), "db1", false),
@@ -267,6 +310,7 @@ impl Operation for InstanceFailover {
                 context,
                 InstanceFailover { instance: examples::instance_name("web1"), ..anywhere },
             ),
+            (lost, examples::context(), recovery),
         ]
     }
 }
@@ -276,14 +320,7 @@ mod tests {
     use super::*;
 
     fn check(cluster: &Cluster, name: &str, text: &str) {
-        let op = InstanceFailover {
-            instance: examples::instance_name(name),
-            node: None,
-            ignore_consistency: false,
-            fenced: false,
-            shutdown_timeout_s: None,
-            placement: Default::default(),
-        };
+        let op = InstanceFailover::new(examples::instance_name(name));
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 
@@ -345,14 +382,7 @@ mod tests {
     fn an_offline_primary_is_fenced_by_the_sites_command_or_by_the_operator() {
         let steps = |cluster: &Cluster, fenced: bool| -> Vec<String> {
             let instance = examples::instance_name("mail1");
-            let op = InstanceFailover {
-                instance,
-                node: None,
-                ignore_consistency: false,
-                fenced,
-                shutdown_timeout_s: None,
-                placement: Default::default(),
-            };
+            let op = InstanceFailover { fenced, ..InstanceFailover::new(instance) };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().map(|step| step.call.text()).collect()
         };
@@ -373,14 +403,7 @@ mod tests {
     fn the_primary_is_asked_what_its_mirrors_do_before_and_after_its_guest_is_stopped() {
         let steps = |cluster: &Cluster, ignore_consistency: bool| -> Vec<String> {
             let instance = examples::instance_name("mail1");
-            let op = InstanceFailover {
-                instance,
-                node: None,
-                ignore_consistency,
-                fenced: false,
-                shutdown_timeout_s: None,
-                placement: Default::default(),
-            };
+            let op = InstanceFailover { ignore_consistency, ..InstanceFailover::new(instance) };
             let prepared = examples::prepared(&op, cluster, &examples::context(), &cluster.master);
             prepared.plan.steps.iter().take(3).map(|step| step.call.text()).collect()
         };

@@ -49,12 +49,9 @@ pub struct Checked {
 impl InstanceMigrate {
     fn as_failover(&self) -> InstanceFailover {
         InstanceFailover {
-            instance: self.instance.clone(),
             node: self.node.clone(),
-            ignore_consistency: false,
-            fenced: false,
-            shutdown_timeout_s: None,
             placement: self.placement.clone(),
+            ..InstanceFailover::new(self.instance.clone())
         }
     }
 

@@ -13,6 +13,7 @@ pub(super) mod modify;
 pub(super) mod r#move;
 mod nics;
 pub(super) mod reboot;
+mod recovery;
 pub(super) mod reinstall;
 pub(super) mod remove;
 pub(super) mod rename;

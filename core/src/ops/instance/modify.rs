@@ -309,6 +309,7 @@ impl Operation for InstanceModify {
         warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;
         warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
+        warnings.extend(guest::check_recovery(cluster, Some(before), &after)?);
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
         warnings.extend(pending_warning(cluster, before, &after, &hotplug));
         Ok(Checked { before: before.clone(), after, hotplug, warnings })

@@ -61,7 +61,7 @@ impl InstanceStart {
             Some(generation) if generation != instance.generation => "it has moved to another node",
             Some(_) => match cluster.be_of(instance).on_failure {
                 OnFailure::None => "its on_failure is none",
-                OnFailure::Restart => return Ok(()),
+                OnFailure::Restart | OnFailure::Recover => return Ok(()),
             },
         };
         Err(Refusal(format!("the automatic restart is no longer wanted: {why}")))

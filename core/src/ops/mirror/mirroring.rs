@@ -17,6 +17,7 @@ use crate::{
     names::NodeName,
     ops::{Plan, ReplicaCheck, ReplicaSource, lookup, plan_parts},
     params::Firmware,
+    recovery::Guard,
     spec::{GuestSpec, StartParams},
 };
 
@@ -73,8 +74,19 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) 
         peer: instance.primary.clone(),
         listen: data_address(cluster, node),
         write_back: uuids(copies).into_iter().filter(is_of_store).collect(),
+        guard: Guard::next(cluster, instance),
+        resync: false,
     };
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
+}
+
+/// Serves replicas that hold earlier data of their disks, and offers their checksums.
+pub(crate) fn serve_for_resync(cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Option<Call> {
+    let mut call = serve(cluster, instance, copies)?;
+    if let Call::Node(_, NodeCall::Mirror(MirrorCall::Serve { resync, .. })) = &mut call {
+        *resync = true;
+    }
+    Some(call)
 }
 
 /// Makes copies follow their disks; their node serves them already.
@@ -86,7 +98,12 @@ pub(crate) fn start(
     wait: bool,
 ) -> Option<Call> {
     let peer = &copies.first()?.mirror.node;
-    let link = |copy: &Replica| MirrorLink { disk: copy.disk, copy: copy.mirror.volume.name, port: None };
+    let link = |copy: &Replica| MirrorLink {
+        disk: copy.disk,
+        copy: copy.mirror.volume.name,
+        port: None,
+        offer: None,
+    };
     let call = MirrorCall::Start {
         instance: instance.uuid,
         name: instance.name.clone(),
@@ -95,6 +112,7 @@ pub(crate) fn start(
         mirrors: copies.iter().map(link).collect(),
         sync,
         wait,
+        guard: Guard::next(cluster, instance),
     };
     Some(Call::Node(instance.primary.clone(), NodeCall::Mirror(call)))
 }
@@ -143,7 +161,12 @@ pub(crate) fn plan_rely(
     plan.check_copies(check(instance, on), copy_check(instance, on, ReplicaSource::Primary, advice))
 }
 
-fn copy_check(instance: &Instance, on: &[Replica], witness: ReplicaSource, advice: &str) -> ReplicaCheck {
+pub(crate) fn copy_check(
+    instance: &Instance,
+    on: &[Replica],
+    witness: ReplicaSource,
+    advice: &str,
+) -> ReplicaCheck {
     let words = |copy: &Replica| format!("the replica of {} on {}", copy.label, copy.mirror.node);
     ReplicaCheck {
         instance: instance.name.clone(),

@@ -51,7 +51,7 @@ impl ReplicaCheck {
                 Some(MirrorStatus::Broken | MirrorStatus::Syncing) | None
                     if self.witness == ReplicaSource::Server =>
                 {
-                    "may be out of sync: it is no longer served to the old primary"
+                    "may be out of sync: it is no longer served to the old primary, or a write to it has failed"
                 }
                 Some(MirrorStatus::Broken) => "is out of sync: its mirror failed",
                 Some(MirrorStatus::Syncing) => "is still being synchronized",

@@ -72,9 +72,13 @@ impl Operation for MirrorsSync {
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        let behind = mirroring::copies(instance, |mirror| mirror.state != CopyState::Consistent);
+        // A mirror gets its write guard only when it starts.
+        let needs_guard = given.cluster.wants_recovery(instance);
+        let behind = mirroring::copies(instance, |mirror| {
+            mirror.state != CopyState::Consistent || (needs_guard && instance.guard_of(mirror).is_none())
+        });
         let mut plan = Plan::new();
-        let serve = mirroring::serve(given.cluster, instance, &behind);
+        let serve = mirroring::serve_for_resync(given.cluster, instance, &behind);
         let start = mirroring::start(given.cluster, instance, &behind, Sync::Full, false);
         let release = mirroring::release(&behind);
         if let (Some(release), Some(serve), Some(start)) = (release, serve, start) {

@@ -146,6 +146,7 @@ impl Operation for NodeAdd {
             port: pending.port,
             offline: false,
             drained: known.is_some_and(|node| node.drained),
+            out_of_service: None,
             hooks_only: pending.hooks_only,
             // Another host may answer to the name now. Only an admin lets it have the cluster's keys.
             master_candidate: false,

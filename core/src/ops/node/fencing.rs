@@ -8,6 +8,7 @@ use crate::{
     model::{Cluster, Instance},
     names::NodeName,
     ops::{Plan, Refusal, lookup},
+    recovery,
 };
 
 /// Instances that a message names.
@@ -34,7 +35,7 @@ pub(crate) fn check_old_primary(
     if !node.offline {
         return Ok(OldPrimary::Stops);
     }
-    if fenced || !cluster.hypervisor.writes_to_disks() {
+    if fenced || node.is_fenced() || !cluster.hypervisor.writes_to_disks() {
         return Ok(OldPrimary::Gone);
     }
     match &cluster.fence_command {
@@ -49,7 +50,8 @@ pub(crate) fn check_old_primary(
 
 /// What somebody does for the guests of a node whose host may be down; `None` where none is to run there.
 pub fn lost_host_steps(cluster: &Cluster, node: &NodeName) -> Option<String> {
-    let there = cluster.primaries_on(node).filter(|instance| instance.up);
+    let recovers = |it: &Instance| cluster.wants_recovery(it) && recovery::check_storage(cluster, it).is_ok();
+    let there = cluster.primaries_on(node).filter(|instance| instance.up && !recovers(instance));
     let there: Vec<&str> = there.map(|instance| instance.name.as_str()).collect();
     steps_for_guests(node.as_str(), &there, cluster.fence_command.is_some())
 }

@@ -8,7 +8,7 @@ use crate::{
     edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
-    model::{Cluster, Node},
+    model::{Cluster, Node, NodeMode},
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
@@ -37,6 +37,9 @@ fn check_marks(op: &NodeModify, given: CheckInput<'_>, node: &Node) -> Result<(b
     let is_master = *name == given.cluster.master || name == given.local;
     if is_master && (op.offline == Some(true) || op.drained == Some(true)) {
         return Err(Refusal(format!("node {name} is the master and cannot be offline or drained")));
+    }
+    if node.mode() == Some(NodeMode::Maintenance) && op.drained == Some(false) {
+        return Err(Refusal(format!("node {name} is in maintenance: run gnt-node maintenance off {name}")));
     }
     let offline = op.offline.unwrap_or(node.offline);
     if offline && op.drained == Some(true) {
@@ -127,9 +130,16 @@ impl Operation for NodeModify {
         // A node with one address keeps having one.
         let secondary_default =
             if node.secondary_ip == node.primary_ip { primary_after } else { node.secondary_ip };
+        // Flags that an operator sets are not reverted automatically.
+        let keeps_mode = match node.mode() {
+            Some(NodeMode::Maintenance) => !offline,
+            Some(NodeMode::Lost { .. }) => self.offline.is_none(),
+            Some(NodeMode::Probation) | None => !offline && self.drained.is_none(),
+        };
         let after = Node {
             offline,
             drained,
+            out_of_service: node.out_of_service.filter(|_| keeps_mode),
             master_candidate: master_candidate.unwrap_or(node.master_candidate),
             primary_ip: primary_after,
             secondary_ip: secondary_ip.unwrap_or(secondary_default),

@@ -107,15 +107,8 @@ impl<'a> Relocation<'a> {
             InstanceMigrate { instance: name, node, ignore_cpu_mismatch, allow_failover: false, placement }
                 .into()
         } else {
-            InstanceFailover {
-                instance: name,
-                node,
-                ignore_consistency,
-                fenced,
-                shutdown_timeout_s: None,
-                placement,
-            }
-            .into()
+            InstanceFailover { node, ignore_consistency, fenced, placement, ..InstanceFailover::new(name) }
+                .into()
         };
         let after = op.claim(self.given)?.expect("a move commits its instance");
         self.book(instance, &Nodes::of(&after), is_live)?;
@@ -235,10 +228,23 @@ impl<'a> Relocation<'a> {
     /// All jobs. If something speaks against one of them nothing is begun, unless whoever asks lets those stay that can't
     /// leave.
     pub(crate) fn leaving(self, ignore_unmovable: bool) -> Result<RelocationRequest, Refusal> {
+        let hint = if self.jobs.is_empty() { "" } else { " (--ignore-unmovable moves the others)" };
+        let may_stay = ignore_unmovable && !self.jobs.is_empty();
+        self.finish(may_stay, hint)
+    }
+
+    /// Returns all jobs, of which there may be none. Stopped instances may always stay.
+    pub(crate) fn for_maintenance(mut self, ignore_unmovable: bool) -> Result<RelocationRequest, Refusal> {
+        self.refused.retain(|_, names| {
+            names.retain(|name| self.given.cluster.instances[name].up);
+            !names.is_empty()
+        });
+        self.finish(ignore_unmovable, " (--ignore-unmovable leaves them running there)")
+    }
+
+    fn finish(self, may_stay: bool, hint: &str) -> Result<RelocationRequest, Refusal> {
         let (node, causes) = (self.node, self.causes());
-        let nothing_leaves = self.jobs.is_empty() && !self.refused.is_empty();
-        if nothing_leaves || (!self.refused.is_empty() && !ignore_unmovable) {
-            let hint = if nothing_leaves { "" } else { " (--ignore-unmovable moves the others)" };
+        if !self.refused.is_empty() && !may_stay {
             return Err(Refusal(match &causes[..] {
                 [cause] => format!("not all instances can leave {node}: {cause}{hint}"),
                 several => format!("not all instances can leave {node}{hint}:\n  {}", several.join("\n  ")),

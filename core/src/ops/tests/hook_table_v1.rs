@@ -330,6 +330,7 @@ fn rows_without_hooks_run_none() {
         "OP_INSTANCE_ADD_MDDRBD",
         "OP_INSTANCE_REMOVE_MDDRBD",
         "OP_INSTANCE_REPLACE_DISKS",
+        "OP_NODE_RECOVER",
     ];
     assert_eq!(with, expected);
     for (cluster, context, op) in all_examples() {

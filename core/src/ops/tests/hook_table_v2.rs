@@ -205,6 +205,13 @@ fn rows_of_nodes() -> Vec<Row> {
             ..row("OP_ADD_NODE", "OP_NODE_ADD", "node-add", Object::Node)
         },
         Row {
+            target: "node2",
+            variables: "NODE_NAME=node2;NODE_PIP=192.0.2.2;NODE_SIP=192.0.2.2;MASTER_CAPABLE=True;VM_CAPABLE=True",
+            pre: "node1",
+            post: "node1",
+            ..row("OP_NODE_RECOVER", "OP_NODE_RECOVER", "node-recover", Object::Node)
+        },
+        Row {
             target: "node3",
             variables: "NODE_NAME=node3;POST_NODE_NAME=node3;POST_OP_TARGET=node3",
             pre: "node1 node2",

@@ -28,6 +28,11 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_OS_MODIFY",
         "OP_OS_ADD",
         "OP_OS_REMOVE",
+        "OP_NODE_FENCE",
+        "OP_NODE_REJOIN",
+        "OP_NODE_MAINTENANCE",
+        "OP_NODE_ROLL",
+        "OP_CLUSTER_ROLL",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

@@ -36,6 +36,7 @@ impl Finding {
         let copy = format!("the replica of {} on {}", self.disk, self.node);
         match (self.state, self.mirror) {
             (CopyState::Consistent, Some(MirrorStatus::Broken) | None) => format!("{copy} lost sync"),
+            (CopyState::Consistent, Some(MirrorStatus::Ready)) => format!("{copy} needs a write guard"),
             (_, Some(MirrorStatus::Syncing)) => format!("{copy} is being overwritten"),
             (_, Some(MirrorStatus::Ready)) => format!("{copy} is in sync"),
             (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Broken) | None) => {
@@ -98,6 +99,30 @@ pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict 
         None if syncing => Verdict::Syncing,
         None => Verdict::InOrder,
     }
+}
+
+/// Looks at an instance whose replicas are in order and must have write guards. A mirror gets one by being restarted.
+pub(super) fn decide_guards(instance: &Instance, primary: &v1::NodeState) -> Verdict {
+    let mut behind = Vec::new();
+    for (index, disk) in instance.disks.iter().enumerate() {
+        for replica in disk.mirrors.iter().filter(|replica| instance.guard_of(replica).is_none()) {
+            let (node, copy, state) = (replica.node.clone(), replica.volume.name, replica.state);
+            // One that the primary has just reported is about to be recorded.
+            if !primary.guards.iter().flat_map(|it| &it.replica).any(|it| it.copy_uuid == copy.to_string()) {
+                behind.push(Finding {
+                    disk: disk_words(index, disk),
+                    node,
+                    copy,
+                    state,
+                    mirror: Some(MirrorStatus::Ready),
+                });
+            }
+        }
+    }
+    behind
+        .first()
+        .map(|first| first.node.clone())
+        .map_or(Verdict::InOrder, |node| Verdict::Sync { node, behind })
 }
 
 /// Returns the reason for a settle job, if the configuration differs from the mirrors that this guest has or last had.

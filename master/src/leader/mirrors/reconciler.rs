@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::{
     backoff::History,
-    decide::{Verdict, decide, reason},
+    decide::{Verdict, decide, decide_guards, reason},
     observed::{ObservedMirrors, mirrors_of},
 };
 use crate::leader::{
@@ -129,7 +129,10 @@ fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need>
         for node in syncing_on(instance, &mirrors).into_iter().filter(|_| runs) {
             *syncing.entry(node).or_default() += 1;
         }
-        let verdict = decide(instance, &mirrors);
+        let mut verdict = decide(instance, &mirrors);
+        if verdict == Verdict::InOrder && picture.cluster.wants_recovery(instance) {
+            verdict = decide_guards(instance, &picture.said[&instance.primary]);
+        }
         let copies_on = match &verdict {
             // Nothing follows a guest that has ended, and one in a crash loop must not overwrite its replica.
             Verdict::Sync { .. } if !runs || (picture.holds_resync)(&instance.name) => continue,

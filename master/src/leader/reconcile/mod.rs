@@ -10,6 +10,7 @@
 
 mod backoff;
 mod busy;
+mod outcome;
 mod states;
 mod submit;
 mod timer;
@@ -17,6 +18,7 @@ mod timer;
 pub(crate) use self::{
     backoff::{Backoff, Schedule},
     busy::BusyInstances,
+    outcome::{objection_text, outcome},
     states::{NodeStates, ask_again, fresh_states},
     submit::Submitter,
     timer::{Timer, millis},

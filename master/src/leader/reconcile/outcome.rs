@@ -1,4 +1,4 @@
-//! The outcome of a restart job, with its error in one line.
+//! The outcome of a reconciler's job, with its error in one line.
 
 use muster_core::{
     engine::{Ending, JobError, Outcome},
@@ -11,9 +11,9 @@ use crate::driver::view::View;
 /// The longest stored error; `gnt-job info` has all of it.
 const ERROR_CHARS_MAX: usize = 400;
 
-/// Returns how a job ended, or `None` while it may still start the guest. One that is already archived counts as a
-/// success: if it was none, the guest is found to be down.
-pub(super) fn outcome(view: &View, id: u64) -> Option<Result<(), String>> {
+/// Returns how a job ended, or `None` while it is at work. One that is already archived counts as a
+/// success: if it was none, its reconciler finds the same need again.
+pub(crate) fn outcome(view: &View, id: u64) -> Option<Result<(), String>> {
     let canceled = || Err("the job was canceled".to_owned());
     if let Some(present) = view.job(id) {
         return present.job.phase.outcome().map(|outcome| match outcome {
@@ -40,7 +40,7 @@ fn error_line(error: &JobError) -> String {
 }
 
 /// Names the script that denied, with the first line of its output.
-fn objection_text(Objection { node, script, reason }: &Objection) -> String {
+pub(crate) fn objection_text(Objection { node, script, reason }: &Objection) -> String {
     let Some(script) = script else {
         return format!("the hooks on {node}: {}", reason.as_deref().unwrap_or("no reason was given"));
     };

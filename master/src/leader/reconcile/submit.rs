@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use muster_core::ops::Op;
+use muster_core::{engine::Priority, ops::Op};
 
 use super::timer::Timer;
 use crate::{
@@ -10,6 +10,7 @@ use crate::{
     leader::cluster_handle::ClusterHandle,
 };
 
+const USER: &str = "muster-masterd";
 /// The pause after a refusal: a queue stays drained or full for a while.
 const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 
@@ -28,8 +29,23 @@ impl Submitter {
 
     /// Submits a job and returns its number, or `None` if the queue refused it. Once this returns, the job is in the view.
     pub(crate) async fn submit(&mut self, handle: &ClusterHandle, op: Op, reason: String) -> Option<u64> {
-        let (op_id, object) = (op.row().op_id, op.target());
-        let request = Request { reason: reason.clone(), ..Request::new(op, "muster-masterd") };
+        self.submit_request(handle, Request { reason, ..Request::new(op, USER) }).await
+    }
+
+    /// Submits a job that goes before those of users, and consults `instance-place.d` if it places an instance.
+    pub(crate) async fn submit_urgent(
+        &mut self,
+        handle: &ClusterHandle,
+        op: Op,
+        reason: String,
+    ) -> Option<u64> {
+        let request =
+            Request { reason, priority: Priority::FIRST, has_place_hooks: true, ..Request::new(op, USER) };
+        self.submit_request(handle, request).await
+    }
+
+    async fn submit_request(&mut self, handle: &ClusterHandle, request: Request) -> Option<u64> {
+        let (op_id, object, reason) = (request.op.row().op_id, request.op.target(), request.reason.clone());
         let submitted = handle.ask(|reply| Command::Submit(Box::new(request), reply)).await;
         let submitted = submitted.map_err(|status| status.message().to_owned());
         match submitted.and_then(|result| result.map_err(|refusal| refusal.to_string())) {

@@ -73,7 +73,7 @@ impl fmt::Display for Wait {
             Wait::Turn(node) => write!(f, "{STARTS_PER_NODE_MAX} other guests are starting on {node}"),
             Wait::Secondary(node, _) => write!(
                 f,
-                "its secondary {node} is not back, and a start without it costs a full resync (waits up to {})",
+                "its secondary {node} is not back, and a start without it costs a resync (waits up to {})",
                 duration(millis(SECONDARY_WAIT))
             ),
             Wait::Unreachable(node) => write!(f, "its primary {node} is unreachable"),

@@ -40,7 +40,7 @@ impl Cause {
     }
 }
 
-/// An instance that is marked up and has `on_failure=restart`, and whose guest is down.
+/// An instance that is marked up and has `on_failure=restart` or `recover`, and whose guest is down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DownGuest {
     pub(super) instance: Uuid,
@@ -91,7 +91,7 @@ pub(super) fn find(cluster: &Cluster, states: &NodeStates) -> DownGuests {
             v1::RunState::ShutDown => None,
         };
         let be = cluster.be_of(instance);
-        let Some(cause) = cause.filter(|_| be.on_failure == OnFailure::Restart) else {
+        let Some(cause) = cause.filter(|_| be.on_failure != OnFailure::None) else {
             down.left_down.insert(instance.name.clone());
             continue;
         };

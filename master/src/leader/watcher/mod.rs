@@ -3,14 +3,12 @@
 //! - [`down`]: the guests that are down and should be restarted, from the configuration and the nodes' reports.
 //! - [`attempts`]: the stored history of one instance's restarts, with its back-off.
 //! - [`decide`]: whether each of those guests is started now or what it waits for. Pure.
-//! - [`outcome`]: how a restart job ended.
 //! - [`state`]: the histories and the pause, shared with the services and kept in the store.
 //! - [`reconciler`]: the loop.
 
 mod attempts;
 mod decide;
 mod down;
-mod outcome;
 mod reconciler;
 mod state;
 

@@ -20,12 +20,11 @@ use super::{
     attempts::{Attempts, Phase},
     decide::{Observed, Verdict, Wait, decide},
     down::{self, DownGuest, DownGuests},
-    outcome::outcome,
     state::{Restarts, Watcher, is_current},
 };
 use crate::leader::{
     cluster_handle::ClusterHandle,
-    reconcile::{BusyInstances, NodeStates, Submitter, Timer, ask_again, fresh_states},
+    reconcile::{BusyInstances, NodeStates, Submitter, Timer, ask_again, fresh_states, outcome},
 };
 
 /// The time between two passes while nothing happens.

@@ -32,6 +32,7 @@ pub(super) fn member(node: &TlsNode, text: &str) -> Node {
         group: Uuid::nil(),
         tags: Default::default(),
         fingerprints: vec![node.fingerprint.clone()],
+        out_of_service: None,
     }
 }
 
@@ -58,6 +59,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         clients: BTreeMap::new(),
         cleanups: BTreeMap::new(),
         images: Default::default(),
+        roll: None,
     }
 }
 

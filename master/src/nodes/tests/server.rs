@@ -526,6 +526,20 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("not part of these tests"))
     }
 
+    async fn grant_permits(
+        &self,
+        _: Request<v1::GrantPermitsRequest>,
+    ) -> Result<Response<v1::GrantPermitsResponse>, Status> {
+        Err(Status::unimplemented("grant_permits"))
+    }
+
+    async fn probe_host(
+        &self,
+        _: Request<v1::ProbeHostRequest>,
+    ) -> Result<Response<v1::ProbeHostResponse>, Status> {
+        Err(Status::unimplemented("probe_host"))
+    }
+
     async fn ask_agents(
         &self,
         _: Request<v1::AskAgentsRequest>,

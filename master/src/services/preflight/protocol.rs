@@ -2,9 +2,11 @@
 
 use muster_core::{
     calls::{Call, MasterCall},
+    edit::Edit,
     model::Cluster,
     names::NodeName,
     ops::{Op, Step, StepKind},
+    params::{OnFailure, resolve},
 };
 use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
 use tonic::Status;
@@ -42,6 +44,19 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]
         return Ok(());
     }
     let prepared: Vec<_> = ops.iter().flat_map(|op| explain::prepared_now(handle, cluster, op)).collect();
+    // Such a node would ignore write guards.
+    let enables_recovery = |edit: &Edit| {
+        matches!(edit, Edit::DefaultsSet { defaults } if resolve(&[&defaults.be]).on_failure == OnFailure::Recover)
+            || matches!(edit, Edit::InstancePut { instance } if cluster.wants_recovery(instance))
+    };
+    let edits = || prepared.iter().flat_map(|prepared| &prepared.plan.edits);
+    let is_new =
+        edits().any(enables_recovery) && !cluster.instances.values().any(|it| cluster.wants_recovery(it));
+    let guarding = cluster
+        .nodes
+        .values()
+        .filter(|node| is_new && !node.hooks_only)
+        .map(|node| (&node.name, "on_failure=recover".to_owned()));
     let steps = prepared.iter().flat_map(|prepared| &prepared.plan.steps);
     // An image is added even if an outdated master candidate cannot take its copy.
     let is_spare_copy = |step: &&Step| {
@@ -51,7 +66,7 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]
         )
     };
     let steps = steps.filter(|step| !is_spare_copy(step));
-    let suspects: Vec<_> = steps.flat_map(|step| unsupported(&step.call)).collect();
+    let suspects: Vec<_> = steps.flat_map(|step| unsupported(&step.call)).chain(guarding).collect();
     for (node, what) in suspects {
         if !is_outdated(node) {
             continue;

@@ -10,6 +10,7 @@
 //! | `hooks`, `hook_sets` | hook directories, and the distribution of the hook set |
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
 //! | `recovery` | guests that are paused by I/O errors, automatic restarts, the watcher |
+//! | `host_failures` | automatic recovery on other nodes, maintenance, rolls |
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod backlog;
@@ -22,6 +23,7 @@ mod findings;
 mod guest_advice;
 mod hook_sets;
 mod hooks;
+mod host_failures;
 mod instances;
 mod mirrors;
 mod nodes;

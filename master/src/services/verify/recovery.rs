@@ -1,4 +1,4 @@
-//! Checks of automatic recovery: guests that are paused by I/O errors, restarts, and the watcher.
+//! Checks of recovery in place: guests that are paused by I/O errors, restarts, and the watcher.
 
 use std::time::Duration;
 
@@ -40,8 +40,10 @@ pub(super) fn restart_text(on_failure: OnFailure, restart: Option<&v1::RestartIn
         (OnFailure::None, _) => {
             return "it is not restarted because of on_failure=none: run `gnt-instance start`".to_owned();
         }
-        (OnFailure::Restart, None) => return "it will be restarted automatically".to_owned(),
-        (OnFailure::Restart, Some(restart)) => restart,
+        (OnFailure::Restart | OnFailure::Recover, None) => {
+            return "it will be restarted automatically".to_owned();
+        }
+        (OnFailure::Restart | OnFailure::Recover, Some(restart)) => restart,
     };
     let next = restart.next_attempt_in_ms.map(|ms| match ms {
         0 => "the next restart attempt is due".to_owned(),

@@ -15,6 +15,7 @@ use super::{
     guest_advice::guest_advice,
     hook_sets::hook_set_findings,
     hooks::hooks_findings,
+    host_failures::host_failure_findings,
     instances::instance_findings,
     nodes::node_findings,
     recovery::{restart_advice, watcher_findings},
@@ -54,9 +55,10 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let mut findings = Findings::default();
     cluster_findings(term, &cluster, &mut findings);
     watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
+    host_failure_findings(term, &cluster, &mut findings);
     hook_set_findings(&cluster, &sets, &mut findings);
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
-    for node in cluster.nodes.values().filter(|node| node.offline) {
+    for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
         findings.warning("node", &node.name, "ENODEOFFLINE", text);
     }

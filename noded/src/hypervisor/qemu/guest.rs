@@ -144,6 +144,7 @@ impl Guest {
             guest.mirrors.crashed(&guest);
         }
         if state == State::Unknown {
+            guest.mirrors.adopt_freeze(&guest);
             tokio::spawn(mirror::watch(Arc::clone(&guest)));
             tokio::spawn(follow(Arc::clone(&guest), move || changed()));
         }
@@ -257,7 +258,11 @@ impl Guest {
         self.io_errors.listen_to(client).await;
         let (mut is_first, mut has_failed) = (true, false);
         loop {
-            let status = client.execute("query-status", Value::Null).await?;
+            let status = match client.execute("query-status", Value::Null).await {
+                // Only this connection can free a held write: a new one would need QEMU's main loop.
+                Err(QmpError::Silent { .. }) if self.mirrors.is_guarded(self) => continue,
+                status => status?,
+            };
             match status.get("status").and_then(Value::as_str) {
                 Some("running") => {
                     if is_first {

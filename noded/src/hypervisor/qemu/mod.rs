@@ -357,6 +357,7 @@ impl Hypervisor for Qemu {
         self.runtime.block_on(Self::killed(&guest))?;
         // Its copies are what another node's guest has made of them.
         self.records.forget(|_, known| known.instance == instance)?;
+        self.records.drop_guards(|of, _| of == instance);
         self.forget(instance)
     }
 

@@ -124,6 +124,7 @@ impl Simulation {
                 fenced: false,
                 shutdown_timeout_s: None,
                 placement: Default::default(),
+                recover_generation: None,
             }),
             78..83 => Op::InstanceRemove(InstanceRemove { instance, shutdown_timeout_s: None }),
             83..95 => self.on_mirrors(cluster, &found, draw),

@@ -138,6 +138,7 @@ pub(super) fn failover(name: &str, params: &mut Params) -> Result<Operation, Ref
         node: params.text("target_node")?,
         placement: placement::take(params)?,
         fenced: false,
+        recover_generation: None,
     }))
 }
 

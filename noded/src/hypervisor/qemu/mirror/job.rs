@@ -7,6 +7,7 @@
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
+use muster_host::lock;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
@@ -17,6 +18,7 @@ use super::super::{
     graph::{self, DiskNode, items},
     guest::Guest,
 };
+use super::{connection, resync};
 use crate::qmp::{
     Qmp,
     objects::{self, End},
@@ -41,11 +43,16 @@ const CHUNKS_MAX: u64 = 1 << 29;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Names {
     pub(super) job: String,
-    node: String,
-    filter: String,
+    pub(super) node: String,
+    pub(super) filter: String,
     credentials: String,
-    root: String,
-    group: String,
+    pub(super) root: String,
+    pub(super) group: String,
+    // The parts of a resync.
+    pub(super) backup_job: String,
+    pub(super) backup_target: String,
+    pub(super) backup_node: String,
+    pub(super) marks: String,
 }
 
 impl Names {
@@ -60,6 +67,10 @@ impl Names {
             credentials: name("t"),
             root: name("r"),
             group: name("g"),
+            backup_job: name("b"),
+            backup_target: name("q"),
+            backup_node: name("o"),
+            marks: name("k"),
         }
     }
 }
@@ -71,6 +82,22 @@ pub(super) struct Peer<'a> {
     pub(super) port: u16,
     /// The directory with this node's certificate.
     pub(super) certificates: &'a Path,
+    /// Whether writes wait, rather than fail, when the connection is lost.
+    pub(super) holds_writes: bool,
+}
+
+impl Peer<'_> {
+    /// Describes an NBD node that is connected to a replica.
+    pub(super) fn node(&self, copy: Uuid, name: &str) -> Value {
+        json!({
+            "driver": "nbd", "node-name": name, "export": copy.to_string(),
+            "server": { "type": "inet", "host": self.address.to_string(), "port": self.port.to_string() },
+            "tls-creds": Names::of(copy).credentials, "tls-hostname": self.name,
+            // Holes and zeros become holes of the replica. That holds for `disk_discard=ignore` too: a guest's TRIM requests
+            // never get here, because QEMU's mirror filter drops them.
+            "discard": "unmap", "detect-zeroes": "unmap",
+        })
+    }
 }
 
 /// The state of a mirror's block job.
@@ -96,10 +123,20 @@ pub(super) async fn look(guest: &Guest, client: &Qmp, names: &[&Names]) -> Resul
     Ok(names.iter().map(|names| parse(&jobs, &names.job)).collect())
 }
 
-fn parse(jobs: &Value, id: &str) -> Job {
+/// Returns the bytes that a job has copied, and their total.
+pub(super) fn progress(jobs: &Value, id: &str) -> (u64, u64) {
+    let job = items(jobs).find(|job| job["id"] == id);
+    let number = |name: &str| job.and_then(|job| job[name].as_u64()).unwrap_or_default();
+    (number("current-progress"), number("total-progress"))
+}
+
+async fn state(guest: &Guest, client: &Qmp, id: &str) -> Result<Job, HypervisorError> {
+    Ok(parse(&ask(guest, client, "query-jobs", Value::Null).await?, id))
+}
+
+pub(super) fn parse(jobs: &Value, id: &str) -> Job {
     let Some(job) = items(jobs).find(|job| job["id"] == id) else { return Job::None };
-    let number = |name: &str| job[name].as_u64().unwrap_or_default();
-    let (done, total) = (number("current-progress"), number("total-progress"));
+    let (done, total) = progress(jobs, id);
     match job["status"].as_str().unwrap_or_default() {
         "ready" => Job::Ready { done, total },
         "aborting" | "concluded" | "null" => Job::Over(job["error"].as_str().map(str::to_owned)),
@@ -117,15 +154,16 @@ pub(super) async fn connect(
     let names = Names::of(copy);
     let credentials = objects::credentials(&names.credentials, peer.certificates, End::Client);
     ask(guest, client, "object-add", credentials).await?;
-    let node = json!({
-        "driver": "nbd", "node-name": names.node, "export": copy.to_string(),
-        "server": { "type": "inet", "host": peer.address.to_string(), "port": peer.port.to_string() },
-        "tls-creds": names.credentials, "tls-hostname": peer.name,
-        // Holes and zeros become holes of the replica. That holds for `disk_discard=ignore` too: a guest's TRIM requests
-        // never get here, because QEMU's mirror filter drops them.
-        "discard": "unmap", "detect-zeroes": "unmap",
-    });
+    let mut node = peer.node(copy, &names.node);
+    if peer.holds_writes {
+        node["reconnect-delay"] = json!(i32::MAX);
+    }
     ask(guest, client, "blockdev-add", node).await?;
+    if peer.holds_writes
+        && let Err(error) = connection::hide_end(&guest.files.pid, (peer.address, peer.port).into())
+    {
+        tracing::warn!(%copy, %error, "cannot filter a mirror's connection; the guest may hang if the replica's server exits");
+    }
     graph::size(guest, client, &names.node).await
 }
 
@@ -171,7 +209,12 @@ pub(super) async fn answers_read(client: &Qmp, copy: Uuid) -> bool {
 
 /// Cuts a mirror's connection, also where all else hangs: the guest's writes go on at once.
 pub(super) async fn cut(client: &Qmp, copy: Uuid) {
-    let instance = json!({ "type": "block-node", "node-name": Names::of(copy).node });
+    let names = Names::of(copy);
+    tokio::join!(yank(client, &names.node), yank(client, &names.backup_node));
+}
+
+pub(super) async fn yank(client: &Qmp, node: &str) {
+    let instance = json!({ "type": "block-node", "node-name": node });
     // One that has no connection any more is refused, and is cut off already.
     let _refused = client.execute_out_of_band("yank", json!({ "instances": [instance] })).await;
 }
@@ -184,42 +227,51 @@ pub(super) async fn end(
     copy: Uuid,
 ) -> Result<bool, HypervisorError> {
     let names = Names::of(copy);
-    let state = look(guest, client, &[&names]).await?.remove(0);
+    lock(&guest.mirrors.rotations).remove(&copy);
+    let task = lock(&guest.mirrors.resyncs).remove(&copy);
+    if let Some(task) = task.filter(|task| !task.is_finished()) {
+        task.abort();
+        cut(client, copy).await;
+    }
+    resync::remove_parts(guest, client, copy).await?;
     let mut complete = false;
-    match state {
-        Job::None => {}
-        Job::Over(_) => dismiss(guest, client, &names).await?,
-        Job::Ready { .. } => {
-            let ending = async {
-                ask(guest, client, "block-job-cancel", json!({ "device": names.job })).await?;
-                over(guest, client, &names, END_LIMIT).await
-            };
-            // With a write on its way to a peer that hangs, QEMU answers nothing more until that peer is cut off.
-            complete = matches!(timeout(END_LIMIT, ending).await, Ok(Ok(true)));
-            if !complete {
-                cut(client, copy).await;
-                over(guest, client, &names, CUT_LIMIT).await?;
-            }
-            dismiss(guest, client, &names).await?;
-        }
-        Job::Copying { .. } => {
+    let state = state(guest, client, &names.job).await?;
+    if let Job::Ready { .. } = state {
+        let ending = async {
+            ask(guest, client, "block-job-cancel", json!({ "device": names.job })).await?;
+            over(guest, client, &names.job, END_LIMIT).await
+        };
+        // With a write on its way to a peer that hangs, QEMU answers nothing more until that peer is cut off.
+        complete = matches!(timeout(END_LIMIT, ending).await, Ok(Ok(true)));
+    }
+    if state != Job::None {
+        if !complete {
             // One whose peer hangs would hold everything up if it were canceled first.
             cut(client, copy).await;
-            let cancel = json!({ "device": names.job, "force": true });
-            let _over_already = client.execute("block-job-cancel", cancel).await;
-            over(guest, client, &names, CUT_LIMIT).await?;
-            dismiss(guest, client, &names).await?;
         }
+        abort(guest, client, &names.job).await?;
     }
     remove_parts(guest, client, disk, &names).await?;
     Ok(complete)
 }
 
+/// Cancels a job, unless it is over. That also fails the requests that wait for a reconnection.
+pub(super) async fn cancel(client: &Qmp, id: &str) {
+    let _over_already = client.execute("block-job-cancel", json!({ "device": id, "force": true })).await;
+}
+
+/// Cancels and dismisses a job, if it exists.
+pub(super) async fn abort(guest: &Guest, client: &Qmp, id: &str) -> Result<(), HypervisorError> {
+    cancel(client, id).await;
+    over(guest, client, id, CUT_LIMIT).await?;
+    dismiss(guest, client, id).await
+}
+
 /// Waits until a job is over; whether it ended well, and in time.
-async fn over(guest: &Guest, client: &Qmp, names: &Names, limit: Duration) -> Result<bool, HypervisorError> {
+async fn over(guest: &Guest, client: &Qmp, id: &str, limit: Duration) -> Result<bool, HypervisorError> {
     let deadline = Instant::now() + limit;
     loop {
-        match look(guest, client, &[names]).await?.remove(0) {
+        match state(guest, client, id).await? {
             Job::None => return Ok(true),
             Job::Over(error) => return Ok(error.is_none()),
             Job::Copying { .. } | Job::Ready { .. } if Instant::now() > deadline => return Ok(false),
@@ -228,13 +280,13 @@ async fn over(guest: &Guest, client: &Qmp, names: &Names, limit: Duration) -> Re
     }
 }
 
-async fn dismiss(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), HypervisorError> {
+async fn dismiss(guest: &Guest, client: &Qmp, id: &str) -> Result<(), HypervisorError> {
     let deadline = Instant::now() + CUT_LIMIT;
     loop {
-        match client.execute("job-dismiss", json!({ "id": names.job })).await {
+        match client.execute("job-dismiss", json!({ "id": id })).await {
             Ok(_) => return Ok(()),
             // It is concluded in a moment.
-            Err(_) if look(guest, client, &[names]).await?[0] == Job::None => return Ok(()),
+            Err(_) if state(guest, client, id).await? == Job::None => return Ok(()),
             Err(error) if Instant::now() > deadline => {
                 let words = format!("cannot stop a mirror: {error}");
                 return Err(HypervisorError::Control { instance: guest.instance, words });
@@ -270,7 +322,7 @@ async fn remove_parts(
 }
 
 /// Takes roots away on which no mirror stands, from the top down.
-async fn lower(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
+pub(super) async fn lower(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
     loop {
         let root = graph::top(guest, client, disk).await?;
         let Some(short) = root.strip_prefix("r-") else { return Ok(()) };

@@ -19,7 +19,7 @@ const GREETING_WAIT: Duration = Duration::from_millis(500);
 /// How long the mirror's progress is observed after that.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
 /// A server without any sign of life for so long hangs. With the time between two checks a guest waits for 5 s at most.
-const SILENCE_LIMIT: Duration = Duration::from_millis(3500);
+pub(super) const SILENCE_LIMIT: Duration = Duration::from_millis(3500);
 /// A read may wait long behind so many outstanding bytes. The watch of the mirror's progress has a limit that allows for them.
 const LARGE_REQUEST_BYTES: u64 = 64 * 1024 * 1024;
 

@@ -3,11 +3,19 @@
 //! One task per guest monitors its mirrors and the nodes that serve their replicas. A replica whose node is
 //! unresponsive or whose disk hangs is first disconnected out of band, because everything else, including the guest,
 //! would block on it.
+//!
+//! A mirror with a write guard (`guards`, `lease`) is disconnected only after the masters have permitted it.
 
+mod bitmaps;
+mod connection;
+mod guards;
 mod job;
+mod lease;
 mod liveness;
 mod records;
+mod resync;
 mod sizes;
+mod start;
 mod watch;
 
 use std::{
@@ -19,13 +27,20 @@ use std::{
     time::Duration,
 };
 
-use muster_core::calls::{MirrorLink, MirrorStatus, Sync};
-use serde_json::json;
-use tokio::time::{Instant, sleep, timeout};
+use muster_core::{
+    calls::{MirrorLink, MirrorStatus, Sync},
+    recovery::{GuardReport, Permit},
+};
+
+use tokio::{
+    sync::MutexGuard,
+    task::AbortHandle,
+    time::{sleep, timeout},
+};
 use uuid::Uuid;
 
 use self::{
-    job::{Job, Names, Peer},
+    job::{Job, Names},
     records::{CopyRecord, Status},
     watch::{ObservedMirror, cut_if_silent},
 };
@@ -35,12 +50,10 @@ use super::{
     Qemu,
     graph::{self, DiskNode},
     guest::Guest,
-    status,
 };
 use crate::{
     cancel::Cancel,
-    nbd_handshake::greets,
-    progress::{ProgressFn, copied},
+    progress::ProgressFn,
     qmp::{Event, Qmp},
 };
 
@@ -52,8 +65,6 @@ const ASK_LIMIT: Duration = Duration::from_secs(8);
 const DEATH_LIMIT: Duration = Duration::from_secs(2);
 /// Between two looks of somebody who waits for copies.
 const WAIT_PERIOD: Duration = Duration::from_millis(50);
-/// Between two reports of progress.
-const TELL_PERIOD: Duration = Duration::from_millis(500);
 
 fn refused(instance: Uuid, words: impl Into<String>) -> HypervisorError {
     HypervisorError::Mirror { instance, why: words.into() }
@@ -72,12 +83,15 @@ pub(super) struct GuestMirrors {
     made_up: AtomicU64,
     /// Copies that QEMU has told of, and of whose mirrors something is left.
     left: Mutex<BTreeSet<Uuid>>,
+    leases: lease::Leases,
+    rotations: Mutex<BTreeMap<Uuid, bitmaps::Rotation>>,
+    resyncs: Mutex<BTreeMap<Uuid, AbortHandle>>,
 }
 
 impl GuestMirrors {
     pub(super) fn new(records: Arc<Records>) -> Self {
-        let (turn, made_up, left) = Default::default();
-        GuestMirrors { records, turn, missed: AtomicU64::new(1), made_up, left }
+        let (turn, made_up, left, leases, rotations, resyncs) = Default::default();
+        GuestMirrors { records, turn, missed: AtomicU64::new(1), made_up, left, leases, rotations, resyncs }
     }
 
     /// QEMU may have told something that nobody heard.
@@ -102,6 +116,7 @@ impl GuestMirrors {
             if let Err(error) = self.records.set(copy, Status::Broken) {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
+            self.records.guards.update(copy, |held| held.has_failed = true);
             self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy);
         }
     }
@@ -133,6 +148,22 @@ impl GuestMirrors {
         Ok(())
     }
 
+    /// Takes the turn to end or restart mirrors, once none of them has a write guard.
+    async fn turn_to_end(
+        &self,
+        guest: &Guest,
+        copies: &[Uuid],
+    ) -> Result<MutexGuard<'_, ()>, HypervisorError> {
+        loop {
+            self.records.guards.release(guest.instance, copies).await?;
+            let turn = self.turn.lock().await;
+            // Each mirror gets its guard once, in a look.
+            if !self.records.guards.holds_any(copies) {
+                return Ok(turn);
+            }
+        }
+    }
+
     /// Whether nothing is mirrored.
     pub(super) fn is_idle(&self, guest: &Guest) -> bool {
         self.records.going(guest.instance).is_empty()
@@ -150,7 +181,15 @@ impl GuestMirrors {
         }
         let jobs = job::look(guest, client, &names.iter().collect::<Vec<_>>()).await?;
         for ((copy, known), job) in going.into_iter().zip(jobs) {
+            let is_resync = known.status == Status::Resyncing;
+            if is_resync && !self.is_resyncing(copy) {
+                self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy);
+                self.records.set(copy, Status::Broken)?;
+                job::cut(client, copy).await;
+                continue;
+            }
             let (status, (done, total)) = match job {
+                Job::Ready { done, total } if is_resync => (known.status, (done, total)),
                 // One that was ready and only pauses is so still.
                 Job::Copying { done, total } => (known.status, (done, total)),
                 Job::Ready { done, total } => (Status::Ready, (done, total)),
@@ -162,6 +201,9 @@ impl GuestMirrors {
             }
             match job {
                 Job::Copying { .. } => self.records.progress(copy, (done, total)),
+                Job::Ready { .. } if !is_resync => {
+                    bitmaps::rotate(guest, client, copy, (done, total)).await?
+                }
                 Job::Ready { .. } | Job::None => {}
                 Job::Over(why) => {
                     let words = why.unwrap_or_default();
@@ -180,8 +222,12 @@ impl GuestMirrors {
 
     /// Ends all mirrors that are ready, of a guest that does not compute; gives the copies that are complete, and which
     /// count as broken until somebody vouches for them.
-    pub(super) async fn end_all(&self, guest: &Guest, client: &Qmp) -> Result<Vec<Uuid>, HypervisorError> {
-        let _turn = self.turn.lock().await;
+    async fn end_all(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        _turn: MutexGuard<'_, ()>,
+    ) -> Result<Vec<Uuid>, HypervisorError> {
         let mut complete = Vec::new();
         for (copy, known) in self.records.going(guest.instance) {
             self.records.set(copy, Status::Broken)?;
@@ -199,7 +245,8 @@ impl GuestMirrors {
         let ended = async {
             // A mirror that broke within the last moment is not believed to be ready.
             self.look(guest, client).await?;
-            for copy in self.end_all(guest, client).await? {
+            // The guards stay: the guest completes no further write.
+            for copy in self.end_all(guest, client, self.turn.lock().await).await? {
                 self.records.set(copy, Status::Clean)?;
             }
             Ok::<(), HypervisorError>(())
@@ -233,18 +280,14 @@ async fn disk_node(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<Di
     found.ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
 }
 
-/// Whether a disk is the UEFI variable store. A start may have initialised it before any mirror ran, so its replica is
-/// never taken to be identical.
-fn is_firmware_store(guest: &Guest, disk: &DiskNode) -> bool {
-    let volume = guest.spec().and_then(|spec| Some(spec.firmware_store()?.volume.name));
-    disk.key.is_flash() || volume.is_some_and(|volume| disk.is(volume))
-}
-
 impl Qemu {
     /// Ends the mirrors of a guest that stands still because it moves; as [`GuestMirrors::end_all`].
     pub(super) async fn end_mirrors_of(&self, guest: &Guest) -> Result<Vec<Uuid>, HypervisorError> {
         let client = Self::control(guest).await?;
-        guest.mirrors.end_all(guest, &client).await
+        // QEMU resumes the guest by itself if the migration fails from here on.
+        let copies: Vec<Uuid> =
+            self.records.going(guest.instance).into_iter().map(|(copy, _)| copy).collect();
+        guest.mirrors.end_all(guest, &client, guest.mirrors.turn_to_end(guest, &copies).await?).await
     }
 
     /// Ends the mirrors of one volume and forgets its replicas.
@@ -267,8 +310,7 @@ impl Qemu {
         for (place, copy) in copies.iter().enumerate() {
             let known = self.records.get(*copy).and_then(|known| known.disk);
             let disk = disks.get(place).copied().or(known);
-            let clean = CopyRecord { instance, disk, at: None, status: Status::Clean, progress: (0, 0) };
-            self.records.put(*copy, clean)?;
+            self.records.put(*copy, CopyRecord::new(instance, disk, Status::Clean))?;
         }
         Ok(())
     }
@@ -298,9 +340,7 @@ impl Qemu {
         let going = self.records.going(instance);
         let left_out = target.links.iter().filter(|link| going.iter().all(|(copy, _)| *copy != link.copy));
         for MirrorLink { disk, copy, .. } in left_out {
-            let status = Status::Broken;
-            let known = CopyRecord { instance, disk: Some(*disk), at: None, status, progress: (0, 0) };
-            self.records.put(*copy, known)?;
+            self.records.put(*copy, CopyRecord::new(instance, Some(*disk), Status::Broken))?;
         }
         Ok(())
     }
@@ -309,113 +349,9 @@ impl Qemu {
         self.guest(instance).is_some_and(|guest| !guest.has_ended())
     }
 
-    async fn begin_all(
-        &self,
-        guest: &Guest,
-        client: &Qmp,
-        target: &MirrorTarget,
-    ) -> Result<(), HypervisorError> {
-        let instance = guest.instance;
-        let _turn = guest.mirrors.turn.lock().await;
-        let certificates = self.users.certificates(instance, &self.certificates, &guest.files.folder)?;
-        if status(guest, client).await? != "running" {
-            // QEMU 10 leaves the disks of a guest that has arrived inactive until it goes on; an older one has no such command.
-            let _refused = client.execute("blockdev-set-active", json!({ "active": true })).await;
-        }
-        for MirrorLink { disk, copy, port } in &target.links {
-            let port = port.ok_or_else(|| {
-                refused(
-                    instance,
-                    format!("{} did not report the port on which it serves replica {copy}", target.peer),
-                )
-            })?;
-            let is_going = self.records.going(instance).iter().any(|(going, _)| going == copy);
-            let names = Names::of(*copy);
-            let job = job::look(guest, client, &[&names]).await?.remove(0);
-            if is_going && matches!(job, Job::Ready { .. } | Job::Copying { .. }) {
-                continue;
-            }
-            let node = disk_node(guest, client, Some(*disk)).await?;
-            if target.sync == Sync::Same && node.has_device && status(guest, client).await? == "running" {
-                return Err(refused(
-                    instance,
-                    "it is already running, so its replicas may no longer be identical to its disks",
-                ));
-            }
-            // QEMU would wait for its greeting without a limit, and the guest with it.
-            if !greets((target.address, port).into()).await {
-                let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
-                return Err(refused(instance, words));
-            }
-            // What a broken attempt left.
-            job::end(guest, client, &node, *copy).await?;
-            let at = Some((target.address, port));
-            let known =
-                CopyRecord { instance, disk: Some(*disk), at, status: Status::Syncing, progress: (0, 0) };
-            self.records.put(*copy, known)?;
-            let peer =
-                Peer { name: &target.peer, address: target.address, port, certificates: &certificates };
-            let is_full = target.sync == Sync::Full || is_firmware_store(guest, &node);
-            let bytes = job::connect(guest, client, *copy, &peer).await?;
-            self.match_replica_size(guest, client, &node, *disk, bytes).await?;
-            job::begin(guest, client, &node, *copy, bytes, is_full).await?;
-        }
-        Ok(())
-    }
-
-    /// Waits until all copies hold everything.
-    async fn wait_for_copies(
-        &self,
-        guest: &Guest,
-        client: &Qmp,
-        target: &MirrorTarget,
-        tell: ProgressFn<'_>,
-    ) -> Result<(), HypervisorError> {
-        let begun = Instant::now();
-        let mut told: Option<Instant> = None;
-        loop {
-            guest.mirrors.look(guest, client).await?;
-            let known = |link: &MirrorLink| self.records.get(link.copy);
-            let copies: Vec<CopyRecord> = target.links.iter().filter_map(known).collect();
-            let is = |status| move |copy: &CopyRecord| copy.status == status;
-            if copies.len() < target.links.len() || copies.iter().any(is(Status::Broken)) {
-                let words = format!("a mirror to {} failed before it was in sync", target.peer);
-                return Err(refused(guest.instance, words));
-            }
-            if copies.iter().all(is(Status::Ready)) {
-                return Ok(());
-            }
-            if guest.has_ended() {
-                return Err(HypervisorError::NotRunning(guest.instance));
-            }
-            if told.is_none_or(|told| told.elapsed() > TELL_PERIOD) {
-                told = Some(Instant::now());
-                let (done, total) = copies
-                    .iter()
-                    .fold((0, 0), |(done, total), copy| (done + copy.progress.0, total + copy.progress.1));
-                tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
-            }
-            sleep(WAIT_PERIOD).await;
-        }
-    }
-
-    async fn mirror_here(
-        &self,
-        guest: &Guest,
-        target: &MirrorTarget,
-        tell: ProgressFn<'_>,
-    ) -> Result<(), HypervisorError> {
-        let client = Self::control(guest).await?;
-        self.begin_all(guest, &client, target).await?;
-        if target.wait || target.sync == Sync::Same {
-            self.wait_for_copies(guest, &client, target, tell).await?;
-        }
-        Ok(())
-    }
-
     async fn end_here(&self, guest: &Guest, copies: &[Uuid]) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
-        let _turn = guest.mirrors.turn.lock().await;
+        let _turn = guest.mirrors.turn_to_end(guest, copies).await?;
         for copy in copies {
             // One that was vouched for, and not mirrored since, has nothing in the guest.
             let is_mirrored = |known: &CopyRecord| known.disk.is_some() && known.status != Status::Clean;
@@ -485,7 +421,9 @@ impl Mirrors for Qemu {
                 {
                     tracing::warn!(guest = %instance, %error, "cannot remove failed mirrors");
                 }
-                self.records.break_off(instance, |copy| copies.contains(copy))?;
+                // A mirror that got no permit is still in place.
+                let is_guarded = |copy: &Uuid| !guest.has_ended() && self.records.guards.get(*copy).is_some();
+                self.records.break_off(instance, |copy| copies.contains(copy) && !is_guarded(copy))?;
                 self.mark_unfollowed(instance, target)?;
             }
             mirrored
@@ -503,6 +441,7 @@ impl Mirrors for Qemu {
                 Ok(())
             })?;
         }
+        self.runtime.block_on(self.records.guards.release(instance, copies))?;
         self.records.forget(|copy, _| copies.contains(copy))
     }
 
@@ -528,12 +467,32 @@ impl Mirrors for Qemu {
 
     fn mark_copies_stale(&self, instance: Uuid) -> Result<(), HypervisorError> {
         let is_up = self.is_up(instance);
+        let is_mirrored = |known: CopyRecord| is_up && known.status == Status::Ready && known.guard.is_some();
+        let mut unmirrored = self.records.guards.of(instance);
+        unmirrored.retain(|copy| !self.records.get(*copy).is_some_and(is_mirrored));
+        self.runtime.block_on(self.records.guards.release(instance, &unmirrored))?;
         let follows_not = |status: Status| match status {
             Status::Clean => true,
-            Status::Syncing | Status::Ready => !is_up,
+            Status::Syncing | Status::Resyncing | Status::Ready => !is_up,
             Status::Broken => false,
         };
         self.records.miss_writes(|known| known.instance == instance && follows_not(known.status))
+    }
+
+    fn guards(&self) -> Vec<GuardReport> {
+        self.records.guards.report()
+    }
+
+    fn grant(&self, permits: &[Permit]) {
+        self.apply_permits(permits);
+    }
+
+    fn is_frozen(&self, instance: Uuid) -> bool {
+        self.guest(instance).is_some_and(|guest| !guest.has_ended() && guest.mirrors.is_frozen())
+    }
+
+    fn forget_guards_of(&self, disk: Uuid) {
+        self.records.drop_guards(|instance, of| of == Some(disk) && !self.is_up(instance));
     }
 
     fn forget_copies_of(&self, disks: &[Uuid]) -> Result<(), HypervisorError> {

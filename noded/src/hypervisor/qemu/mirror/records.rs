@@ -11,7 +11,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use muster_core::calls::MirrorStatus;
+use muster_core::{
+    calls::MirrorStatus,
+    recovery::{Guard, Permit},
+};
 use muster_host::remove_file_durably;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,6 +24,7 @@ use super::super::{
     file_error,
     record::{read_record, write_record},
 };
+use super::guards::Guards;
 use crate::storage::{file_uuid, names};
 
 /// The recorded status of a replica.
@@ -29,6 +33,8 @@ use crate::storage::{file_uuid, names};
 pub(crate) enum Status {
     /// Its mirror is copying.
     Syncing,
+    /// Its mirror forwards new writes, while the blocks that it has missed are sent separately.
+    Resyncing,
     /// Its mirror writes each write there, too; or did when the guest crashed.
     Ready,
     /// It misses writes.
@@ -46,22 +52,34 @@ pub(crate) struct CopyRecord {
     /// Where it is served: address and port.
     pub(crate) at: Option<(IpAddr, u16)>,
     pub(crate) status: Status,
+    /// The write guard that its mirror has, or gets once it is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) guard: Option<Guard>,
     /// Bytes copied, and all that are to be.
     #[serde(skip)]
     pub(crate) progress: (u64, u64),
 }
 
-fn is_going(kept: &CopyRecord) -> bool {
-    matches!(kept.status, Status::Syncing | Status::Ready)
+impl CopyRecord {
+    /// Describes a replica without a mirror.
+    pub(super) fn new(instance: Uuid, disk: Option<Uuid>, status: Status) -> Self {
+        CopyRecord { instance, disk, at: None, status, guard: None, progress: (0, 0) }
+    }
+
+    /// Whether it has a mirror.
+    pub(super) fn is_going(&self) -> bool {
+        matches!(self.status, Status::Syncing | Status::Resyncing | Status::Ready)
+    }
 }
 
 /// The records of all replicas of this node's disks.
 pub(crate) struct Records {
     folder: PathBuf,
     copies: Mutex<BTreeMap<Uuid, CopyRecord>>,
+    pub(super) guards: Guards,
     /// Held by whoever changes something, from what it goes by until that is written.
     changing: Mutex<()>,
-    changed: Arc<dyn Fn() + Send + Sync>,
+    pub(super) changed: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl Records {
@@ -83,7 +101,8 @@ impl Records {
                 Some((_, Ok(None))) | None => {}
             }
         }
-        Ok(Records { folder, copies: Mutex::new(copies), changing: Mutex::default(), changed })
+        let guards = Guards::open(folder.clone(), Arc::clone(&changed))?;
+        Ok(Records { folder, guards, copies: Mutex::new(copies), changing: Mutex::default(), changed })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Uuid, CopyRecord>> {
@@ -98,7 +117,7 @@ impl Records {
     /// The copies of an instance whose mirrors go on.
     pub(crate) fn going(&self, instance: Uuid) -> Vec<(Uuid, CopyRecord)> {
         let copies = self.lock();
-        let going = copies.iter().filter(|(_, kept)| kept.instance == instance && is_going(kept));
+        let going = copies.iter().filter(|(_, kept)| kept.instance == instance && kept.is_going());
         going.map(|(copy, kept)| (*copy, kept.clone())).collect()
     }
 
@@ -144,9 +163,49 @@ impl Records {
         let turn = self.change();
         let Some(known) = self.get(copy).filter(is_so) else { return Ok(false) };
         if known.status != status {
+            if let Some(guard) = known.guard.filter(|_| status == Status::Ready) {
+                self.guards.add(copy, known.instance, known.disk, guard)?;
+            }
             self.write(&turn, copy, CopyRecord { status, ..known })?;
         }
         Ok(true)
+    }
+
+    /// Keeps a mirror from getting its guard, and returns whether it may be disconnected. Requests a permit if it has one.
+    pub(super) fn prepare_cut(&self, copy: Uuid) -> bool {
+        if self.get(copy).is_some_and(|known| known.guard.is_some() && known.status != Status::Ready) {
+            let turn = self.change();
+            if self.guards.get(copy).is_none() {
+                self.clear_guard(&turn, copy);
+            }
+        }
+        self.guards.update(copy, |held| held.has_failed = true);
+        self.guards.get(copy).is_none()
+    }
+
+    fn clear_guard(&self, turn: &MutexGuard<'_, ()>, copy: Uuid) {
+        let Some(known) = self.get(copy).map(|known| CopyRecord { guard: None, ..known }) else { return };
+        let broken = CopyRecord { status: Status::Broken, ..known.clone() };
+        if let Err(error) = self.write(turn, copy, known).or_else(|_| self.write(turn, copy, broken)) {
+            tracing::error!(%copy, %error, "could not record that a mirror has no write guard");
+        }
+    }
+
+    /// Ends the guard that a permit names. Returns the record of its mirror if that must be disconnected now.
+    pub(super) fn apply_permit(&self, permit: Permit) -> Option<CopyRecord> {
+        let _turn = self.change();
+        let held = self.guards.get(permit.replica).filter(|held| held.guard == permit.guard)?;
+        self.guards.remove(permit.replica);
+        self.get(permit.replica).filter(|known| known.guard == Some(permit.guard) && held.needs_cut())
+    }
+
+    /// Drops the guards of disks that no guest of this node will write to again.
+    pub(crate) fn drop_guards(&self, which: impl Fn(Uuid, Option<Uuid>) -> bool) {
+        let _turn = self.change();
+        self.guards
+            .find(|held| which(held.instance, held.disk))
+            .into_iter()
+            .for_each(|copy| self.guards.remove(copy));
     }
 
     /// Another status for a copy that is known.
@@ -166,7 +225,7 @@ impl Records {
         which: impl Fn(&Uuid) -> bool,
     ) -> Result<(), HypervisorError> {
         let mut going = self.going(instance).into_iter().filter(|(copy, _)| which(copy));
-        going.try_for_each(|(copy, _)| self.set_if(copy, Status::Broken, is_going).map(drop))
+        going.try_for_each(|(copy, _)| self.set_if(copy, Status::Broken, CopyRecord::is_going).map(drop))
     }
 
     /// How far a mirror is; that alone is not written down.
@@ -208,7 +267,7 @@ impl Records {
         let own = copies.iter().filter(|(_, kept)| kept.instance == instance);
         let reports = own.filter_map(|(copy, kept)| {
             let status = match kept.status {
-                Status::Syncing => MirrorStatus::Syncing,
+                Status::Syncing | Status::Resyncing => MirrorStatus::Syncing,
                 Status::Ready => MirrorStatus::Ready,
                 Status::Broken => MirrorStatus::Broken,
                 // It does not follow yet.
@@ -227,7 +286,7 @@ mod tests {
     use super::*;
 
     fn known(instance: Uuid, status: Status) -> CopyRecord {
-        CopyRecord { instance, disk: None, at: None, status, progress: (0, 0) }
+        CopyRecord::new(instance, None, status)
     }
 
     #[test]
@@ -274,6 +333,30 @@ mod tests {
         }
         assert!(!records.replace(Uuid::nil(), Status::Ready, Status::Ready).unwrap());
         assert_eq!(records.get(Uuid::nil()), None);
+    }
+
+    #[test]
+    fn a_guard_outlasts_its_record_and_the_daemon_and_ends_only_with_its_own_permit() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || Records::open(folder.path().to_owned(), Arc::new(|| ())).unwrap();
+        let (records, [replica, cut]) = (open(), [1, 2].map(Uuid::from_u128));
+        let guard = Guard { generation: 1, run: 5 };
+        for copy in [replica, cut] {
+            records
+                .put(copy, CopyRecord { guard: Some(guard), ..known(Uuid::nil(), Status::Syncing) })
+                .unwrap();
+        }
+        assert!(records.prepare_cut(cut));
+        for copy in [replica, cut] {
+            records.set(copy, Status::Ready).unwrap();
+        }
+        records.forget(|_, _| true).unwrap();
+        let records = open();
+        assert_eq!(records.guards.of(Uuid::nil()), [replica]);
+        records.apply_permit(Permit { replica, guard: Guard { run: 4, ..guard } });
+        assert!(!records.prepare_cut(replica) && records.guards.report()[0].wants_permit);
+        records.apply_permit(Permit { replica, guard });
+        assert!(records.prepare_cut(replica) && open().guards.report().is_empty());
     }
 
     #[test]

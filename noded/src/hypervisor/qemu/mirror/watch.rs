@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::{
     super::guest::Guest,
-    GuestMirrors, LOOK_LIMIT, disk_node, job,
+    GuestMirrors, LOOK_LIMIT, disk_node, job, lease,
     liveness::is_alive,
     records::{CopyRecord, Status},
 };
@@ -32,7 +32,7 @@ const HANG_LIMIT: Duration = Duration::from_millis(2500);
 const BYTES_PER_MS: u64 = 64 * 1024;
 /// The same while a copy is being made: that is done in large pieces, maybe of many disks at once, and ends at all only if slow
 /// disks are given their time, the one that is read, too.
-const COPYING_HANG_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const COPYING_HANG_LIMIT: Duration = Duration::from_secs(30);
 /// What counts at most from one look to the next, so that it takes four of them at least. Where they are further apart it was this
 /// daemon or QEMU that stood still, and nobody knows what the peer did.
 const GAP_MAX: Duration = Duration::from_millis(1200);
@@ -50,7 +50,7 @@ pub(super) struct ObservedMirror {
 impl ObservedMirror {
     fn hang_limit(&self) -> Duration {
         match self.known.status {
-            Status::Syncing => COPYING_HANG_LIMIT,
+            Status::Syncing | Status::Resyncing => COPYING_HANG_LIMIT,
             Status::Ready | Status::Broken | Status::Clean => {
                 HANG_LIMIT + Duration::from_millis(self.total.saturating_sub(self.done) / BYTES_PER_MS)
             }
@@ -110,13 +110,19 @@ pub(super) async fn cut_if_silent(guest: &Guest, client: &Qmp, copy: Uuid, known
 }
 
 impl GuestMirrors {
-    /// Cuts off copies that hang: all of them before anything else is tried.
-    async fn cut_off(&self, guest: &Guest, client: &Qmp, hung: Vec<(Uuid, CopyRecord)>, why: &str) {
+    /// Cuts off copies that hang: all of them before anything else is tried. For a guarded one it requests a permit.
+    pub(super) async fn cut_off(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        hung: Vec<(Uuid, CopyRecord)>,
+        why: &str,
+    ) {
         let mut cut = Vec::new();
         for (copy, known) in hung {
             // It may have been ended meanwhile. One that only became ready is cut off: QEMU may be blocked in a read from it.
-            let is_going = |now: CopyRecord| matches!(now.status, Status::Syncing | Status::Ready);
-            if !self.records.get(copy).filter(|now| now.at == known.at).is_some_and(is_going) {
+            let is_going = self.records.get(copy).is_some_and(|now| now.at == known.at && now.is_going());
+            if !is_going || !self.records.prepare_cut(copy) {
                 continue;
             }
             tracing::warn!(guest = %guest.instance, %copy, "{why}; disconnecting the replica");
@@ -130,6 +136,11 @@ impl GuestMirrors {
             return;
         }
         let _turn = self.turn.lock().await;
+        // A job may have started a new mirror meanwhile.
+        cut.retain(|(copy, _)| self.records.get(*copy).is_none_or(|now| !now.is_going()));
+        for (copy, _) in &cut {
+            job::cancel(client, &job::Names::of(*copy).job).await;
+        }
         for (copy, known) in cut {
             let ended = async {
                 let node = disk_node(guest, client, known.disk).await?;
@@ -143,7 +154,9 @@ impl GuestMirrors {
 
     /// Cuts off the copies whose node gives no sign of life.
     async fn look_after_peers(&self, guest: &Guest) {
-        let going = self.records.going(guest.instance);
+        let mut going = self.records.going(guest.instance);
+        // Their leases watch the others.
+        going.retain(|(copy, _)| self.records.guards.get(*copy).is_none());
         let probes = going.into_iter().filter_map(|(copy, known)| Some((copy, known.at?, known)));
         let silent = |(copy, at, known): (Uuid, (IpAddr, u16), CopyRecord)| async move {
             (!is_alive(guest, copy, at.into()).await).then_some((copy, known))
@@ -180,13 +193,16 @@ impl GuestMirrors {
 
 /// Looks at a guest's mirrors until the guest ends.
 pub(in super::super) async fn watch(guest: Arc<Guest>) {
+    let leases = Arc::clone(&guest);
+    // In a task of its own, because writing a record may block this one.
+    let leases = tokio::spawn(async move { lease::keep(&leases).await });
     let mut pulses = Pulses::default();
     let mut ticks = interval(WATCH_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
-            () = guest.ended() => return,
+            () = guest.ended() => return leases.abort(),
         }
         // Both at once: a look that waits for a silent peer goes on when that one is cut off.
         let mirrors = &guest.mirrors;
@@ -202,7 +218,7 @@ mod tests {
 
     fn seen(copy: u128, node: u8, status: Status, (done, total): (u64, u64)) -> ObservedMirror {
         let at = Some(([127, 0, 0, node].into(), 10809));
-        let known = CopyRecord { instance: Uuid::nil(), disk: None, at, status, progress: (0, 0) };
+        let known = CopyRecord { at, ..CopyRecord::new(Uuid::nil(), None, status) };
         ObservedMirror { copy: Uuid::from_u128(copy), known, done, total }
     }
 

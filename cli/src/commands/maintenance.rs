@@ -1,0 +1,67 @@
+//! Implementation of `gnt-node maintenance` and `gnt-cluster roll`.
+
+use muster_client::{Master, answer};
+use muster_core::ops::RollAction;
+use muster_proto::v1::{GetClusterRequest, RollInfo};
+use serde_json::json;
+
+use super::operation::{self, OperationBatch};
+use crate::{
+    args::{
+        ConnectionFlags,
+        maintenance::{MaintenanceVerb, RollFlags},
+    },
+    exit::Failure,
+    output::{note, print, print_json},
+};
+
+pub(super) fn node(verb: MaintenanceVerb) -> OperationBatch {
+    let (op, flags) = verb.into_operation();
+    OperationBatch::one(op, flags)
+}
+
+pub(super) async fn roll(connection: &ConnectionFlags, flags: RollFlags) -> Result<(), Failure> {
+    let (op, before) = (flags.to_operation(), status(connection).await?);
+    if flags.status {
+        if !flags.operation.json {
+            return print(&before.as_ref().map_or("There is no unfinished roll.".to_owned(), status_text));
+        }
+        let object = |it: RollInfo| json!({ "done": it.done, "current": it.current, "stage": it.stage, "pending": it.pending, "job": it.job });
+        return print_json(&json!(before.map(object)));
+    }
+    // It would wait for the running job, and then repeat scripts that have failed in it.
+    if let Some(job) = before.and_then(|roll| roll.job).filter(|_| op.action != RollAction::Abort) {
+        return Err(Failure::Refused(format!(
+            "a roll is still running, in job {job}: see gnt-cluster roll --status"
+        )));
+    }
+    let is_confirmed = flags.force || op.action != RollAction::Start;
+    let nodes = if op.nodes.is_empty() { "every online node" } else { "each of these nodes" };
+    let question =
+        format!("This empties {nodes} in turn, and runs its scripts in node-roll.d, which may reboot it.");
+    let result = operation::carry_out(
+        connection,
+        OperationBatch::one(op, flags.operation).after(question, is_confirmed),
+    )
+    .await;
+    if result.is_err()
+        && let Ok(Some(roll)) = status(connection).await
+    {
+        note(&status_text(&roll));
+    }
+    result
+}
+
+async fn status(connection: &ConnectionFlags) -> Result<Option<RollInfo>, Failure> {
+    let master = Master::connect(connection).await?;
+    Ok(answer(master.queries().get_cluster(GetClusterRequest {})).await?.roll)
+}
+
+fn status_text(RollInfo { done, current, stage, pending, job }: &RollInfo) -> String {
+    let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    let state = match job {
+        Some(job) => format!("The roll is running, in job {job}."),
+        None => "The roll has stopped; gnt-cluster roll takes --resume, --skip or --abort.".to_owned(),
+    };
+    format!("{state}\n  done: {}\n  current: {current} ({stage})\n  pending: {}", list(done), list(pending))
+}

@@ -1,0 +1,11 @@
+//! The rules of automatic recovery (`on_failure=recover`): write guards, their timing, and the conditions under which a
+//! guest may be started on another node. `docs/adr/0015-automatic-recovery.md` describes the protocol.
+
+mod conditions;
+mod guard;
+
+pub use self::{
+    conditions::{CANDIDATES_MIN, RECOVERIES_MAX, check_candidates, check_proof, check_rate, check_storage},
+    guard::{FREEZE_WAIT_MS, GuardAction, GuardReport, LEASE_CHECK_MS, LEASE_MS, Permit},
+};
+pub use crate::model::{Guard, GuardRecord};

@@ -1,0 +1,257 @@
+//! Sends a replica only the chunks that it lacks, while its mirror already forwards the guest's new writes.
+//!
+//! The chunks come from the dirty bitmaps, or else from a comparison of checksums. A backup job copies them over a second
+//! connection. Its filter is above the mirror's, so a chunk's old data always arrives before a new write to it.
+//!
+//! ```text
+//! device -> backup filter -> root -> mirror filter -> disk
+//!                |                        +-> NBD
+//!                +-> quorum -> blkdebug -> NBD
+//!                       +-> null
+//! ```
+//!
+//! A backup job fails the guest's write if its target fails, so the quorum turns such errors into events. It also allocates
+//! the zeros that it copies, so `blkdebug` turns them into ordinary writes, which the NBD node unmaps.
+
+use std::{net::SocketAddr, ops::Range, sync::Arc, time::Duration};
+
+use muster_host::{error_chain, lock};
+use muster_proto::transport::DataPeer;
+use serde_json::{Value, json};
+use tokio::{
+    sync::broadcast::{Receiver, error::TryRecvError},
+    time::{Instant, sleep},
+};
+use uuid::Uuid;
+
+use super::{
+    super::{super::HypervisorError, ask, graph, guest::Guest},
+    GuestMirrors,
+    bitmaps::{Bitmap, CHUNK_BYTES},
+    disk_node,
+    job::{self, Job, Names},
+    records::Status,
+    refused,
+    watch::COPYING_HANG_LIMIT,
+};
+use crate::{
+    checksums::{Comparison, Hasher},
+    nbd_handshake::greets,
+    qmp::{Event, Qmp},
+};
+
+const LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// Within QEMU's limit for one request.
+const REQUEST_BYTES_MAX: u64 = 1 << 30;
+
+/// The source of the list of chunks.
+pub(super) enum Changes {
+    Bitmaps(Vec<Bitmap>),
+    Checksums { disk: Hasher, port: u16, peer: DataPeer },
+}
+
+/// The resync of one replica.
+pub(super) struct Resync {
+    pub(super) guest: Arc<Guest>,
+    pub(super) client: Arc<Qmp>,
+    pub(super) disk: Uuid,
+    pub(super) copy: Uuid,
+    pub(super) bytes: u64,
+    pub(super) server: SocketAddr,
+    /// The description of the second NBD node.
+    pub(super) connection: Value,
+}
+
+impl GuestMirrors {
+    /// Whether a resync's task is at work. One that has failed, or that an earlier daemon began, leaves a broken replica.
+    pub(super) fn is_resyncing(&self, copy: Uuid) -> bool {
+        lock(&self.resyncs).get(&copy).is_some_and(|task| !task.is_finished())
+    }
+}
+
+impl Resync {
+    /// Runs in the background, until it is done or [`job::end`] aborts it.
+    pub(super) fn spawn(self, changes: Changes) {
+        let (guest, copy) = (self.guest.clone(), self.copy);
+        let task = tokio::spawn(async move {
+            let result = tokio::select! {
+                result = self.run(changes) => result,
+                () = self.guest.ended() => return,
+            };
+            if let Err(error) = result {
+                tracing::warn!(guest = %self.guest.instance, %copy, error = error_chain(&error), "a resync failed");
+                job::cut(&self.client, copy).await;
+            }
+        });
+        lock(&guest.mirrors.resyncs).insert(copy, task.abort_handle());
+    }
+
+    async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
+        ask(&self.guest, &self.client, command, arguments).await
+    }
+
+    /// Waits until neither a snapshot nor another mirror changes the block graph.
+    async fn turn(&self) -> impl Sized {
+        (self.guest.snapshot_turn.lock().await, self.guest.mirrors.turn.lock().await)
+    }
+
+    async fn run(&self, changes: Changes) -> Result<(), HypervisorError> {
+        let Resync { guest, client, copy, .. } = self;
+        let (method, bitmaps) = match changes {
+            Changes::Bitmaps(bitmaps) => ("bitmap", bitmaps),
+            Changes::Checksums { disk, port, peer } => {
+                ("checksums", vec![self.compare(disk, port, &peer).await?])
+            }
+        };
+        // A root may outlast its resync below another mirror, and QEMU limits the rate of events per node name.
+        let unique = Names::of(Uuid::new_v4());
+        let events = self.start(&bitmaps, &unique).await?;
+        let sent_bytes = self.follow(events, &unique.node).await?;
+        let _turn = self.turn().await;
+        remove_parts(guest, client, *copy).await?;
+        job::lower(guest, client, &disk_node(guest, client, Some(self.disk)).await?).await?;
+        // The next look finds the mirror ready, or broken.
+        guest.mirrors.records.replace(*copy, Status::Resyncing, Status::Syncing)?;
+        tracing::info!(guest = %guest.instance, %copy, method, sent_bytes, "resynced a replica");
+        Ok(())
+    }
+
+    /// Returns a bitmap of the blocks whose checksums differ. What cannot be compared counts as different.
+    async fn compare(&self, disk: Hasher, port: u16, peer: &DataPeer) -> Result<Bitmap, HypervisorError> {
+        // QMP cannot set bits, so they are set by writes to a node that stores nothing.
+        let marks = Bitmap { node: Names::of(self.copy).marks, name: "differs".to_owned() };
+        let turn = self.guest.mirrors.turn.lock().await;
+        self.ask("blockdev-add", json!({ "driver": "null-co", "node-name": marks.node, "size": self.bytes }))
+            .await?;
+        marks.add(&self.guest, &self.client).await?;
+        drop(turn);
+        let mut marked = 0;
+        let (mut comparison, mut compared) =
+            (Comparison::connect(disk, (self.server.ip(), port).into(), peer).await, 0);
+        while compared < self.bytes
+            && let Ok(open) = &mut comparison
+        {
+            match open.next().await {
+                Ok((end, ranges)) => {
+                    for range in ranges {
+                        marked += self.mark(&marks, range).await?;
+                    }
+                    compared = end;
+                    self.guest.mirrors.records.progress(self.copy, (compared, self.bytes));
+                }
+                Err(error) => comparison = Err(error),
+            }
+        }
+        if let Err(error) = comparison {
+            tracing::warn!(copy = %self.copy, %error, "cannot compare checksums; sending the rest of the disk");
+            marked += self.mark(&marks, compared..self.bytes).await?;
+        }
+        // `qemu-io` does not report its errors to the monitor.
+        let nodes = graph::nodes(&self.guest, &self.client).await?;
+        let node = graph::items(&nodes).find(|node| node["node-name"] == marks.node);
+        if node.and_then(|node| node["dirty-bitmaps"][0]["count"].as_u64()) < Some(marked) {
+            return Err(refused(self.guest.instance, "QEMU did not mark all blocks that differ"));
+        }
+        Ok(marks)
+    }
+
+    /// Sets the bits of a range, and returns its length.
+    async fn mark(&self, marks: &Bitmap, range: Range<u64>) -> Result<u64, HypervisorError> {
+        let mut start = range.start;
+        while start < range.end {
+            let length = REQUEST_BYTES_MAX.min(range.end - start);
+            let line = format!("qemu-io {} \"write -q -z {start} {length}\"", marks.node);
+            self.ask("human-monitor-command", json!({ "command-line": line })).await?;
+            start += length;
+        }
+        Ok(range.end - range.start)
+    }
+
+    /// Starts the backup job, and returns the events from then on.
+    async fn start(&self, bitmaps: &[Bitmap], unique: &Names) -> Result<Receiver<Event>, HypervisorError> {
+        let (Resync { guest, client, .. }, names) = (self, Names::of(self.copy));
+        let _turn = self.turn().await;
+        if !greets(self.server).await {
+            return Err(refused(guest.instance, "the replica's server does not respond"));
+        }
+        let target = json!({
+            "driver": "quorum", "node-name": names.backup_target, "vote-threshold": 1, "read-pattern": "fifo",
+            "children": [
+                { "driver": "blkdebug", "node-name": unique.node, "opt-write-zero": REQUEST_BYTES_MAX, "image": self.connection },
+                { "driver": "null-co", "size": self.bytes },
+            ],
+        });
+        self.ask("blockdev-add", target).await?;
+        let (root, disk) = (&unique.root, disk_node(guest, client, Some(self.disk)).await?);
+        graph::raise(guest, client, &disk, root, &unique.group).await?;
+        let bitmap = json!({ "node": root, "name": "resync", "granularity": CHUNK_BYTES, "disabled": true });
+        self.ask("block-dirty-bitmap-add", bitmap).await?;
+        self.ask("block-dirty-bitmap-merge", json!({ "node": root, "target": "resync", "bitmaps": bitmaps }))
+            .await?;
+        let backup = json!({
+            "job-id": names.backup_job, "device": root, "target": names.backup_target, "filter-node-name": unique.filter,
+            "sync": "bitmap", "bitmap": "resync", "bitmap-mode": "never", "auto-dismiss": false,
+            // The guest's writes wait behind these requests.
+            "x-perf": { "max-workers": 8, "max-chunk": 1 << 20 },
+        });
+        let events = client.events();
+        self.ask("blockdev-backup", backup).await.map(|_| events)
+    }
+
+    /// Waits for the backup job, and returns the bytes that it has copied.
+    async fn follow(&self, mut events: Receiver<Event>, child: &str) -> Result<u64, HypervisorError> {
+        let (id, mut advanced) = (Names::of(self.copy).backup_job, (0, Instant::now()));
+        let why = loop {
+            let jobs = self.ask("query-jobs", Value::Null).await?;
+            if let Some(why) = failure(&mut events, child) {
+                break why;
+            }
+            let (done, total) = job::progress(&jobs, &id);
+            match job::parse(&jobs, &id) {
+                Job::Over(None) if done == total => return Ok(done),
+                Job::Over(why) => break why.unwrap_or_else(|| "its block job ended early".to_owned()),
+                Job::None => break "its block job is gone".to_owned(),
+                Job::Copying { .. } | Job::Ready { .. } => {
+                    self.guest.mirrors.records.progress(self.copy, (done, total))
+                }
+            }
+            if done != advanced.0 {
+                advanced = (done, Instant::now());
+            } else if advanced.1.elapsed() > COPYING_HANG_LIMIT {
+                break "the replica is making no progress".to_owned();
+            }
+            sleep(LOOK_PERIOD).await;
+        };
+        Err(refused(self.guest.instance, why))
+    }
+}
+
+/// Returns the error of a write to the quorum's child, if one may have failed.
+fn failure(events: &mut Receiver<Event>, child: &str) -> Option<String> {
+    loop {
+        match events.try_recv() {
+            Ok(event) if event.name == "QUORUM_REPORT_BAD" && event.data["node-name"] == child => {
+                return Some(format!("a write to the replica failed: {}", event.data["error"]));
+            }
+            Ok(_) => {}
+            Err(TryRecvError::Empty) => return None,
+            Err(TryRecvError::Lagged(_) | TryRecvError::Closed) => {
+                return Some("events of QEMU were lost".to_owned());
+            }
+        }
+    }
+}
+
+/// Removes the job and the nodes of a resync at any stage, except for its root.
+pub(super) async fn remove_parts(guest: &Guest, client: &Qmp, copy: Uuid) -> Result<(), HypervisorError> {
+    let (names, nodes) = (Names::of(copy), graph::nodes(guest, client).await?);
+    let exists = |name: &&String| graph::items(&nodes).any(|node| node["node-name"] == **name);
+    if exists(&&names.backup_target) {
+        job::yank(client, &names.backup_node).await;
+        job::abort(guest, client, &names.backup_job).await?;
+    }
+    for node in [&names.backup_target, &names.marks].into_iter().filter(exists) {
+        ask(guest, client, "blockdev-del", json!({ "node-name": node })).await?;
+    }
+    Ok(())
+}

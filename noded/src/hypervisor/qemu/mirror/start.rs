@@ -1,0 +1,209 @@
+//! Starts the mirrors of a guest, chooses how their replicas are brought in sync, and waits for that.
+
+use std::{sync::Arc, time::Duration};
+
+use muster_core::calls::{MirrorLink, ResyncOffer, Sync};
+use muster_proto::transport::DataPeer;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use super::{
+    super::{
+        super::{HypervisorError, MirrorTarget},
+        Qemu,
+        graph::DiskNode,
+        guest::Guest,
+        status,
+    },
+    WAIT_PERIOD, bitmaps, disk_node,
+    job::{self, Job, Names, Peer},
+    records::{CopyRecord, Status},
+    refused,
+    resync::{Changes, Resync},
+};
+use crate::{
+    checksums::Hasher,
+    nbd_handshake::greets,
+    progress::{ProgressFn, copied},
+    qmp::Qmp,
+};
+
+/// Between two reports of progress.
+const TELL_PERIOD: Duration = Duration::from_millis(500);
+
+/// Whether a disk is the UEFI variable store. A start may have initialised it before any mirror ran, so its replica is
+/// never taken to be identical.
+fn is_firmware_store(guest: &Guest, disk: &DiskNode) -> bool {
+    let volume = guest.spec().and_then(|spec| Some(spec.firmware_store()?.volume.name));
+    disk.key.is_flash() || volume.is_some_and(|volume| disk.is(volume))
+}
+
+impl Qemu {
+    async fn begin_all(
+        &self,
+        guest: &Arc<Guest>,
+        client: &Arc<Qmp>,
+        target: &MirrorTarget,
+    ) -> Result<(), HypervisorError> {
+        let instance = guest.instance;
+        let _turn = guest.mirrors.turn.lock().await;
+        let certificates = self.users.certificates(instance, &self.certificates, &guest.files.folder)?;
+        if status(guest, client).await? != "running" {
+            // QEMU 10 leaves the disks of a guest that has arrived inactive until it goes on; an older one has no such command.
+            let _refused = client.execute("blockdev-set-active", json!({ "active": true })).await;
+        }
+        for link in &target.links {
+            let MirrorLink { disk, copy, port, .. } = link;
+            let port = port.ok_or_else(|| {
+                refused(
+                    instance,
+                    format!("{} did not report the port on which it serves replica {copy}", target.peer),
+                )
+            })?;
+            let is_going = self.records.going(instance).iter().any(|(going, _)| going == copy);
+            let names = Names::of(*copy);
+            let job = job::look(guest, client, &[&names]).await?.remove(0);
+            if is_going && matches!(job, Job::Ready { .. } | Job::Copying { .. }) {
+                continue;
+            }
+            let node = disk_node(guest, client, Some(*disk)).await?;
+            if target.sync == Sync::Same && node.has_device && status(guest, client).await? == "running" {
+                return Err(refused(
+                    instance,
+                    "it is already running, so its replicas may no longer be identical to its disks",
+                ));
+            }
+            // QEMU would wait for its greeting without a limit, and the guest with it.
+            if !greets((target.address, port).into()).await {
+                let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
+                return Err(refused(instance, words));
+            }
+            if target.sync != Sync::Same {
+                self.records.guards.release(instance, &[*copy]).await?;
+            }
+            // What a broken attempt left.
+            job::end(guest, client, &node, *copy).await?;
+            let holds_writes = target.guard.is_some();
+            let peer = Peer {
+                name: &target.peer,
+                address: target.address,
+                port,
+                certificates: &certificates,
+                holds_writes,
+            };
+            self.begin_one(guest, client, target, link, &node, &peer).await?;
+        }
+        Ok(())
+    }
+
+    async fn begin_one(
+        &self,
+        guest: &Arc<Guest>,
+        client: &Arc<Qmp>,
+        target: &MirrorTarget,
+        link: &MirrorLink,
+        node: &DiskNode,
+        peer: &Peer<'_>,
+    ) -> Result<(), HypervisorError> {
+        let (&MirrorLink { disk, copy, .. }, instance) = (link, guest.instance);
+        // The replica of a variable store is written back, so it may lose what it has acknowledged.
+        let is_store = is_firmware_store(guest, node);
+        let offer = link.offer.filter(|_| !is_store);
+        let resync = offer
+            .filter(|_| target.sync == Sync::Full)
+            .and_then(|ResyncOffer { lineage, checksum_port }| Some((lineage, checksum_port?)));
+        let status = if resync.is_some() { Status::Resyncing } else { Status::Syncing };
+        let at = (peer.address, peer.port);
+        self.records.put(
+            copy,
+            CopyRecord { at: Some(at), guard: target.guard, ..CopyRecord::new(instance, Some(disk), status) },
+        )?;
+        let bytes = job::connect(guest, client, copy, peer).await?;
+        self.match_replica_size(guest, client, node, disk, bytes).await?;
+        let Some((lineage, port)) = resync else {
+            bitmaps::reset(guest, client, node, copy, offer.map(|offer| offer.lineage)).await?;
+            return job::begin(guest, client, node, copy, bytes, target.sync == Sync::Full || is_store).await;
+        };
+        let changes = match bitmaps::find(guest, client, copy, lineage).await? {
+            Some(pair) => Changes::Bitmaps(pair),
+            None => {
+                bitmaps::reset(guest, client, node, copy, Some(lineage)).await?;
+                self.checksums(instance, (disk, bytes), peer.name, port)?
+            }
+        };
+        job::begin(guest, client, node, copy, bytes, false).await?;
+        let connection = peer.node(copy, &Names::of(copy).backup_node);
+        let (guest, client) = (Arc::clone(guest), Arc::clone(client));
+        Resync { guest, client, disk, copy, bytes, server: at.into(), connection }.spawn(changes);
+        Ok(())
+    }
+
+    fn checksums(
+        &self,
+        instance: Uuid,
+        (disk, bytes): (Uuid, u64),
+        peer: &str,
+        port: u16,
+    ) -> Result<Changes, HypervisorError> {
+        let file = self
+            .disks
+            .of(disk)
+            .open_read(disk)
+            .map_err(|source| HypervisorError::Disk { instance, source })?;
+        let peer = DataPeer::new(&self.certificates, peer);
+        let peer =
+            peer.map_err(|error| refused(instance, format!("cannot load the data certificate: {error}")))?;
+        Ok(Changes::Checksums { disk: Hasher::new(file, bytes), port, peer })
+    }
+
+    /// Waits until all copies hold everything.
+    async fn wait_for_copies(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        target: &MirrorTarget,
+        tell: ProgressFn<'_>,
+    ) -> Result<(), HypervisorError> {
+        let begun = Instant::now();
+        let mut told: Option<Instant> = None;
+        loop {
+            guest.mirrors.look(guest, client).await?;
+            let known = |link: &MirrorLink| self.records.get(link.copy);
+            let copies: Vec<CopyRecord> = target.links.iter().filter_map(known).collect();
+            let is = |status| move |copy: &CopyRecord| copy.status == status;
+            if copies.len() < target.links.len() || copies.iter().any(is(Status::Broken)) {
+                let words = format!("a mirror to {} failed before it was in sync", target.peer);
+                return Err(refused(guest.instance, words));
+            }
+            if copies.iter().all(is(Status::Ready)) {
+                return Ok(());
+            }
+            if guest.has_ended() {
+                return Err(HypervisorError::NotRunning(guest.instance));
+            }
+            if told.is_none_or(|told| told.elapsed() > TELL_PERIOD) {
+                told = Some(Instant::now());
+                let (done, total) = copies
+                    .iter()
+                    .fold((0, 0), |(done, total), copy| (done + copy.progress.0, total + copy.progress.1));
+                tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
+            }
+            sleep(WAIT_PERIOD).await;
+        }
+    }
+
+    pub(super) async fn mirror_here(
+        &self,
+        guest: &Arc<Guest>,
+        target: &MirrorTarget,
+        tell: ProgressFn<'_>,
+    ) -> Result<(), HypervisorError> {
+        let client = Self::control(guest).await?;
+        self.begin_all(guest, &client, target).await?;
+        if target.wait || target.sync == Sync::Same {
+            self.wait_for_copies(guest, &client, target, tell).await?;
+        }
+        Ok(())
+    }
+}
