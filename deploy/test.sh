@@ -4,7 +4,7 @@
 #   deploy/test.sh          the lints, and every feature at least once
 #   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists, and a full Debian guest
 #   deploy/test.sh --long   both, with full counts where a test repeats something, upgrades from builds of the releases, QEMU 10,
-#                           and an installation with Cargo
+#                           an installation with Cargo, and all failure schedules with real guests
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -72,7 +72,7 @@ fi
 labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
 case "${1-}" in
 '') selection=$(echo "$labs" | sed 's/^/--skip /') ;;
---labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install" ;;
+--labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install --skip schedules::long_" ;;
 --long) selection= ;;
 esac
 
@@ -118,6 +118,7 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     cargo run --release -p muster-tests --bin sim -- --seeds 100000
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits --placement
+    cargo run --release -p muster-tests --bin sim -- --seeds 10000 --recovery
 fi
 if [ -s "$MUSTER_NOT_RUN" ]; then
     echo "This machine could not run:"

@@ -58,6 +58,7 @@ mod progress;
 mod python;
 mod qemu;
 mod queue;
+mod recovery;
 mod rehearse;
 mod reload;
 mod restarts;

@@ -18,7 +18,7 @@ fn info(cluster: &Cluster) -> Value {
 
 /// Returns the value of a series, which is given with its labels.
 #[track_caller]
-fn sample(metrics: &str, series: &str) -> f64 {
+pub(crate) fn sample(metrics: &str, series: &str) -> f64 {
     let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     value.unwrap_or_else(|| panic!("there is no {series}:\n{metrics}")).parse().unwrap()
 }

@@ -41,8 +41,13 @@ impl Hosts {
 
     /// A cluster of this many hosts, of which the first ones are master candidates.
     pub(super) fn with(count: u32, candidates: u32) -> Option<Self> {
+        Self::with_hypervisor(count, candidates, "fake")
+    }
+
+    pub(super) fn with_hypervisor(count: u32, candidates: u32, hypervisor: &str) -> Option<Self> {
         let network = Network::new(count).filter(|_| rustix::process::geteuid().is_root())?;
-        let args = ["--nodes", &count.to_string(), "--masters", &candidates.to_string(), "--hosts", NET];
+        let (nodes, masters) = (count.to_string(), candidates.to_string());
+        let args = ["--nodes", &nodes, "--masters", &masters, "--hosts", NET, "--hypervisor", hypervisor];
         let cluster = Cluster::with_prepared(&args, |cluster| {
             for host in 1..=count {
                 std::fs::create_dir(cluster.node_dir(host)).unwrap();

@@ -12,4 +12,8 @@ mod hosts;
 mod majority;
 mod network;
 mod random;
+
+mod roll;
+mod schedules;
+mod site;
 mod witness;

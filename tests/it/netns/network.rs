@@ -1,4 +1,4 @@
-//! Hosts as network namespaces: each has one interface, at a switch that is a namespace, too.
+//! Hosts as network namespaces: each has one or two interfaces, at a switch that is a namespace, too.
 //!
 //! Nothing here has a name or a file. A namespace lasts as long as its keeper, which ends with the test however that ends, and
 //! what runs in it.
@@ -12,6 +12,9 @@ use rustix::process::Pid;
 
 /// First three numbers of the hosts' addresses; no other cluster has them, since each has a network of its own.
 pub(super) const NET: &str = "10.64.0";
+
+/// The same for the data network, if there is one.
+pub(super) const DATA_NET: &str = "10.64.1";
 /// The hardware address of nobody: what is sent there is lost without a word.
 const NOBODY: &str = "02:00:00:00:00:ff";
 
@@ -150,6 +153,33 @@ impl Network {
     /// Gives a host another network device, which leads nowhere.
     pub(super) fn add_device(&self, host: u32, name: &str) {
         self.host(host).ip(&format!("link add {name} type bridge\nlink set {name} up\n"));
+    }
+
+    /// Gives every host a second interface, on a bridge of its own.
+    pub(super) fn add_data_network(&self) {
+        self.switch.ip("link add br1 type bridge\nlink set br1 up\n");
+        for (number, host) in (1..).zip(&self.hosts) {
+            self.switch.ip(&format!(
+                "link add d{number} type veth peer name eth1 netns {}\nlink set d{number} master br1 up\n",
+                host.keeper.id()
+            ));
+            host.ip(&format!("addr add {DATA_NET}.{number}/24 dev eth1\nlink set eth1 up\n"));
+        }
+    }
+
+    pub(super) fn unplug_data(&self, host: u32) {
+        self.switch.ip(&format!("link set d{host} down\n"));
+    }
+
+    pub(super) fn plug_data(&self, host: u32) {
+        self.switch.ip(&format!("link set d{host} up\n"));
+    }
+
+    /// Returns the bytes that a host has sent and received on the data network, with all headers.
+    pub(super) fn data_bytes(&self, host: u32) -> u64 {
+        let table = fs::read_to_string(format!("/proc/{}/net/dev", self.host(host).keeper.id())).unwrap();
+        let counters: Vec<&str> = table.split_once("eth1:").unwrap().1.split_whitespace().collect();
+        [counters[0], counters[8]].iter().map(|bytes| bytes.parse::<u64>().unwrap()).sum()
     }
 
     /// Pulls a host's cable: nobody reaches it, and it notices.

@@ -15,7 +15,7 @@ fn used_mib(path: &Path) -> u64 {
 
 /// Asserts that the disk of web1 and its replica read the same, and returns the MiB that they take.
 #[track_caller]
-fn space(cluster: &Cluster) -> (u64, u64) {
+pub(crate) fn space(cluster: &Cluster) -> (u64, u64) {
     in_sync(cluster, "web1");
     copies_are_identical(cluster, "web1");
     let (disk, replica) = pairs(cluster, "web1").remove(0);
@@ -23,7 +23,7 @@ fn space(cluster: &Cluster) -> (u64, u64) {
 }
 
 #[track_caller]
-fn in_guest(cluster: &Cluster, command: &str) {
+pub(crate) fn in_guest(cluster: &Cluster, command: &str) {
     let said = ask(cluster, "web1", &format!("{command}; echo STATUS$? END$((40+2))\n"), "END42");
     assert!(said.contains("STATUS0 "), "{said}");
 }

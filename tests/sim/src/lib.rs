@@ -10,6 +10,7 @@
 //! - `node`, `scripts`, `holdings`, `call_store`: a node around the real journals.
 //! - `clients`, `operators`, `workload`, `faults`: what acts from outside. `placement`: the same for capacity.
 //! - `tracks`, `witness`, `checks_jobs`, `checks_queue`, `checks_waits`, `checks_config`: the checkers and what they know.
+//! - [`recovery`]: a second world, with guests that write and hosts that die.
 
 mod call_store;
 mod channel;
@@ -31,6 +32,7 @@ mod operators;
 mod placement;
 mod process;
 mod random;
+pub mod recovery;
 mod run;
 mod scripts;
 mod stops;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::Parser;
+use muster_sim::recovery;
 use muster_tests::sim::{MUTATIONS, Options, Report, first_caught, replay, run_seeds};
 
 /// Runs seeds of the simulator.
@@ -42,6 +43,9 @@ struct Args {
     /// Nodes are small, and most requests leave their choice to placement.
     #[arg(long)]
     placement: bool,
+    /// Runs the simulation of automatic recovery instead: random faults and one failure schedule for each seed.
+    #[arg(long)]
+    recovery: bool,
     /// Prints how many jobs ended how.
     #[arg(long)]
     outcomes: bool,
@@ -66,6 +70,9 @@ fn main() -> io::Result<ExitCode> {
         mutation: None,
     };
     let mut out = io::stdout().lock();
+    if args.recovery {
+        return run_recovery(&args, &mut out);
+    }
     if args.trace {
         let report = replay(args.from, &options);
         print_log(&mut out, &report)?;
@@ -124,4 +131,17 @@ fn print_log(out: &mut impl Write, report: &Report) -> io::Result<()> {
 
 fn code(is_good: bool) -> ExitCode {
     if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn run_recovery(args: &Args, out: &mut impl Write) -> io::Result<ExitCode> {
+    for (seed, schedule) in (args.from..args.from + args.seeds).zip((1..recovery::SCHEDULES).cycle()) {
+        for schedule in [0, schedule] {
+            if let Err(failure) = recovery::run(schedule, seed, None) {
+                writeln!(out, "{}\nschedule {schedule}, seed {seed}", failure.text)?;
+                return Ok(ExitCode::FAILURE);
+            }
+        }
+    }
+    writeln!(out, "{} seeds keep every promise", args.seeds)?;
+    Ok(ExitCode::SUCCESS)
 }
