@@ -431,9 +431,8 @@ impl HookRunner {
                     if is_ended {
                         return Next::End;
                     }
-                    if !is_last {
-                        directory.decision.scripts = scripts.as_slice().to_vec();
-                    }
+                    directory.decision.scripts =
+                        if is_last { Vec::new() } else { scripts.as_slice().to_vec() };
                     if has_left_orphans {
                         return Next::Supervisor;
                     }

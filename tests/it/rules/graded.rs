@@ -7,6 +7,18 @@ use crate::ask::warnings;
 use crate::dumps::dump_body;
 
 #[test]
+fn r9_an_error_ends_the_directory_even_if_its_script_leaves_a_process_behind() {
+    let cluster = cluster_with_web1();
+    cluster.ok("cluster modify --hook-on-error stop");
+    let log = cluster.dir().join("runs");
+    for (name, end) in [("10-first", ""), ("20-fails", "sleep 5 & exit 1"), ("30-last", "")] {
+        cluster.script(2, PRE, name, &format!("echo {name} >>{}\n{end}", log.display()));
+    }
+    modify(&cluster, 100).exits(1).says(&["20-fails"]);
+    assert_eq!(std::fs::read_to_string(log).unwrap(), "10-first\n20-fails\n");
+}
+
+#[test]
 fn r9_graded_exit_codes() {
     // Last line of the script, whether the operation goes through, whether the next script runs, whether a warning is shown.
     let table = [
