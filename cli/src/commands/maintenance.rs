@@ -1,5 +1,7 @@
 //! Implementation of `gnt-node maintenance` and `gnt-cluster roll`.
 
+use std::{convert::Infallible, time::Duration};
+
 use muster_client::{Master, answer};
 use muster_core::ops::RollAction;
 use muster_proto::v1::{GetClusterRequest, RollInfo};
@@ -14,6 +16,8 @@ use crate::{
     exit::Failure,
     output::{note, print, print_json},
 };
+
+const STAGE_POLL: Duration = Duration::from_secs(1);
 
 pub(super) fn node(verb: MaintenanceVerb) -> OperationBatch {
     let (op, flags) = verb.into_operation();
@@ -39,17 +43,32 @@ pub(super) async fn roll(connection: &ConnectionFlags, flags: RollFlags) -> Resu
     let nodes = if op.nodes.is_empty() { "every online node" } else { "each of these nodes" };
     let question =
         format!("This empties {nodes} in turn, and runs its scripts in node-roll.d, which may reboot it.");
-    let result = operation::carry_out(
-        connection,
-        OperationBatch::one(op, flags.operation).after(question, is_confirmed),
-    )
-    .await;
+    let batch = OperationBatch::one(op, flags.operation).after(question, is_confirmed);
+    let result = tokio::select! {
+        result = operation::carry_out(connection, batch) => result,
+        never = report_stages(connection) => match never {},
+    };
     if result.is_err()
         && let Ok(Some(roll)) = status(connection).await
     {
         note(&status_text(&roll));
     }
     result
+}
+
+/// Prints the stages of a running roll, which the names of its jobs do not show.
+async fn report_stages(connection: &ConnectionFlags) -> Infallible {
+    let mut last = String::new();
+    loop {
+        tokio::time::sleep(STAGE_POLL).await;
+        let Ok(Some(roll @ RollInfo { job: Some(_), .. })) = status(connection).await else { continue };
+        let number = roll.done.len() + 1;
+        let line = format!("{} ({number} of {}): {}", roll.current, number + roll.pending.len(), roll.stage);
+        if line != last {
+            note(&line);
+            last = line;
+        }
+    }
 }
 
 async fn status(connection: &ConnectionFlags) -> Result<Option<RollInfo>, Failure> {

@@ -11,6 +11,7 @@ use super::{
     site::Site,
 };
 use crate::{
+    guests,
     recovery::{Gate, write_mib},
     small_disk::SmallDisk,
     sparse_disks::in_guest,
@@ -247,7 +248,7 @@ fn long_s12_the_master_dies_at_each_step() {
         if step == "instance-failover-pre.d" {
             // Between the revocation and the commit.
             soon("the replicas are revoked", || {
-                crate::guests::processes_on(&site.hosts.cluster, S).is_empty().then_some(())
+                guests::processes_on(&site.hosts.cluster, S).is_empty().then_some(())
             });
             kill_master();
         }
@@ -276,4 +277,25 @@ fn long_s12_a_deposed_master_wakes_and_grants_no_permit() {
     network.heal(&[1, PLAIN], &[2, S]);
     network.plug_data(PLAIN);
     site.finish(S);
+}
+
+#[test]
+fn long_s14_a_shared_disk_moves_only_when_its_heartbeat_has_stopped_and_the_fence_works() {
+    let Some(site) = Site::new(P, S) else { return };
+    let cluster = &site.hosts.cluster;
+    cluster.ok("cluster modify --fence-command /bin/false");
+    cluster.ok("instance add -t sharedfile -n node2 -s 16M -m 96M -o tiny shared");
+    guests::booted(cluster, P, "shared", 1);
+    guests::ask(cluster, "shared", "record on\n", "ACK 3");
+    site.isolate(P);
+    site.shows("cluster watcher info", "heartbeat");
+    let since = Instant::now();
+    site.power_off(P);
+    site.is_recovered(P, S, since);
+    site.shows("instance list -o recovery shared", "must be fenced first");
+    cluster.ok("cluster modify --fence-command /bin/true");
+    site.shows("instance list -o status shared", "running");
+    let new = if cluster.instance("shared").primary == "node1" { 1 } else { S };
+    guests::writes_past(cluster, new, "shared", 0);
+    assert!(guests::acknowledged(cluster, new, "shared").unwrap().0 > guests::last_ack(cluster, P, "shared"));
 }

@@ -70,6 +70,10 @@ fn mirror(cluster: &Cluster) -> MirrorStatus {
 }
 
 fn break_mirror(cluster: &Cluster) {
+    // An empty replica needs all data again.
+    let replica = crate::guests::pairs(cluster, "web1").remove(0).1;
+    fs::remove_file(&replica).unwrap();
+    File::create(&replica).unwrap().set_len(1 << 30).unwrap();
     for server in processes_on(cluster, 2) {
         kill_process(server, Signal::KILL).unwrap();
     }

@@ -43,7 +43,7 @@ fn a_roll_stops_at_the_first_failure_and_is_resumed() {
     cluster.gnt("cluster verify").says(&["ECLUSTERROLL"]);
     cluster.gnt("cluster roll -f").exits(1).says(&["unfinished at node2"]);
     cluster.unscript(2, SCRIPTS, "05-upgrade");
-    cluster.ok("cluster roll --resume");
+    cluster.ok("cluster roll --resume").says(&["node3 (2 of 3): emptying it"]);
     assert_eq!(runs(&cluster), ["node2", "node3", "node1"]);
     cluster.ok(STATUS).says(&["no unfinished roll"]);
     cluster.ok("cluster verify").does_not_say("maintenance");
