@@ -2,7 +2,6 @@
 
 mod defaults;
 mod export;
-mod guard;
 mod guest;
 mod instance;
 mod instances;
@@ -19,8 +18,7 @@ use uuid::Uuid;
 pub use self::{
     defaults::{Defaults, Layers, OS_DEFAULTS_MAX, OsDefaults},
     export::{Export, ExportedDisk, ExportedNic},
-    guard::{Guard, GuardRecord},
-    instance::{CopyState, Disk, Instance, InstanceParams, Mirror, Nic},
+    instance::{CopyState, Disk, GuardRecord, Instance, InstanceParams, Mirror, Nic},
     instances::Instances,
     node_mode::{NodeMode, OutOfService},
     roll::{Roll, RollStage},

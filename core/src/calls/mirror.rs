@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    model::Guard,
     names::{InstanceName, NodeName},
     spec::GuestSpec,
 };
@@ -240,4 +239,12 @@ impl MigrationCall {
             | MigrationCall::Cancel { instance, .. } => *instance,
         }
     }
+}
+
+/// The identity of one run of a guarded mirror. Later runs compare as greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Guard {
+    /// The instance's generation.
+    pub generation: u64,
+    pub run: u64,
 }

@@ -18,7 +18,9 @@ mod os;
 
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
-pub use mirror::{MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync};
+pub use mirror::{
+    Guard, MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync,
+};
 pub use node::NodeCall;
 pub use os::OsContext;
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
-use super::GuardRecord;
 use crate::{
+    calls::Guard,
     cloud_init::CloudInit,
     devices::{Device, DeviceName, Mac, Slot, VolumeRef},
     disk_template::DiskTemplate,
@@ -43,6 +43,14 @@ impl CopyState {
             CopyState::Stale => "stale",
         }
     }
+}
+
+/// The masters' record of a replica's latest guard. It only grows, so a late or repeated report changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct GuardRecord {
+    pub guard: Guard,
+    /// Whether a degrade permit has been committed for it.
+    pub released: bool,
 }
 
 /// A replica of a disk on the secondary node.

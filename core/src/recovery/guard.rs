@@ -7,7 +7,8 @@
 use uuid::Uuid;
 
 use crate::{
-    model::{Cluster, CopyState, Guard, GuardRecord, Instance, Mirror},
+    calls::Guard,
+    model::{Cluster, CopyState, GuardRecord, Instance, Mirror},
     names::NodeName,
 };
 

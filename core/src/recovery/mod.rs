@@ -8,4 +8,4 @@ pub use self::{
     conditions::{CANDIDATES_MIN, RECOVERIES_MAX, check_candidates, check_proof, check_rate, check_storage},
     guard::{FREEZE_WAIT_MS, GuardAction, GuardReport, LEASE_CHECK_MS, LEASE_MS, Permit},
 };
-pub use crate::model::{Guard, GuardRecord};
+pub use crate::{calls::Guard, model::GuardRecord};

@@ -139,5 +139,7 @@ async fn abandoned_commands_do_not_keep_an_out_of_band_one_from_a_blocked_qemu()
             .await
             .unwrap_err();
     }
-    assert!(client.execute_out_of_band("query-yank", Value::Null).await.unwrap().is_array());
+    // A storage daemon may lack the command, but a refusal is an answer too.
+    let answer = client.execute_out_of_band("query-yank", Value::Null).await;
+    assert!(matches!(answer, Ok(_) | Err(QmpError::Refused { .. })), "{answer:?}");
 }
