@@ -114,7 +114,7 @@ fn a_seed_gives_the_same_run_every_time() {
 fn a_jobs_calls_out_of_order_leave_something_behind() {
     let options = Options { ordered_calls: false, ..Options::default() };
     // Rare since a step is ended before its job is given up: the search begins where it was found.
-    let summary = run_seeds(5_330, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(10_310, SEEDS_MUTATED, &options, 1);
     println!("seen with seed {:?}", summary.failures.first().map(|report| report.seed));
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
@@ -153,7 +153,7 @@ fn a_commit_without_verdict_is_seen() {
 
 #[test]
 fn m9_a_commit_without_the_new_masters_guard_is_seen() {
-    seen(Checker::MasterWasAsked);
+    seen_from(240, Checker::MasterWasAsked);
 }
 
 #[test]
