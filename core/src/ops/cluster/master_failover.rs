@@ -21,7 +21,7 @@ pub struct MasterFailover {
     pub new_master: NodeName,
 }
 
-/// What the configuration says once a node is the master. One that was elected may have been marked offline or drained. One in
+/// The configuration changes that make a node the master. One that was elected may have been marked offline or drained. One in
 /// maintenance stays there.
 pub(crate) fn master_edits(cluster: &Cluster, new: &NodeName) -> Vec<Edit> {
     let is_marked =
