@@ -78,6 +78,7 @@ if [ "$purpose" = tests ]; then
     if lacks jq; then missing="$missing jq"; fi
     if lacks xz; then missing="$missing xz-utils"; fi
     if lacks shellcheck; then missing="$missing shellcheck"; fi
+    if lacks mkfs.ext2; then missing="$missing e2fsprogs"; fi
     if lacks faketime; then missing="$missing faketime"; fi
     if lacks chromedriver; then missing="$missing chromium chromium-driver"; fi
     if lacks vncsnapshot; then missing="$missing vncsnapshot"; fi
@@ -98,6 +99,8 @@ if [ -n "$labs" ]; then
     need mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd
     # For the tests of the packages.
     need lintian systemd-container
+    # For tests/storage/ceph_lab.sh.
+    need ceph-mon ceph-osd ceph-common qemu-block-extra
 fi
 if [ -n "$purpose" ] && [ ! -e /usr/share/OVMF/OVMF_CODE_4M.fd ]; then missing="$missing ovmf"; fi
 if [ -n "$purpose" ] && lacks ssh; then missing="$missing openssh-client"; fi
@@ -163,4 +166,5 @@ if [ -n "$labs" ]; then
         as_root deploy/prepare.sh install
         tests/guest/lab.sh
     }
+    tests/storage/lvm_lab.sh
 fi

@@ -2,18 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The storage type of an instance's disks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The storage type of an instance's disks. In a request it selects the default pool; an instance's own follows from its pools.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskTemplate {
     /// No disks.
     Diskless,
     /// Raw files on the primary node.
     File,
-    /// Raw files on the primary and on the secondary.
+    /// Volumes in local pools of the primary, with replicas on the secondary.
     Mirror,
     /// Raw files in a directory that all nodes see.
     SharedFile,
+    /// Block devices on the primary node.
+    Plain,
+    /// Ceph images.
+    Rbd,
+    /// Shared block devices.
+    Ext,
 }
 
 /// The nodes on which an instance can run without copying its disks.
@@ -29,8 +35,15 @@ pub enum Reach {
 
 impl DiskTemplate {
     /// All there are.
-    pub const ALL: [DiskTemplate; 4] =
-        [DiskTemplate::Diskless, DiskTemplate::File, DiskTemplate::Mirror, DiskTemplate::SharedFile];
+    pub const ALL: [DiskTemplate; 7] = [
+        DiskTemplate::Diskless,
+        DiskTemplate::File,
+        DiskTemplate::Mirror,
+        DiskTemplate::SharedFile,
+        DiskTemplate::Plain,
+        DiskTemplate::Rbd,
+        DiskTemplate::Ext,
+    ];
 
     /// The canonical name, as scripts see it.
     pub fn as_str(self) -> &'static str {
@@ -39,6 +52,9 @@ impl DiskTemplate {
             DiskTemplate::File => "file",
             DiskTemplate::Mirror => "mirror",
             DiskTemplate::SharedFile => "sharedfile",
+            DiskTemplate::Plain => "plain",
+            DiskTemplate::Rbd => "rbd",
+            DiskTemplate::Ext => "ext",
         }
     }
 
@@ -49,17 +65,16 @@ impl DiskTemplate {
 
     /// Whether its instances have disks.
     pub fn has_disks(self) -> bool {
-        match self {
-            DiskTemplate::Diskless => false,
-            DiskTemplate::File | DiskTemplate::Mirror | DiskTemplate::SharedFile => true,
-        }
+        self != DiskTemplate::Diskless
     }
 
     /// Where its instances can go on with their disks as they are.
     pub fn reach(self) -> Reach {
         match self {
-            DiskTemplate::Diskless | DiskTemplate::SharedFile => Reach::AnyNode,
-            DiskTemplate::File => Reach::Primary,
+            DiskTemplate::Diskless | DiskTemplate::SharedFile | DiskTemplate::Rbd | DiskTemplate::Ext => {
+                Reach::AnyNode
+            }
+            DiskTemplate::File | DiskTemplate::Plain => Reach::Primary,
             DiskTemplate::Mirror => Reach::Secondary,
         }
     }
@@ -77,11 +92,8 @@ impl DiskTemplate {
     /// Parses a name; `remote_raid1` and `drbd` mean `mirror`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
-            "diskless" => Some(DiskTemplate::Diskless),
-            "file" => Some(DiskTemplate::File),
-            "mirror" | "remote_raid1" | "drbd" => Some(DiskTemplate::Mirror),
-            "sharedfile" => Some(DiskTemplate::SharedFile),
-            _ => None,
+            "remote_raid1" | "drbd" => Some(DiskTemplate::Mirror),
+            _ => DiskTemplate::ALL.into_iter().find(|template| template.as_str() == text),
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::{
     node_access::NodeAccess,
     os_image::OsImage,
     recovery::GuardRecord,
+    storage::Pools,
     tags::{Tagged, Tags},
 };
 
@@ -85,6 +86,9 @@ pub enum Edit {
     /// A roll starts, advances or ends.
     RollSet {
         roll: Option<Arc<Roll>>,
+    },
+    PoolsSet {
+        pools: Arc<Pools>,
     },
     /// A node is gone.
     NodeRemove {
@@ -197,6 +201,7 @@ pub enum ConfigPart {
     /// The record of the cluster's tags.
     ClusterTags,
     Roll,
+    Pools,
     /// Everything: the cluster came to be.
     All,
     Destroyed,
@@ -217,6 +222,7 @@ impl ConfigPart {
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::Pools
             | ConfigPart::All
             | ConfigPart::Destroyed => None,
         }
@@ -262,6 +268,7 @@ impl Edit {
             | Edit::GuardSet { .. }
             | Edit::NodeModeSet { .. }
             | Edit::RollSet { .. }
+            | Edit::PoolsSet { .. }
             | Edit::ExportRemove { .. }
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
@@ -293,6 +300,7 @@ impl Edit {
             | Edit::MasterSet { .. } => ConfigPart::Globals,
             Edit::NodePut { node } => ConfigPart::Node(node.name.clone()),
             Edit::RollSet { .. } => ConfigPart::Roll,
+            Edit::PoolsSet { .. } => ConfigPart::Pools,
             Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeRemove { node } => {
                 ConfigPart::Node(node.clone())
             }
@@ -373,6 +381,7 @@ impl Edit {
                 cluster.nodes.get_mut(&node).map_or((), |it| it.set_mode(mode))
             }
             Edit::RollSet { roll } => cluster.roll = roll,
+            Edit::PoolsSet { pools } => cluster.pools = pools,
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
             Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
@@ -382,9 +391,7 @@ impl Edit {
             Edit::GroupPut { group } => drop(cluster.groups.insert(group.uuid, group)),
             Edit::GroupRemove { group } => drop(cluster.groups.remove(&group)),
             Edit::NodeGroupSet { node, group } => {
-                if let Some(node) = cluster.nodes.get_mut(&node) {
-                    node.group = group;
-                }
+                cluster.nodes.get_mut(&node).map_or((), |it| it.group = group)
             }
             Edit::NetworkPut { network } => drop(cluster.networks.insert(network.uuid, *network)),
             Edit::NetworkRemove { network } => drop(cluster.networks.remove(&network)),

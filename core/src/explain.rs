@@ -90,6 +90,13 @@ fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusa
         now_ms: question.now_ms.saturating_add(u64::from(drawing)),
         repair: question.repair.cloned(),
         node_facts: question.node_facts.cloned(),
+        // Only a node knows the real sizes.
+        adopted_mib: question
+            .op
+            .adopted()
+            .into_iter()
+            .map(|id| (id.clone(), u64::from(drawing) + 1))
+            .collect(),
         ..SubmitContext::default()
     };
     let given = CheckInput {

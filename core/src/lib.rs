@@ -38,6 +38,7 @@ pub mod rehearse;
 pub mod shared_map;
 pub mod spec;
 pub mod status;
+pub mod storage;
 pub mod summary;
 pub mod tags;
 pub mod text;

@@ -54,6 +54,8 @@ pub enum LockName<'a> {
     Ip(IpAddr),
     /// A MAC address that a user requests or an import restores.
     Mac(Mac),
+    /// The name of a volume that is being adopted, in any pool.
+    Volume(&'a str),
     /// The cluster's own tags.
     ClusterTags,
     /// A node's tags.
@@ -86,6 +88,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Export(export, node) => write!(f, "export:{export}@{node}"),
             LockName::Exports(node) => write!(f, "exports:{node}"),
             LockName::Image(name) => write!(f, "image:{name}"),
+            LockName::Volume(name) => write!(f, "volume:{name}"),
             LockName::Ip(ip) => write!(f, "ip:{ip}"),
             LockName::Mac(mac) => write!(f, "mac:{mac}"),
             LockName::ClusterTags => f.write_str("cluster-tags"),

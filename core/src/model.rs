@@ -9,6 +9,7 @@ mod lookup;
 mod node_mode;
 mod policy;
 mod roll;
+mod volumes;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -35,6 +36,7 @@ use crate::{
     node_access::NodeAccess,
     os_image::OsImage,
     shared_map::SharedMap,
+    storage::Pools,
     tags::Tags,
 };
 
@@ -78,6 +80,8 @@ pub struct Cluster {
     pub cleanups: BTreeMap<CleanupId, Cleanup>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<Arc<Roll>>,
+    #[serde(default, skip_serializing_if = "Pools::is_empty")]
+    pub pools: Arc<Pools>,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.

@@ -41,7 +41,11 @@ impl Presence {
             Presence::Always => "always",
             Presence::Sometimes if name.contains("NICn_NETWORK_") => "for each in a network",
             Presence::Sometimes if name.contains("NICn_BRIDGE") => "for each on a bridge",
-            Presence::Sometimes if name.ends_with("n_NAME") => "for each that has one",
+            Presence::Sometimes
+                if ["n_NAME", "n_DRIVER", "n_VG", "n_PROVIDER"].iter().any(|end| name.ends_with(end)) =>
+            {
+                "for each that has one"
+            }
             Presence::Sometimes if name == parameters::OTHER_HV => "for each that is set",
             Presence::Sometimes if is_one_of_many(name) => "for each",
             Presence::Sometimes if name == DELAY_VARIABLE => "when redelivered",

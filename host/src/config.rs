@@ -20,9 +20,9 @@ use crate::{FileError, UserFile, UserFileError, failed};
 pub const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// The name, in a node's directory, of the link to its data certificate.
 pub const DATA_CERTIFICATES: &str = "data";
-/// The directories in which Debian's build of Ganeti looks for OS definitions. Upstream's default is the first one.
-const GANETI_OS_DIRS: [&str; 4] =
-    ["/srv/ganeti/os", "/usr/local/lib/ganeti/os", "/usr/lib/ganeti/os", "/usr/share/ganeti/os"];
+/// The directories below which Debian's Ganeti looks for OS definitions and ExtStorage providers.
+const GANETI_DIRS: [&str; 4] =
+    ["/srv/ganeti", "/usr/local/lib/ganeti", "/usr/lib/ganeti", "/usr/share/ganeti"];
 /// The host's name as the kernel knows it.
 const HOST_NAME_FILE: &str = "/proc/sys/kernel/hostname";
 
@@ -66,6 +66,7 @@ struct Written {
     shared_storage_dir: Option<String>,
     os_dir: Option<String>,
     os_search_path: Option<Vec<String>>,
+    extstorage_dirs: Option<Vec<String>>,
     export_dir: Option<String>,
     tap_script: Option<String>,
     host_root: Option<String>,
@@ -134,6 +135,8 @@ pub struct Config {
     pub os_dir: PathBuf,
     /// Further directories with OS definitions, which are searched in this order after `os_dir`.
     pub os_search_path: Vec<PathBuf>,
+    /// The directories with ExtStorage providers, which are searched in this order.
+    pub extstorage_dirs: Vec<PathBuf>,
     /// Exports.
     pub export_dir: PathBuf,
     /// The site's script that sets up tap devices, if it is executable.
@@ -171,6 +174,10 @@ impl Config {
         let advertise = written.advertise.as_deref();
         let advertise =
             advertise.map(|text| check.value("advertise", text, parse_advertise(text))).transpose()?;
+        let search_path = |key, given: &Option<Vec<String>>, name| match given {
+            Some(texts) => check.paths(key, texts),
+            None => Ok(GANETI_DIRS.map(|dir| Path::new(dir).join(name)).into()),
+        };
         let directory = |key, text: &Option<String>, default| {
             let text = text.as_deref().unwrap_or(default);
             check.value(key, text, parse_path(text))
@@ -195,10 +202,8 @@ impl Config {
             storage_dir: directory("storage_dir", &written.storage_dir, "/srv/muster/storage")?,
             shared_storage_dir: optional("shared_storage_dir", &written.shared_storage_dir)?,
             os_dir: directory("os_dir", &written.os_dir, "/srv/muster/os")?,
-            os_search_path: match &written.os_search_path {
-                Some(texts) => check.paths("os_search_path", texts)?,
-                None => GANETI_OS_DIRS.map(PathBuf::from).into(),
-            },
+            os_search_path: search_path("os_search_path", &written.os_search_path, "os")?,
+            extstorage_dirs: search_path("extstorage_dirs", &written.extstorage_dirs, "extstorage")?,
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
             tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
             host_root: directory("host_root", &written.host_root, "/")?,

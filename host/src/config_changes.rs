@@ -67,6 +67,7 @@ impl Config {
             hooks_dir: node(NeedsRestart),
             storage_dir: node(NeedsRestart),
             shared_storage_dir: node(NeedsRestart),
+            extstorage_dirs: node(NeedsRestart),
             export_dir: node(NeedsRestart),
             host_root: node(NeedsRestart),
             guest_uids: node(NeedsRestart),

@@ -3,17 +3,16 @@
 //! Every call may arrive twice and is executed again after a crash in the middle of it, so each must reach the same
 //! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{error::Error, time::Duration};
 
 use muster_core::{
     calls::{MigrationCall, MirrorCall, NodeCall, Output},
     devices::PoolName,
     spec::{DiskSpec, GuestSpec},
+    storage::VolumeRef,
 };
 use muster_host::error_chain;
-use muster_node::CallRegistry;
 use muster_proto::v1;
-use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tonic::Status;
 use uuid::Uuid;
@@ -21,49 +20,19 @@ use uuid::Uuid;
 use crate::{
     cancel::Cancel,
     hypervisor::{
-        Destination, HypervisorError, HypervisorKind, Hypervisors, LiveMigration, MirrorTarget, Mirrors,
-        StartRequest,
+        Destination, HypervisorError, HypervisorKind, LiveMigration, MirrorTarget, Mirrors, StartRequest,
     },
     network::add_deferred_routes,
+    node::Node,
     os::OsError,
-    os_sources::OsSources,
     progress::ProgressFn,
-    serving::Serving,
     share::{ShareProbe, wait_for_locks},
-    storage::{DiskStores, ExportStore},
+    storage::{PoolSet, Task},
+    volume_calls,
 };
 
 /// The longest manifest: a message has 4 MiB.
 const MANIFEST_BYTES_MAX: usize = 1024 * 1024;
-
-/// The progress of a call.
-#[derive(Debug, Clone)]
-pub(crate) struct NodeProgress(pub(crate) v1::Progress);
-
-/// A call's answer as stored in the journal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[expect(clippy::large_enum_variant, reason = "nearly every answer is the large variant")]
-pub(crate) enum NodeAnswer {
-    /// Done, with what is told of it.
-    Done(Output),
-    Failed {
-        words: String,
-    },
-}
-
-/// The call registry of the backends.
-pub(crate) type NodeCalls = CallRegistry<NodeProgress, NodeAnswer>;
-
-/// The backends available to a call.
-pub(crate) struct Targets<'a> {
-    pub(crate) hypervisors: &'a Hypervisors,
-    pub(crate) oses: &'a OsSources,
-    pub(crate) disks: &'a DiskStores,
-    pub(crate) share: Option<&'a Arc<ShareProbe>>,
-    pub(crate) exports: &'a dyn ExportStore,
-    pub(crate) serving: &'a Serving,
-}
 
 fn invalid(text: impl Into<String>) -> Status {
     Status::invalid_argument(text)
@@ -85,25 +54,22 @@ pub(crate) fn parse(wire: Option<v1::NodeCall>) -> Result<NodeCall, Status> {
 
 /// Carries a call out; gives its output, or why it failed in words. Blocks; what may take long tells how far it is, and ends
 /// soon after it was cancelled.
-pub(crate) fn perform(
-    call: &NodeCall,
-    on: &Targets<'_>,
-    tell: ProgressFn<'_>,
-    cancel: &Cancel,
-) -> Result<Output, String> {
+pub(crate) fn perform(call: &NodeCall, on: &Node, pools: &PoolSet, task: Task<'_>) -> Result<Output, String> {
+    volume_calls::with_volumes(call, on, pools, || dispatch(call, on, pools, task))
+}
+
+fn dispatch(call: &NodeCall, on: &Node, pools: &PoolSet, task: Task<'_>) -> Result<Output, String> {
+    let Task { tell, cancel } = task;
     match call {
-        NodeCall::DiskCreate { disk, size_mib, pool } => {
-            let store = on.disks.of_pool(pool).map_err(|error| error_chain(&error))?;
-            done(store.create(*disk, *size_mib)).map_err(|error| explain_share(on, [pool], error))
-        }
-        NodeCall::DiskRemove { disk } => {
-            mirroring(on)?.forget_copies_of(&[*disk]).map_err(|error| error_chain(&error))?;
-            mirroring(on)?.forget_guards_of(*disk);
-            done(on.disks.remove(*disk))
+        NodeCall::DiskCreate { size_mib, .. } => create(on, &call.volumes()[0], *size_mib, task),
+        NodeCall::DiskRemove { disk } => remove(on, disk),
+        NodeCall::Volume(call) => {
+            volume_calls::perform(call, on, pools, task).map_err(|error| error_chain(&*error))
         }
         NodeCall::DiskOpen { instance, disk, .. } => {
             done(on.hypervisors.of_guest(*instance).open_disk(*instance, disk))
-                .map_err(|error| explain_share(on, [&disk.volume.pool], error))
+                .map_err(|error| explain_share(on, [&disk.volume.pool], error))?;
+            done(volume_calls::record_clients(on, *instance, [&disk.volume]))
         }
         NodeCall::DiskClose { instance, disk, .. } => {
             done(on.hypervisors.of_guest(*instance).close_disk(*instance, *disk))
@@ -114,7 +80,7 @@ pub(crate) fn perform(
         NodeCall::GuestStart { guest, force, paused, lock_wait_ms } => {
             // A guest that is up here holds the locks itself.
             if !on.hypervisors.is_up(guest.uuid) {
-                wait_for_locks(on.disks, guest, Duration::from_millis(*lock_wait_ms), tell, cancel)?;
+                wait_for_locks(&on.disks, guest, Duration::from_millis(*lock_wait_ms), tell, cancel)?;
             }
             start(on, guest, *force, *paused, cancel)
         }
@@ -130,14 +96,12 @@ pub(crate) fn perform(
             done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
         }
         NodeCall::OsCreate { guest, reinstall, context } => {
-            is_down(on, guest)?;
-            mark_copies_stale(on, guest.uuid)?;
-            on.oses.create(guest, context, *reinstall, on.disks, tell, cancel).map(warned)
+            prepare_writes(on, guest)?;
+            on.oses.create(guest, context, *reinstall, &on.disks, tell, cancel).map(warned)
         }
         NodeCall::OsRename { guest, old_name, context } => {
-            is_down(on, guest)?;
-            mark_copies_stale(on, guest.uuid)?;
-            let renamed = on.oses.rename(guest, context, old_name, on.disks, cancel);
+            prepare_writes(on, guest)?;
+            let renamed = on.oses.rename(guest, context, old_name, &on.disks, cancel);
             renamed.map(warned).map_err(|error| error_chain(&error))
         }
         NodeCall::OsVerify { os, params, context } => {
@@ -146,9 +110,12 @@ pub(crate) fn perform(
         }
         NodeCall::ImagePublish { upload, image } => done(on.oses.images.publish(*upload, image, cancel)),
         NodeCall::ImageRemove { image } => done(on.oses.images.remove(*image)),
-        NodeCall::DiskAbsent { disk } => done(on.disks.of(*disk).absent(*disk)),
-        NodeCall::DiskPresent { disk } => done(on.disks.of(*disk).size(*disk).map(drop)),
-        NodeCall::DiskResize { disk, size_mib } => done(on.disks.of(*disk).resize(*disk, *size_mib)),
+        NodeCall::DiskAbsent { disk } => done(on.disks.of_volume(disk).and_then(|it| it.check_absent())),
+        NodeCall::DiskPresent { disk } => done(on.disks.of_volume(disk).and_then(|it| it.check_present())),
+        NodeCall::DiskResize { disk, size_mib } => {
+            done(on.serving.release(&[disk.name]))?;
+            done(on.disks.resize(disk, *size_mib, task))
+        }
         NodeCall::ExportStage { export } => done(on.exports.stage(*export)),
         NodeCall::ExportPublish { export, manifest } => {
             let path = on.exports.publish(*export, manifest, cancel).map_err(|error| error_chain(&error))?;
@@ -164,14 +131,14 @@ pub(crate) fn perform(
     }
 }
 
-fn mirror(
-    on: &Targets<'_>,
-    call: &MirrorCall,
-    tell: ProgressFn<'_>,
-    cancel: &Cancel,
-) -> Result<Output, String> {
+fn create(on: &Node, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Result<Output, String> {
+    let created = on.disks.exactly(volume).and_then(|volume| volume.create(size_mib, task));
+    created.map(warned).map_err(|error| explain_share(on, [&volume.pool], error_chain(&error)))
+}
+
+fn mirror(on: &Node, call: &MirrorCall, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<Output, String> {
     match call {
-        MirrorCall::Serve { copies, peer, listen, write_back, guard, resync } => {
+        MirrorCall::Serve { copies, peer, listen, write_back, guard, resync, .. } => {
             let disks: Vec<Uuid> = copies.iter().map(|(copy, _)| *copy).collect();
             mirroring(on)?.forget_copies_of(&disks).map_err(|error| error_chain(&error))?;
             let ports = on
@@ -221,12 +188,7 @@ fn mirror(
     }
 }
 
-fn migrate(
-    on: &Targets<'_>,
-    call: &MigrationCall,
-    tell: ProgressFn<'_>,
-    cancel: &Cancel,
-) -> Result<Output, String> {
+fn migrate(on: &Node, call: &MigrationCall, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<Output, String> {
     match call {
         MigrationCall::Machine { instance, .. } => {
             let (guests, _) = on.hypervisors.states();
@@ -244,13 +206,20 @@ fn migrate(
                 on.hypervisors.of_kind(guest.hypervisor).moves().map_err(|error| error_chain(&error))?;
             let port = moves.receive(&request, peer.as_str(), *listen, *ignore_cpu_mismatch, cancel);
             let port = port.map_err(|error| explain_share(on, pools(&guest.disks), error_chain(&error)))?;
+            done(volume_calls::record_clients(on, guest.uuid, guest.disks.iter().map(|disk| &disk.volume)))?;
             let ports = [(guest.uuid, port)].into();
             Ok(Output { ports, ..Output::default() })
         }
-        MigrationCall::Send { instance, peer, address, port, sees_disks, limits, .. } => {
+        MigrationCall::Send { instance, peer, address, port, sees_disks, shared, limits, .. } => {
             let port =
                 port.ok_or_else(|| format!("{peer} did not report the port for the incoming migration"))?;
-            let to = Destination { peer: peer.to_string(), address: *address, port, sees_disks: *sees_disks };
+            let to = Destination {
+                peer: peer.to_string(),
+                address: *address,
+                port,
+                sees_disks: *sees_disks,
+                shared: shared.clone(),
+            };
             done(moves(on, *instance)?.send(*instance, &to, *limits, tell, cancel))
         }
         // A guest that is not known any more, or never was sent, is fine.
@@ -265,6 +234,21 @@ fn migrate(
     }
 }
 
+fn remove(on: &Node, volume: &VolumeRef) -> Result<Output, String> {
+    // Unlinking a file does not disturb its user, but taking away a device does.
+    if volume.info.is_some() && on.hypervisors.has_open(volume.name) == Some(true) {
+        return Err(format!("a guest still has volume {} open", volume.id()));
+    }
+    done(mirroring(on)?.forget_copies_of(&[volume.name]))?;
+    mirroring(on)?.forget_guards_of(volume.name);
+    done(on.serving.discard(volume.name))?;
+    on.disks
+        .of_volume(volume)
+        .and_then(|volume| volume.remove())
+        .map(warned)
+        .map_err(|error| error_chain(&error))
+}
+
 fn warned(warnings: Vec<String>) -> Output {
     Output { warnings, ..Output::default() }
 }
@@ -274,13 +258,7 @@ fn done(result: Result<(), impl Error>) -> Result<Output, String> {
 }
 
 /// Starts a guest; what it boots is looked up here, in this node's own OS definitions.
-fn start(
-    on: &Targets<'_>,
-    guest: &GuestSpec,
-    force: bool,
-    paused: bool,
-    cancel: &Cancel,
-) -> Result<Output, String> {
+fn start(on: &Node, guest: &GuestSpec, force: bool, paused: bool, cancel: &Cancel) -> Result<Output, String> {
     let boot = match guest.hypervisor.boots() {
         true => on.oses.boot(guest, force).map_err(|error| error_chain(&error))?,
         false => None,
@@ -291,9 +269,17 @@ fn start(
     if !paused {
         mark_copies_stale(on, guest.uuid)?;
     }
-    let request = StartRequest { guest: guest.clone(), boot, paused };
-    done(on.hypervisors.of_kind(guest.hypervisor).start(&request, cancel))
-        .map_err(|error| explain_share(on, pools(&guest.disks), error))
+    let (hypervisor, was_up) = (on.hypervisors.of_kind(guest.hypervisor), on.hypervisors.is_up(guest.uuid));
+    let fences = guest.disks.iter().any(|disk| disk.volume.kind().fences);
+    let request = StartRequest { guest: guest.clone(), boot, paused: paused || fences };
+    done(hypervisor.start(&request, cancel))
+        .map_err(|error| explain_share(on, pools(&guest.disks), error))?;
+    let recorded = volume_calls::record_clients(on, guest.uuid, guest.disks.iter().map(|disk| &disk.volume));
+    if recorded.is_err() && !was_up {
+        done(hypervisor.stop(guest.uuid, Duration::ZERO, cancel).map(drop))?;
+    }
+    done(recorded)?;
+    if fences && !paused { resume(on, guest.uuid, cancel) } else { Ok(Output::default()) }
 }
 
 fn pools(disks: &[DiskSpec]) -> impl Iterator<Item = &PoolName> {
@@ -301,20 +287,16 @@ fn pools(disks: &[DiskSpec]) -> impl Iterator<Item = &PoolName> {
 }
 
 /// Extends the error of a call that used these pools, if one is the shared directory and guests cannot use that.
-fn explain_share<'a>(
-    on: &Targets<'_>,
-    pools: impl IntoIterator<Item = &'a PoolName>,
-    error: String,
-) -> String {
+fn explain_share<'a>(on: &Node, pools: impl IntoIterator<Item = &'a PoolName>, error: String) -> String {
     let is_shared = pools.into_iter().any(|pool| *pool == PoolName::SHARED_FILE);
-    match on.share.filter(|_| is_shared).and_then(ShareProbe::access_problem) {
+    match on.share.as_ref().filter(|_| is_shared).and_then(ShareProbe::access_problem) {
         Some(problem) => format!("{error}; {problem}"),
         None => error,
     }
 }
 
 /// Resumes a guest, and routes its addresses to it if it has arrived by migration.
-fn resume(on: &Targets<'_>, instance: Uuid, cancel: &Cancel) -> Result<Output, String> {
+fn resume(on: &Node, instance: Uuid, cancel: &Cancel) -> Result<Output, String> {
     // Replicas that are being mirrored by now stay in sync.
     mark_copies_stale(on, instance)?;
     let hypervisor = on.hypervisors.of_guest(instance);
@@ -331,30 +313,31 @@ fn resume(on: &Targets<'_>, instance: Uuid, cancel: &Cancel) -> Result<Output, S
 }
 
 /// A guest's disks are about to be written to: they are not the same as their copies any more.
-fn mark_copies_stale(on: &Targets<'_>, instance: Uuid) -> Result<(), String> {
+fn mark_copies_stale(on: &Node, instance: Uuid) -> Result<(), String> {
     mirroring(on)?.mark_copies_stale(instance).map_err(|error| error_chain(&error))
 }
 
 /// Prepares for a call that resumes a guest if it is paused.
-fn may_resume(on: &Targets<'_>, instance: Uuid) -> Result<(), String> {
+fn may_resume(on: &Node, instance: Uuid) -> Result<(), String> {
     if on.hypervisors.is_up(instance) { mark_copies_stale(on, instance) } else { Ok(()) }
 }
 
-fn mirroring<'a>(on: &Targets<'a>) -> Result<&'a dyn Mirrors, String> {
+fn mirroring(on: &Node) -> Result<&dyn Mirrors, String> {
     on.hypervisors.mirrors().map_err(|error| error_chain(&error))
 }
 
 /// What moves a guest that is here.
-fn moves<'a>(on: &Targets<'a>, instance: Uuid) -> Result<&'a dyn LiveMigration, String> {
+fn moves(on: &Node, instance: Uuid) -> Result<&dyn LiveMigration, String> {
     on.hypervisors.of_guest(instance).moves().map_err(|error| error_chain(&error))
 }
 
-/// Whoever writes to a guest's disks beside it destroys them.
-fn is_down(on: &Targets<'_>, guest: &GuestSpec) -> Result<(), String> {
+/// Prepares for an installer's writes to the disks of a guest, which must be down.
+fn prepare_writes(on: &Node, guest: &GuestSpec) -> Result<(), String> {
     if on.hypervisors.is_up(guest.uuid) {
         return Err(OsError::Runs(guest.name.to_string()).to_string());
     }
-    Ok(())
+    done(guest.disks.iter().try_for_each(|disk| on.serving.discard(disk.volume.name)))?;
+    mark_copies_stale(on, guest.uuid)
 }
 
 fn check_manifest(text: &str) -> Result<(), Status> {
@@ -374,10 +357,10 @@ mod tests {
         use v1::node_call::Call;
         let call = |call| parse(Some(v1::NodeCall { call: Some(call) }));
         let some = "00000000-0000-0000-0000-000000000001".to_owned();
-        assert!(call(Call::DiskRemove(v1::DiskRemove { disk_uuid: some.clone() })).is_ok());
+        assert!(call(Call::DiskRemove(v1::DiskRemove { disk_uuid: some.clone(), volume: None })).is_ok());
         for wrong in [
-            Call::DiskRemove(v1::DiskRemove { disk_uuid: String::new() }),
-            Call::DiskRemove(v1::DiskRemove { disk_uuid: "../x".to_owned() }),
+            Call::DiskRemove(v1::DiskRemove { disk_uuid: String::new(), volume: None }),
+            Call::DiskRemove(v1::DiskRemove { disk_uuid: "../x".to_owned(), volume: None }),
             Call::GuestStart(v1::GuestStart::default()),
             Call::GuestStart(v1::GuestStart {
                 guest: Some(v1::Guest { instance_uuid: some.clone(), ..v1::Guest::default() }),

@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_call_has_the_name_of_its_kind() {
-        let call = NodeCall::DiskRemove { disk: uuid::Uuid::nil() };
+        let call = NodeCall::DiskRemove { disk: uuid::Uuid::nil().into() };
         assert_eq!(name_of(&call), "disk_remove");
         assert!(["disk_remove", "mirror", "migration", READ_IMAGE].into_iter().all(is_known));
         assert!(!is_known("disk"));

@@ -54,8 +54,15 @@ fn seek(file: &File, to: SeekFrom) -> io::Result<Option<u64>> {
     match rustix::fs::seek(file, to) {
         Ok(position) => Ok(Some(position)),
         Err(Errno::NXIO) => Ok(None),
+        // A block device has no holes.
+        Err(Errno::INVAL) => Ok(if let SeekFrom::Data(position) = to { Some(position) } else { None }),
         Err(error) => Err(error.into()),
     }
+}
+
+pub(crate) fn is_zero(data: &[u8]) -> bool {
+    const ZEROS: &[u8] = &[0; 4096];
+    data.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()])
 }
 
 pub(crate) fn bytes_u64(size: usize) -> u64 {
@@ -119,6 +126,9 @@ impl ImageWriter {
         if length > whole {
             return Err(ImageError::TooLong { length, disk: whole });
         }
+        if let Target::File = target {
+            file.set_len(length).map_err(ImageError::Write)?;
+        }
         clear(&file, whole).map_err(ImageError::Write)?;
         Ok(Self { file, length, position: 0, written: 0 })
     }
@@ -136,7 +146,7 @@ impl ImageWriter {
             return Err(ImageError::Beyond { end, length: self.length });
         }
         // A sender that doesn't know its holes sends zeros: they need no place here.
-        if data.iter().any(|byte| *byte != 0) {
+        if !is_zero(data) {
             self.file.write_all_at(data, offset).map_err(ImageError::Write)?;
             self.written += bytes_u64(data.len());
         }
@@ -154,20 +164,25 @@ impl ImageWriter {
     }
 }
 
-/// Makes a file one hole of the length. The length never passes through zero: a crash in between must not leave a disk
-/// of another size.
+/// Makes the first `length` bytes of a file or a device read as zeros.
 fn clear(file: &File, length: u64) -> io::Result<()> {
     use rustix::fs::FallocateFlags;
-    file.set_len(length)?;
     if length == 0 {
         return Ok(());
     }
     match rustix::fs::fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, length) {
         Ok(()) => Ok(()),
-        // A filesystem without holes punched: through zero after all.
+        // Writing only where there is data keeps a thin volume thin.
         Err(Errno::OPNOTSUPP) => {
-            file.set_len(0)?;
-            file.set_len(length)
+            let mut written = Ok(());
+            read_data(file, length, |offset, mut data| {
+                if !is_zero(&data) {
+                    data.fill(0);
+                    written = file.write_all_at(&data, offset);
+                }
+                if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+            written
         }
         Err(error) => Err(error.into()),
     }

@@ -1,6 +1,7 @@
 //! Runs guests on a node: hypervisor and storage backends behind small traits, OS definitions, and the service that
 //! calls them. A node daemon includes this crate as its part [`GUESTS`].
 
+mod call_registry;
 mod calls;
 mod cancel;
 mod checksums;
@@ -32,6 +33,7 @@ mod share;
 pub mod storage;
 mod subcommands;
 mod transfers;
+mod volume_calls;
 
 pub use cancel::{Cancel, Cancelled};
 pub use guest_users::GuestUserError;

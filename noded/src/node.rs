@@ -5,9 +5,10 @@ use std::{path::PathBuf, sync::Arc};
 use muster_host::Config;
 use muster_node::{CallError, CallRegistry};
 use tokio::sync::watch;
+use uuid::Uuid;
 
 use crate::{
-    calls::{NodeAnswer, NodeCalls, NodeProgress},
+    call_registry::{NodeAnswer, NodeCalls, NodeProgress},
     console_sessions::ConsoleSessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
@@ -18,9 +19,9 @@ use crate::{
     network::configure_site_script,
     os::{OsError, Oses},
     os_sources::OsSources,
-    serving::{Serving, ServingError, UnservedDisks},
+    serving::{Serving, ServingError},
     share::{Heartbeats, ShareProbe},
-    storage::{DiskStores, ExportStore, StorageError, file_disks, file_exports, shared_file_disks},
+    storage::{DiskStores, ExportStore, StorageError, file_exports},
     transfers::Transfers,
 };
 
@@ -50,6 +51,7 @@ pub enum NodeError {
 
 /// The backends of a node.
 pub(crate) struct Node {
+    pub(crate) name: String,
     pub(crate) hypervisors: Hypervisors,
     pub(crate) oses: OsSources,
     pub(crate) disks: DiskStores,
@@ -79,7 +81,7 @@ impl Node {
         let folder = config.node_dir();
         configure_site_script(&config.tap_script);
         let users = GuestUsers::open(config)?;
-        let own_disks = file_disks(&config.storage_dir)?;
+        let disks = DiskStores::open(config)?;
         // Guests change by themselves.
         let changed = Arc::new(move || {
             changes.send_replace(());
@@ -89,16 +91,15 @@ impl Node {
             folder.join("serving"),
             config.run_dir.clone(),
             config.data_certificates_link(),
-            Arc::clone(&own_disks),
+            disks.clone(),
             users.clone(),
         )?;
         let serving = Arc::new(serving);
-        let disks = DiskStores::new(Arc::new(UnservedDisks::new(own_disks, Arc::clone(&serving))))
-            .with_shared(config.shared_storage_dir.as_deref().map(shared_file_disks));
         let images = ImageStore::open(&config.storage_dir, &users);
         let definitions = open_oses(config.clone(), folder.join("os"), images.sandbox.clone()).await?;
         let oses = OsSources { definitions, images };
         Ok(Node {
+            name: config.name.to_string(),
             hypervisors: Hypervisors::open(&hypervisor_paths(config, users), &disks, changed).await?,
             oses,
             disks,
@@ -115,6 +116,11 @@ impl Node {
         })
     }
 
+    /// Whether a guest or a replica's server may have a volume open.
+    pub(crate) fn uses(&self, volume: Uuid) -> bool {
+        self.hypervisors.has_open(volume).unwrap_or(true) || self.serving.is_served(volume)
+    }
+
     /// Returns the uploaded images whose file this node has. The state report names a directory that cannot be read.
     pub(crate) fn image_uuids(&self) -> Vec<String> {
         self.oses.images.list().unwrap_or_default().iter().map(ToString::to_string).collect()
@@ -129,7 +135,7 @@ fn hypervisor_paths(config: &Config, users: GuestUsers) -> HypervisorPaths {
 /// Opens only the hypervisors, to stop guests while no daemon runs. The caller holds the node lock.
 pub(crate) async fn open_hypervisors(config: &Config) -> Result<Hypervisors, NodeError> {
     let paths = hypervisor_paths(config, GuestUsers::open(config)?);
-    let disks = DiskStores::new(file_disks(&config.storage_dir)?);
+    let disks = DiskStores::new(&config.storage_dir)?;
     Ok(Hypervisors::open(&paths, &disks, Arc::new(|| ())).await?)
 }
 

@@ -42,6 +42,7 @@ pub const GUESTS: PartOpener = PartOpener {
                 let node = Arc::downgrade(&node);
                 heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
             }
+            tokio::spawn(crate::volume_calls::sweep(Arc::downgrade(&node)));
             let node: Arc<dyn NodePart> = node;
             Ok(node)
         })
@@ -149,10 +150,9 @@ impl NodePart for Node {
     }
 
     fn report(&self, state: &mut v1::NodeState) {
-        let has_pool = |template: &DiskTemplate| {
-            *template != DiskTemplate::Diskless && self.disks.of_pool(&PoolName::of(*template)).is_ok()
-        };
-        let kept = DiskTemplate::ALL.into_iter().filter(has_pool);
+        let kept = [DiskTemplate::File, DiskTemplate::Mirror]
+            .into_iter()
+            .chain(self.disks.has_shared_dir().then_some(DiskTemplate::SharedFile));
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));

@@ -46,7 +46,11 @@ pub(crate) fn disk(number: u8, name: Option<&str>) -> DiskSpec {
         name: name.and_then(DeviceName::parse),
         slot: Some(Slot::Port(number)),
         serial: format!("disk{number}"),
-        volume: VolumeRef { pool: PoolName::FILE, name: Uuid::from_u128(number.into()) },
+        volume: VolumeRef {
+            pool: PoolName::FILE,
+            name: Uuid::from_u128(number.into()),
+            info: Default::default(),
+        },
         size_mib: 2,
         params: DiskParams::default(),
     }

@@ -2,9 +2,16 @@
 
 mod guest_queries;
 mod host_shutdown;
+mod image_ref;
+mod pools;
 mod recovery;
 
-use std::{fs::File, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{
+    fs::File,
+    ops::ControlFlow,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::future::BoxFuture;
 use muster_core::calls::{NodeCall, Output};
@@ -16,7 +23,7 @@ use muster_node::{
 use muster_proto::{
     progress::DATA_BYTES_HEADER,
     transport::Peer,
-    v1::{self, execute_event, image_ref, node_service_server::NodeService, write_image_request::Part},
+    v1::{self, execute_event, node_service_server::NodeService, write_image_request::Part},
 };
 use tokio::{
     runtime::Handle,
@@ -26,21 +33,22 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
-use uuid::Uuid;
 
 pub(crate) use self::host_shutdown::HostShutdownGrpc;
+use self::image_ref::{Image, storage_status};
 use crate::{
-    calls::{self, NodeAnswer, NodeProgress, Targets, uuid},
+    call_registry::{NodeAnswer, NodeProgress},
+    calls,
     cancel::{Cancel, ENDED},
     console,
     console_sessions::Device,
     faults,
-    image::{ImageError, ImageWriter, Target, Written, read_data},
+    image::{ImageError, ImageWriter, Written, is_zero, read_data},
     job_locks::JobLock,
     node::Node,
     os::OsReport,
     progress::{Progress, data_bytes},
-    storage::{ImageName, StorageError},
+    storage::{PoolSet, Task},
     transfers::Transfer,
 };
 
@@ -49,79 +57,12 @@ const PIECES_WAITING_MAX: usize = 4;
 /// A sender of an image that says nothing for so long is gone. (Its source may have to read much before it finds data.)
 const PIECE_LIMIT: Duration = Duration::from_secs(60);
 
+const ZEROS_PERIOD: Duration = Duration::from_millis(500);
+
 /// The implementation of the node service.
 pub(crate) struct NodeGrpc {
     agent: Arc<Agent>,
     node: Arc<Node>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Image {
-    Disk(Uuid),
-    Export(Uuid, ImageName),
-}
-
-impl Image {
-    fn parse(wire: Option<v1::ImageRef>) -> Result<Self, Status> {
-        let image = wire.and_then(|wire| wire.image);
-        match image.ok_or_else(|| Status::invalid_argument("the image is missing"))? {
-            image_ref::Image::DiskUuid(disk) => Ok(Image::Disk(uuid("disk", &disk)?)),
-            image_ref::Image::Export(export) => {
-                let name = ImageName::parse(&export.name);
-                let name = name.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                Ok(Image::Export(uuid("export", &export.export_uuid)?, name))
-            }
-        }
-    }
-
-    /// Its content, and how long that is.
-    fn open_read(&self, node: &Node) -> Result<(File, u64), StorageError> {
-        match self {
-            Image::Disk(disk) => {
-                let store = node.disks.of(*disk);
-                Ok((store.open_read(*disk)?, store.size(*disk)?))
-            }
-            Image::Export(export, name) => node.exports.open_read(*export, name),
-        }
-    }
-
-    fn open_write(&self, node: &Node) -> Result<(File, Target), StorageError> {
-        match self {
-            Image::Disk(disk) => {
-                let store = node.disks.of(*disk);
-                Ok((store.open_write(*disk)?, Target::Disk(store.size(*disk)?)))
-            }
-            Image::Export(export, name) => Ok((node.exports.open_write(*export, name)?, Target::File)),
-        }
-    }
-
-    /// Makes the image's name durable, where it is new.
-    fn sync(&self, node: &Node) -> Result<(), StorageError> {
-        match self {
-            Image::Disk(_) => Ok(()),
-            Image::Export(export, _) => node.exports.sync(*export),
-        }
-    }
-}
-
-fn storage_status(error: &StorageError) -> Status {
-    let text = error_chain(error);
-    match error {
-        StorageError::NoDisk(_) | StorageError::NoExport { .. } | StorageError::NoImage { .. } => {
-            Status::not_found(text)
-        }
-        StorageError::TooLarge { .. } => Status::invalid_argument(text),
-        StorageError::OtherSize { .. }
-        | StorageError::OtherExport(_)
-        | StorageError::HoldsData { .. }
-        | StorageError::NoStore(_)
-        | StorageError::FileExists(_) => Status::failed_precondition(text),
-        StorageError::DamagedImage { .. } | StorageError::Format(_) | StorageError::Served { .. } => {
-            Status::failed_precondition(text)
-        }
-        StorageError::Cancelled { .. } => Status::aborted(text),
-        StorageError::File { .. } => Status::internal(text),
-    }
 }
 
 fn image_status(error: &ImageError) -> Status {
@@ -160,10 +101,11 @@ async fn work(
     node: Arc<Node>,
     turn: BoxFuture<'static, JobLock>,
     call: NodeCall,
+    pools: PoolSet,
     context: CallContext<NodeProgress>,
 ) -> NodeAnswer {
     let context = Arc::new(context);
-    let answer = carry_out(&node, turn, call, &context).await;
+    let answer = carry_out(&node, turn, call, pools, &context).await;
     agent.changed();
     match answer {
         Ok(output) => NodeAnswer::Done(output),
@@ -179,6 +121,7 @@ async fn carry_out(
     node: &Arc<Node>,
     turn: BoxFuture<'static, JobLock>,
     call: NodeCall,
+    pools: PoolSet,
     context: &Arc<CallContext<NodeProgress>>,
 ) -> Result<Output, String> {
     let cancelled = context.cancel();
@@ -201,14 +144,13 @@ async fn carry_out(
     let mut performed = spawn_blocking({
         let (node, cancel, context) = (Arc::clone(node), cancel.clone(), Arc::clone(context));
         move || {
-            let (disks, exports, serving) = (&node.disks, &*node.exports, &*node.serving);
-            let (hypervisors, oses, share) = (&node.hypervisors, &node.oses, node.share.as_ref());
-            let on = Targets { hypervisors, oses, disks, share, exports, serving };
             let tell = |progress: Progress| {
                 let Progress { text, percent, copy } = progress;
                 context.progress(NodeProgress(v1::Progress { text, percent, copy }));
             };
-            node.guest_calls.run(&call, &cancel, || calls::perform(&call, &on, &tell, &cancel))
+            node.guest_calls.run(&call, &cancel, || {
+                calls::perform(&call, &node, &pools, Task { tell: &tell, cancel: &cancel })
+            })
         }
     });
     let performed = tokio::select! {
@@ -251,6 +193,7 @@ impl NodeService for NodeGrpc {
     ) -> Result<Response<Self::ExecuteStream>, Status> {
         let peer = Peer::of(&request)?.clone();
         let mut request = request.into_inner();
+        let pools = pools::parse(request.context.as_ref(), std::mem::take(&mut request.pools))?;
         let context = MasterContext::parse(request.context.take())?;
         let id =
             CallId::parse(&request.call_id).map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -265,7 +208,7 @@ impl NodeService for NodeGrpc {
             .calls
             .start_or_join(call, move |context| {
                 let turn = node.turns.enqueue(job);
-                work(agent, node, turn, node_call, context)
+                work(agent, node, turn, node_call, pools, context)
             })
             .await;
         let stream = started.map_err(|error| call_status(&error))?;
@@ -278,21 +221,26 @@ impl NodeService for NodeGrpc {
     ) -> Result<Response<Self::ReadImageStream>, Status> {
         let peer = Peer::of(&request)?.clone();
         let request = request.into_inner();
+        let pools = pools::parse(request.context.as_ref(), request.pools)?;
         let context = MasterContext::parse(request.context)?;
-        let image = Image::parse(request.image)?;
         let turn = self.agent.admit_greeted(&peer, context, Access::Write).await?;
+        let image = Image::parse(&self.node, &pools, request.image)?;
         let transfer = self.node.transfers.begin(request.job_id);
         drop(turn);
         self.image_fault(faults::READ_IMAGE, &transfer).await?;
         let node = Arc::clone(&self.node);
         let opened = spawn_blocking(move || {
             let (file, length) = image.open_read(&node).map_err(|error| storage_status(&error))?;
-            Ok::<_, Status>((data_bytes(&file, length), file, length))
+            Ok::<_, Status>((data_bytes(&file, length), file, length, image))
         });
-        let (data_bytes, file, length) = opened.await.map_err(|error| task_status(&error))??;
+        let (data_bytes, file, length, image) = opened.await.map_err(|error| task_status(&error))??;
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
-        let agent = Arc::clone(&self.agent);
-        spawn_blocking(move || send_image(&agent, &context, transfer, &file, length, &sender));
+        let (agent, node) = (Arc::clone(&self.agent), Arc::clone(&self.node));
+        spawn_blocking(move || {
+            send_image(&agent, &context, transfer, &file, length, &sender);
+            drop(file);
+            image.close(&node);
+        });
         let mut response = Response::new(ReceiverStream::new(receiver));
         if let Some(bytes) = data_bytes {
             response.metadata_mut().insert(DATA_BYTES_HEADER, bytes.into());
@@ -309,9 +257,10 @@ impl NodeService for NodeGrpc {
         let Some(Part::Start(start)) = next_part(&self.agent, &mut parts).await? else {
             return Err(Status::invalid_argument("the first message must name the image"));
         };
+        let pools = pools::parse(start.context.as_ref(), start.pools)?;
         let context = MasterContext::parse(start.context)?;
-        let image = Image::parse(start.image)?;
         let turn = self.agent.admit_greeted(&peer, context, Access::Write).await?;
+        let image = Image::parse(&self.node, &pools, start.image)?;
         // Shared with the writing thread, which a caller that goes away leaves behind.
         let transfer = Arc::new(self.node.transfers.begin(start.job_id));
         drop(turn);
@@ -329,7 +278,11 @@ impl NodeService for NodeGrpc {
         }
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let (node, of_writer) = (Arc::clone(&self.node), Arc::clone(&transfer));
-        let writing = spawn_blocking(move || write_image(&node, &of_writer, &image, length, receiver));
+        let writing = spawn_blocking(move || {
+            let written = write_image(&node, &of_writer, &image, length, receiver);
+            image.close(&node);
+            written
+        });
         // A caller that goes away, or the transfer's end, drops the sender here, which ends the writer.
         let received = tokio::select! {
             biased;
@@ -404,6 +357,15 @@ impl NodeService for NodeGrpc {
         recovery::grant(Arc::clone(&self.node), &request.get_ref().permits).await.map(Response::new)
     }
 
+    async fn query_pool(
+        &self,
+        request: Request<v1::QueryPoolRequest>,
+    ) -> Result<Response<v1::PoolReport>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        pools::query(Arc::clone(&self.node), request.into_inner()).await.map(Response::new)
+    }
+
     async fn probe_host(
         &self,
         request: Request<v1::ProbeHostRequest>,
@@ -446,7 +408,13 @@ fn send_image(
     let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(length) };
     let mut stopped = send(first).err();
     if stopped.is_none() {
+        let mut sent = Instant::now();
         let read = read_data(file, length, |offset, data| {
+            // A block device has no holes. Some of its zeros are sent all the same, as a sign of life.
+            if is_zero(&data) && sent.elapsed() < ZEROS_PERIOD {
+                return ControlFlow::Continue(());
+            }
+            sent = Instant::now();
             match send(v1::ImageChunk { offset, data, length: None }) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(status) => {
@@ -518,12 +486,7 @@ fn write_image(
     length: u64,
     mut pieces: mpsc::Receiver<Piece>,
 ) -> Result<Written, Status> {
-    if let Image::Disk(disk) = image {
-        let mirrors = node.hypervisors.mirrors();
-        let forgotten = mirrors.and_then(|mirrors| mirrors.forget_copies_of(&[*disk]));
-        forgotten.map_err(|error| Status::internal(error_chain(&error)))?;
-    }
-    let (file, target) = image.open_write(node).map_err(|error| storage_status(&error))?;
+    let (file, target) = image.open_write(node)?;
     let begun = ImageWriter::begin(file, target, length);
     let mut writer = begun.map_err(|error| image_status(&error))?;
     loop {

@@ -20,6 +20,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         ".muster.v1.GuestNic",
         ".muster.v1.OsContext",
         ".muster.v1.OsVerify",
+        ".muster.v1.StorageAdd",
+        ".muster.v1.StorageModify",
+        ".muster.v1.StoragePool",
+        ".muster.v1.VolumeDetails",
     ];
     let builder = ordered.into_iter().fold(tonic_prost_build::configure(), |all, name| all.btree_map(name));
     builder.compile_fds(descriptors)?;

@@ -8581,6 +8581,272 @@ pub mod node_image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// The definition of a pool.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoragePool {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// file, sharedfile, lvm, rbd or ext.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Only those that were set.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volume {
+    #[prost(string, tag = "1")]
+    pub pool: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    /// Unset for the file UUID.raw in a built-in pool.
+    #[prost(message, optional, tag = "3")]
+    pub details: ::core::option::Option<VolumeDetails>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeDetails {
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// Its name in the pool.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The part that its disk uses.
+    #[prost(uint64, tag = "3")]
+    pub size_mib: u64,
+    #[prost(bool, tag = "4")]
+    pub adopted: bool,
+    /// The instance's name when the volume was created.
+    #[prost(string, tag = "5")]
+    pub origin: ::prost::alloc::string::String,
+    /// For an ExtStorage provider: VOL_UUID, VOL_CNAME and the disk's own parameters.
+    #[prost(string, tag = "6")]
+    pub serial: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "7")]
+    pub label: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A node call about volumes. core/src/calls/volume.rs describes each.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeCall {
+    #[prost(oneof = "volume_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    pub call: ::core::option::Option<volume_call::Call>,
+}
+/// Nested message and enum types in `VolumeCall`.
+pub mod volume_call {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(string, tag = "1")]
+        CheckPool(::prost::alloc::string::String),
+        #[prost(message, tag = "2")]
+        Adopt(super::Volumes),
+        #[prost(message, tag = "3")]
+        Disown(super::Volumes),
+        #[prost(message, tag = "4")]
+        Activate(super::Volumes),
+        #[prost(message, tag = "5")]
+        Locate(super::Volumes),
+        #[prost(message, tag = "6")]
+        Deactivate(super::Volumes),
+        #[prost(message, tag = "7")]
+        Share(super::Volumes),
+        #[prost(message, tag = "8")]
+        Unshare(super::Volumes),
+        #[prost(message, tag = "9")]
+        Fence(super::VolumesFence),
+        #[prost(message, tag = "10")]
+        MoveStart(super::DiskMove),
+        #[prost(message, tag = "11")]
+        MoveCommit(super::DiskMove),
+        #[prost(message, tag = "12")]
+        MoveAbort(super::DiskMove),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volumes {
+    #[prost(message, repeated, tag = "1")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumesFence {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskMove {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub old_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In the same order.
+    #[prost(message, repeated, tag = "3")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+/// A pool as one node sees it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PoolReport {
+    /// Filled in by the master.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The reason why the node cannot use the pool. Nothing else is known then.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Unset if the pool does not tell.
+    #[prost(message, optional, tag = "3")]
+    pub space: ::core::option::Option<PoolSpace>,
+    /// Settings that work, but are risky.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only on request.
+    #[prost(message, repeated, tag = "5")]
+    pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PoolSpace {
+    #[prost(uint64, tag = "1")]
+    pub total_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub free_mib: u64,
+    /// The space for the cluster's disks: that of a thick pool excludes foreign volumes.
+    #[prost(uint64, tag = "3")]
+    pub capacity_mib: u64,
+    /// Volumes take space only as they are written.
+    #[prost(bool, tag = "4")]
+    pub thin: bool,
+    /// The reason why the pool takes no new volumes.
+    #[prost(string, optional, tag = "5")]
+    pub full: ::core::option::Option<::prost::alloc::string::String>,
+    /// The use of a thin pool's metadata.
+    #[prost(uint32, optional, tag = "6")]
+    pub metadata_percent: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeReport {
+    /// Its name in the pool.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Unset if the listing does not include sizes.
+    #[prost(uint64, optional, tag = "2")]
+    pub size_bytes: ::core::option::Option<u64>,
+    /// Its name or tags mark it as this cluster's.
+    #[prost(bool, tag = "3")]
+    pub marked: bool,
+    /// The physical devices that hold it.
+    #[prost(string, repeated, tag = "4")]
+    pub devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The reason why it is unknown whether the volume exists.
+    #[prost(string, optional, tag = "5")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Filled in by the master.
+    #[prost(string, optional, tag = "6")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPoolsRequest {
+    /// Empty for all pools.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The nodes to ask; empty for all.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub with_volumes: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPoolsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub pools: ::prost::alloc::vec::Vec<PoolInfo>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PoolInfo {
+    #[prost(message, optional, tag = "1")]
+    pub pool: ::core::option::Option<StoragePool>,
+    #[prost(bool, tag = "2")]
+    pub shared: bool,
+    /// The node groups that reach it; empty for all.
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The disk templates whose default pool it is.
+    #[prost(string, repeated, tag = "4")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The sum of the sizes of its disks and replicas.
+    #[prost(uint64, tag = "6")]
+    pub committed_mib: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub reports: ::prost::alloc::vec::Vec<PoolReport>,
+}
+/// OP_STORAGE_ADD.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StorageAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The node groups that reach the pool; empty for all.
+    #[prost(string, repeated, tag = "4")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The disk templates whose default pool it becomes.
+    #[prost(string, repeated, tag = "5")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Accepts a pool that no node can use yet.
+    #[prost(bool, tag = "6")]
+    pub no_check: bool,
+}
+/// OP_STORAGE_MODIFY.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StorageModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// An empty value removes a parameter.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Replaces the node groups, unless it is empty.
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub all_groups: bool,
+    #[prost(string, repeated, tag = "5")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_STORAGE_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StorageRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Gives up the deletions that are still pending in the pool.
+    #[prost(bool, tag = "2")]
+    pub abandon: bool,
+}
+/// OP_INSTANCE_ACTIVATE_DISKS. The job's result has the path of each disk, as disk/N.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksActivate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_DEACTIVATE_DISKS.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksDeactivate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
     #[prost(message, optional, tag = "1")]
@@ -8624,7 +8890,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -8746,6 +9012,16 @@ pub mod operation {
         NodeRoll(super::NodeRoll),
         #[prost(message, tag = "76")]
         ClusterRoll(super::ClusterRoll),
+        #[prost(message, tag = "77")]
+        StorageAdd(super::StorageAdd),
+        #[prost(message, tag = "78")]
+        StorageModify(super::StorageModify),
+        #[prost(message, tag = "79")]
+        StorageRemove(super::StorageRemove),
+        #[prost(message, tag = "80")]
+        DisksActivate(super::DisksActivate),
+        #[prost(message, tag = "81")]
+        DisksDeactivate(super::DisksDeactivate),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -8988,6 +9264,9 @@ pub struct InstanceAdd {
     pub cloud_init: ::core::option::Option<CloudInitChange>,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// The storage pool of the disks that name none; by default that of the template.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {
@@ -9132,6 +9411,9 @@ pub struct InstanceModify {
     pub hotplug: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Moves all disks to this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9406,6 +9688,12 @@ pub struct InstanceMigrate {
     pub allow_failover: bool,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "52")]
+    pub copy_disks: bool,
 }
 /// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9584,6 +9872,9 @@ pub struct NodeMigrate {
     pub ignore_cpu_mismatch: bool,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
 }
 /// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9606,6 +9897,9 @@ pub struct NodeEvacuate {
     pub ignore_unmovable: bool,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
 }
 /// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9620,6 +9914,9 @@ pub struct InstanceMove {
     pub shutdown_timeout_s: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9718,6 +10015,9 @@ pub struct NodeMaintenance {
     /// Submits no jobs to move instances.
     #[prost(bool, tag = "4")]
     pub keep_instances: bool,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "5")]
+    pub copy_disks: bool,
 }
 /// OP_NODE_ROLL. The previous job of a roll submits it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12134,12 +12434,15 @@ pub struct ExecuteRequest {
     pub job_id: u64,
     #[prost(message, optional, tag = "4")]
     pub call: ::core::option::Option<NodeCall>,
+    /// The added pools that it uses.
+    #[prost(message, repeated, tag = "5")]
+    pub pools: ::prost::alloc::vec::Vec<StoragePool>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -12195,10 +12498,12 @@ pub mod node_call {
         ImageRemove(super::ImageRemove),
         #[prost(message, tag = "24")]
         Hotplug(super::Hotplug),
+        #[prost(message, tag = "25")]
+        Volume(super::VolumeCall),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskCreate {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
@@ -12207,24 +12512,35 @@ pub struct DiskCreate {
     /// The storage pool: file or sharedfile. Protocol 2 sends a disk template.
     #[prost(string, tag = "3")]
     pub disk_template: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub details: ::core::option::Option<VolumeDetails>,
 }
 /// Removes a disk's file; one that is gone is fine.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskRemove {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
+    /// The volume of disk_uuid; unset for a file in the pool "file".
+    #[prost(message, optional, tag = "2")]
+    pub volume: ::core::option::Option<Volume>,
 }
 /// Fails where there is a file of the disk.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskAbsent {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
+    /// The volume of disk_uuid; unset for a file in the pool "file".
+    #[prost(message, optional, tag = "2")]
+    pub volume: ::core::option::Option<Volume>,
 }
 /// Fails where the disk is not there.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskPresent {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
+    /// The volume of disk_uuid; unset for a file in the pool "file".
+    #[prost(message, optional, tag = "2")]
+    pub volume: ::core::option::Option<Volume>,
 }
 /// Opens a new disk's volume in a running guest, without a device; fine if the guest is down or has it open.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12484,6 +12800,8 @@ pub struct GuestDisk {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    #[prost(message, optional, tag = "9")]
+    pub details: ::core::option::Option<VolumeDetails>,
 }
 /// Starts a guest; one that runs is fine.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12603,12 +12921,15 @@ pub struct ImageRemove {
     pub image_uuid: ::prost::alloc::string::String,
 }
 /// Resizes a volume, unless that would cut off data.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskResize {
     #[prost(string, tag = "1")]
     pub disk_uuid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub size_mib: u64,
+    /// The volume of disk_uuid; unset for a file in the pool "file".
+    #[prost(message, optional, tag = "3")]
+    pub volume: ::core::option::Option<Volume>,
 }
 /// Makes an export's staging directory, empty.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12704,6 +13025,9 @@ pub struct CopiesServe {
     /// Offers the replicas' checksums to the peer.
     #[prost(bool, tag = "6")]
     pub resync: bool,
+    /// Those of the copies that are not files in the pool "file".
+    #[prost(message, repeated, tag = "7")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServedCopy {
@@ -12884,6 +13208,9 @@ pub struct MigrateSend {
     /// 0 for QEMU's default.
     #[prost(uint32, tag = "8")]
     pub downtime_ms: u32,
+    /// The volumes that the peer sees, if it does not see all.
+    #[prost(string, repeated, tag = "9")]
+    pub shared_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Sends the last of the state; the guest is not here any more.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12977,6 +13304,9 @@ pub struct Output {
     /// CopiesServe: by the copy's uuid.
     #[prost(map = "string, message", tag = "8")]
     pub offers: ::std::collections::HashMap<::prost::alloc::string::String, ResyncOffer>,
+    /// The paths of activated disks, in their order.
+    #[prost(string, repeated, tag = "9")]
+    pub disk_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12993,8 +13323,11 @@ pub struct Machine {
     pub nic: ::prost::alloc::string::String,
 }
 /// Where an image is.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageRef {
+    /// The volume of disk_uuid; unset for a file in the pool "file".
+    #[prost(message, optional, tag = "3")]
+    pub volume: ::core::option::Option<Volume>,
     #[prost(oneof = "image_ref::Image", tags = "1, 2")]
     pub image: ::core::option::Option<image_ref::Image>,
 }
@@ -13016,7 +13349,7 @@ pub struct ExportImage {
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadImageRequest {
     #[prost(message, optional, tag = "1")]
     pub context: ::core::option::Option<CallContext>,
@@ -13025,6 +13358,9 @@ pub struct ReadImageRequest {
     /// The job that the copy is part of: the job's end ends the copy. 0 where the master does not say.
     #[prost(uint64, tag = "3")]
     pub job_id: u64,
+    /// The added pools that it uses.
+    #[prost(message, repeated, tag = "4")]
+    pub pools: ::prost::alloc::vec::Vec<StoragePool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageChunk {
@@ -13037,14 +13373,14 @@ pub struct ImageChunk {
     #[prost(uint64, optional, tag = "3")]
     pub length: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WriteImageRequest {
     #[prost(oneof = "write_image_request::Part", tags = "1, 2")]
     pub part: ::core::option::Option<write_image_request::Part>,
 }
 /// Nested message and enum types in `WriteImageRequest`.
 pub mod write_image_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Part {
         #[prost(message, tag = "1")]
         Start(super::WriteImageStart),
@@ -13052,7 +13388,7 @@ pub mod write_image_request {
         Chunk(super::ImageChunk),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WriteImageStart {
     #[prost(message, optional, tag = "1")]
     pub context: ::core::option::Option<CallContext>,
@@ -13061,6 +13397,9 @@ pub struct WriteImageStart {
     /// As in ReadImageRequest.
     #[prost(uint64, tag = "3")]
     pub job_id: u64,
+    /// The added pools that it uses.
+    #[prost(message, repeated, tag = "4")]
+    pub pools: ::prost::alloc::vec::Vec<StoragePool>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteImageResponse {
@@ -13218,6 +13557,19 @@ pub struct ProbeHostResponse {
     /// Unset if there is none.
     #[prost(string, optional, tag = "1")]
     pub sign_of_life: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryPoolRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, optional, tag = "2")]
+    pub pool: ::core::option::Option<StoragePool>,
+    /// Lists all volumes, if the pool can.
+    #[prost(bool, tag = "3")]
+    pub list: bool,
+    /// Volumes to look up one by one. Those that are known to be absent are left out of the report.
+    #[prost(message, repeated, tag = "4")]
+    pub inspect: ::prost::alloc::vec::Vec<Volume>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -13593,6 +13945,28 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ProbeHost"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reports on a storage pool, without changing it.
+        pub async fn query_pool(
+            &mut self,
+            request: impl tonic::IntoRequest<super::QueryPoolRequest>,
+        ) -> std::result::Result<tonic::Response<super::PoolReport>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/QueryPool",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "QueryPool"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13698,6 +14072,11 @@ pub mod node_service_server {
             tonic::Response<super::ProbeHostResponse>,
             tonic::Status,
         >;
+        /// Reports on a storage pool, without changing it.
+        async fn query_pool(
+            &self,
+            request: tonic::Request<super::QueryPoolRequest>,
+        ) -> std::result::Result<tonic::Response<super::PoolReport>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct NodeServiceServer<T> {
@@ -14220,6 +14599,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProbeHostSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/QueryPool" => {
+                    #[allow(non_camel_case_types)]
+                    struct QueryPoolSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::QueryPoolRequest>
+                    for QueryPoolSvc<T> {
+                        type Response = super::PoolReport;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::QueryPoolRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::query_pool(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QueryPoolSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15438,6 +15862,12 @@ pub struct ClusterInfo {
     /// Set while a roll is unfinished.
     #[prost(message, optional, tag = "71")]
     pub roll: ::core::option::Option<RollInfo>,
+    /// The volume group of the default pool for the template "plain".
+    #[prost(string, optional, tag = "90")]
+    pub volume_group: ::core::option::Option<::prost::alloc::string::String>,
+    /// The disk templates for which there is a pool, by Ganeti's names.
+    #[prost(string, repeated, tag = "91")]
+    pub disk_templates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The progress of gnt-cluster roll.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15697,6 +16127,9 @@ pub struct InstanceInfo {
     pub guest_state: i32,
     #[prost(message, optional, tag = "64")]
     pub recovery: ::core::option::Option<RecoveryInfo>,
+    /// It is down, and its disks are attached for use on the host.
+    #[prost(bool, tag = "65")]
+    pub disks_active: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -15807,6 +16240,14 @@ pub struct DiskInfo {
     pub slot: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "10")]
     pub params: ::prost::alloc::vec::Vec<Parameter>,
+    /// The name of its volume in the pool.
+    #[prost(string, tag = "11")]
+    pub volume: ::prost::alloc::string::String,
+    /// Its own disk template. If the disks have several, that of the instance is "mixed".
+    #[prost(string, tag = "12")]
+    pub template: ::prost::alloc::string::String,
+    #[prost(bool, tag = "13")]
+    pub adopted: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorInfo {
@@ -15831,6 +16272,9 @@ pub struct MirrorInfo {
     pub done_bytes: u64,
     #[prost(uint64, tag = "8")]
     pub total_bytes: u64,
+    /// The name of its volume in the disk's pool.
+    #[prost(string, tag = "9")]
+    pub volume: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListExportsRequest {
@@ -16523,6 +16967,31 @@ pub mod query_service_client {
                 .insert(GrpcMethod::new("muster.v1.QueryService", "GetInstanceLog"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the storage pools, with what each online node reports of them now.
+        pub async fn list_pools(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListPoolsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListPoolsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.QueryService/ListPools",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.QueryService", "ListPools"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -16668,6 +17137,14 @@ pub mod query_service_server {
             &self,
             request: tonic::Request<super::GetInstanceLogRequest>,
         ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>;
+        /// Lists the storage pools, with what each online node reports of them now.
+        async fn list_pools(
+            &self,
+            request: tonic::Request<super::ListPoolsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListPoolsResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct QueryServiceServer<T> {
@@ -17457,6 +17934,51 @@ pub mod query_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetInstanceLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.QueryService/ListPools" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListPoolsSvc<T: QueryService>(pub Arc<T>);
+                    impl<
+                        T: QueryService,
+                    > tonic::server::UnaryService<super::ListPoolsRequest>
+                    for ListPoolsSvc<T> {
+                        type Response = super::ListPoolsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListPoolsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryService>::list_pools(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListPoolsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

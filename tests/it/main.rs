@@ -54,6 +54,7 @@ mod operations_more;
 mod oses;
 mod packages;
 mod placement;
+mod pools;
 mod progress;
 mod python;
 mod qemu;
@@ -70,6 +71,8 @@ mod simulation;
 mod small_disk;
 mod snapshot;
 mod sparse_disks;
+#[path = "../storage/lab.rs"]
+mod storage_lab;
 mod store_damage;
 mod tidy;
 mod told;

@@ -106,8 +106,8 @@ fn a_guest_migrates_and_fails_over_on_the_disk_that_it_has() {
         cluster.devcluster(&["start", "node2"]).exits(0);
     };
     restart(&text.replace("/shared\"", "/unmounted\""));
-    cluster.gnt("instance failover -f -n node2 web1").exits(1).says(&["is not on this node"]);
-    cluster.gnt("instance migrate -f -n node2 web1").exits(1).says(&["is not on this node"]);
+    cluster.gnt("instance failover -f -n node2 web1").exits(1).says(&["unmounted: No such file"]);
+    cluster.gnt("instance migrate -f -n node2 web1").exits(1).says(&["unmounted: No such file"]);
     assert_eq!(boots(&cluster, 1, "web1"), 1, "it was not stopped in vain");
     restart(&text);
 

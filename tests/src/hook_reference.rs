@@ -28,7 +28,8 @@ const HEAD: &str = "# Hook reference\n\n\
     - \"for each\": once for each disk, NIC or node. `n` counts from 0 without gaps, and `name` is the node's name.\n\
     - \"for each in a network\": once for each NIC that is in a network, and not for other NICs.\n\
     - \"for each on a bridge\": once for each NIC whose mode is bridged.\n\
-    - \"for each that has one\": once for each disk or NIC that has a name.\n\
+    - \"for each that has one\": once for each disk or NIC that has such a value. `INSTANCE_DISKn_VG` and\n  \
+    `INSTANCE_DISKn_PROVIDER` are set in every operation that describes such a disk.\n\
     - \"for each that is set\": once for each such parameter that has a value in any layer; `name` is its name.\n\n\
     The [parameter reference](../parameters.md) describes the hypervisor, backend, disk and NIC parameters.\n\n\
     In version 2, post scripts receive the variables marked \"yes\" a second time, with the prefix `GANETI_POST_`. These\n\

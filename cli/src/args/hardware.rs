@@ -6,6 +6,7 @@ use muster_core::{
     disk_template::DiskTemplate,
     names::{InstanceName, NetworkName, NodeName, OsName},
     ops::{Change, IpChange},
+    storage::PoolName,
     tags::Tag,
 };
 
@@ -65,7 +66,11 @@ pub(crate) struct NewInstance {
     pub(crate) name: InstanceName,
     /// Disk template
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
-    pub(crate) disk_template: DiskTemplate,
+    #[arg(required_unless_present = "pool")]
+    pub(crate) disk_template: Option<DiskTemplate>,
+    /// Storage pool of the disks that name none [default: that of the template]
+    #[arg(long, value_parser = values::pool)]
+    pub(crate) pool: Option<PoolName>,
     /// Primary node and, for mirror, secondary node [default: the best ones that have room]
     #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
     pub(crate) node: Option<Placement>,
@@ -107,7 +112,7 @@ pub(crate) struct NewInstance {
 /// Arguments of `gnt-instance modify`.
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-    ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "offline", "online",
+    ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "pool", "offline", "online",
         "os_parameters_private"]
 ).args(CloudInitFlags::IDS))]
 pub(crate) struct InstanceChanges {
@@ -127,7 +132,10 @@ pub(crate) struct InstanceChanges {
     /// Image or OS definition; nothing is reinstalled
     #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
     pub(crate) os: Option<OsName>,
-    /// Convert all disks between file and mirror
+    /// Move all disks to this storage pool, also while the instance runs
+    #[arg(long, value_parser = values::pool)]
+    pub(crate) pool: Option<PoolName>,
+    /// Convert all disks to another template, also while the instance runs
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: Option<DiskTemplate>,
     /// The secondary node of a conversion to mirror [default: the best one that has room]

@@ -19,24 +19,13 @@ pub(super) const MISSING: [(&str, &str); 1] = [(
 pub(super) const HINTS: &[Hint] = &[
     (
         ANY_INSTANCE,
-        &["-t plain", "--disk-template plain"],
-        "LVM storage is not supported yet; `-t file` keeps disks as files on the primary node",
+        &["-t blockdev", "-t gluster", "--disk-template blockdev", "--disk-template gluster"],
+        "use `-t ext` with an ExtStorage provider for block devices, and `-t sharedfile` for a mounted Gluster volume",
     ),
     (
         ANY_INSTANCE,
-        &[
-            "-t rbd",
-            "-t ext",
-            "-t blockdev",
-            "-t gluster",
-            "--disk-template rbd",
-            "--disk-template ext",
-            "--disk-template blockdev",
-            "--disk-template gluster",
-            "--ext-params",
-        ],
-        "Ceph, Gluster, block devices and external storage are not supported yet; `-t sharedfile` keeps disks on a \
-         shared file system",
+        &["--ext-params"],
+        "give each disk its provider: `gnt-instance modify --disk 0:provider=san web1`",
     ),
     (
         &["instance add", "backup import", "instance modify", "cluster init", "cluster modify"],
@@ -102,11 +91,6 @@ pub(super) const HINTS: &[Hint] = &[
         &["--disks"],
         "all disks are replaced together; `gnt-instance add-mirror -b 0 -n node2 web1` adds a replica of one disk",
     ),
-    (
-        &["instance activate-disks", "instance deactivate-disks"],
-        &[],
-        "disks are files and need no activation; `gnt-instance sync-mirrors web1` resyncs stale replicas",
-    ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
     (
         &["instance batch-create"],
@@ -140,9 +124,9 @@ pub(super) const HINTS: &[Hint] = &[
         "omit this flag; `gnt-instance migrate -n node3 web1` chooses the target of one instance",
     ),
     (
-        &["node list-storage", "node modify-storage", "node repair-storage"],
+        &["node modify-storage", "node repair-storage"],
         &[],
-        "disks are files on the nodes; `gnt-node list -o name,dtotal,dfree` shows the space for them",
+        "use LVM's own tools, such as pvchange and vgreduce; `gnt-node list-storage` shows each pool's state",
     ),
     (
         &["node power", "node powercycle", "node health", "cluster epo"],
@@ -204,7 +188,7 @@ pub(super) const HINTS: &[Hint] = &[
             "--no-drbd-storage",
             "--prealloc-wipe-disks",
         ],
-        "omit this flag: disks are files that start out empty, and Muster uses neither LVM nor DRBD",
+        "omit this flag: new disks start out empty, LVM is used only where `gnt-storage list` shows it, and DRBD never",
     ),
     (
         CLUSTER,

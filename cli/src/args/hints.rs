@@ -181,8 +181,8 @@ mod tests {
 
     #[test]
     fn all_differences_of_a_line_are_named_at_once() {
-        let text = refused("gnt-instance add -t plain --forthcoming -s 1G -o debian web1");
-        assert!(text.contains("-t file") && text.contains("--no-install"), "{text}");
+        let text = refused("gnt-instance add -t gluster --forthcoming -s 1G -o debian web1");
+        assert!(text.contains("sharedfile") && text.contains("--no-install"), "{text}");
         assert!(!refused("gnt-instance start --paused web1").contains("-- --paused"));
         assert!(refused("gnt-cluster init --master-netdev eth0 dev").contains("not looked up in DNS"));
     }

@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
     names::{InstanceName, NodeName, OsName},
+    storage::PoolName,
 };
 
 use super::{
@@ -227,6 +228,12 @@ pub(crate) enum RelocateVerb {
         /// Fail over if the instance cannot be migrated, for example because it is down
         #[arg(long)]
         allow_failover: bool,
+        /// Copy unmirrored local disks to the target while the guest runs
+        #[arg(long)]
+        copy_disks: bool,
+        /// Copy all disks into this storage pool
+        #[arg(long, value_parser = values::pool)]
+        pool: Option<PoolName>,
         #[command(flatten)]
         checks: NoMigrationChecks,
         #[command(flatten)]
@@ -234,31 +241,29 @@ pub(crate) enum RelocateVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Move an unmirrored instance to another node; it is down while its disks are copied
-    Move {
-        /// The instance
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        /// The node to move it to [default: the best one in its group]
-        #[arg(short, long, value_name = "NODE", value_parser = values::node)]
-        node: Option<NodeName>,
-        /// Do not ask for confirmation
-        #[arg(short, long)]
-        force: bool,
-        #[command(flatten)]
-        timeout: ShutdownTimeout,
-        #[command(flatten)]
-        policy: NoPolicyCheck,
-        #[command(flatten)]
-        placement: PlacementFlags,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
+    /// Move an unmirrored instance to another node; without --live, it is down while its disks are copied
+    Move(MoveFlags),
 }
 
 /// Verbs of `gnt-instance` for one disk or its replicas.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskVerb {
+    /// Give the disks of a stopped instance paths on its primary node, and print them
+    ActivateDisks {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Detach the disks of a stopped instance from its primary node
+    DeactivateDisks {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
     /// Grow a disk
     #[command(after_help = "Example: gnt-instance grow-disk web1 0 2G")]
     GrowDisk {
@@ -371,4 +376,31 @@ pub(crate) enum DiskVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct MoveFlags {
+    /// Keep the guest running; the same as migrate --copy-disks --allow-failover
+    #[arg(long, conflicts_with = "seconds")]
+    pub(crate) live: bool,
+    /// Copy all disks into this storage pool
+    #[arg(long, value_parser = values::pool)]
+    pub(crate) pool: Option<PoolName>,
+    /// The instance
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    /// The node to move it to [default: the best one in its group]
+    #[arg(short, long, value_name = "NODE", value_parser = values::node)]
+    pub(crate) node: Option<NodeName>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) timeout: ShutdownTimeout,
+    #[command(flatten)]
+    pub(crate) policy: NoPolicyCheck,
+    #[command(flatten)]
+    pub(crate) placement: PlacementFlags,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }

@@ -1,7 +1,10 @@
 //! Arguments of the verbs that only display: `list`, `list-fields`, `info` and `diagnose`.
 
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
-use muster_core::names::{GroupName, InstanceName, NetworkName, NodeName, OsName};
+use muster_core::{
+    names::{GroupName, InstanceName, NetworkName, NodeName, OsName},
+    storage::PoolKind,
+};
 
 use super::{
     common::{AsJson, ListFlags},
@@ -113,6 +116,17 @@ pub(crate) enum NodeQuery {
         /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
+        #[command(flatten)]
+        list: ListFlags,
+    },
+    /// List the storage pools of each node with their space
+    ListStorage {
+        /// Only on these nodes
+        #[arg(value_name = "NODE", value_parser = values::node)]
+        names: Vec<NodeName>,
+        /// Only pools of this kind or Ganeti storage type, such as lvm-vg
+        #[arg(short = 't', long, value_name = "TYPE", value_parser = values::pool_kind)]
+        storage_type: Option<PoolKind>,
         #[command(flatten)]
         list: ListFlags,
     },

@@ -19,6 +19,9 @@ pub(crate) enum MaintenanceVerb {
         /// Leave running instances that cannot be moved; by default, any such instance aborts the command
         #[arg(long)]
         ignore_unmovable: bool,
+        /// Also move instances with unmirrored local disks, by copying those
+        #[arg(long)]
+        copy_disks: bool,
         /// Move no instances
         #[arg(long)]
         keep_instances: bool,
@@ -38,11 +41,17 @@ pub(crate) enum MaintenanceVerb {
 impl MaintenanceVerb {
     pub(crate) fn into_operation(self) -> (NodeMaintenance, OperationFlags) {
         match self {
-            MaintenanceVerb::On { name, ignore_unmovable, keep_instances, operation } => {
-                (NodeMaintenance { name, on: true, ignore_unmovable, keep_instances }, operation)
+            MaintenanceVerb::On { name, ignore_unmovable, copy_disks, keep_instances, operation } => {
+                (NodeMaintenance { name, on: true, ignore_unmovable, copy_disks, keep_instances }, operation)
             }
             MaintenanceVerb::Off { name, operation } => (
-                NodeMaintenance { name, on: false, ignore_unmovable: false, keep_instances: false },
+                NodeMaintenance {
+                    name,
+                    on: false,
+                    ignore_unmovable: false,
+                    copy_disks: false,
+                    keep_instances: false,
+                },
                 operation,
             ),
         }

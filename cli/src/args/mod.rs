@@ -34,6 +34,7 @@ mod redact;
 mod selection;
 mod since;
 mod site;
+mod storage;
 mod tags;
 mod values;
 mod watcher;
@@ -62,7 +63,7 @@ pub(crate) use hook_runs::ScriptPath;
 pub(crate) use hook_runs::{HistoryFlags, RunFlags};
 pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFlag};
 pub(crate) use instance::{
-    DiskVerb, InstanceOperation, InstanceVerb, PowerVerb, Reinstallation, RelocateVerb,
+    DiskVerb, InstanceOperation, InstanceVerb, MoveFlags, PowerVerb, Reinstallation, RelocateVerb,
 };
 pub(crate) use job::JobVerb;
 pub(crate) use list::{
@@ -70,7 +71,7 @@ pub(crate) use list::{
     OsQuery, Selector,
 };
 pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork};
-pub(crate) use node::{EvacuateFlags, NodeOperation, NodeVerb, TokenVerb};
+pub(crate) use node::{EvacuateFlags, FailoverFlags, NodeOperation, NodeVerb, TokenVerb};
 pub(crate) use os::OsVerb;
 pub(crate) use params::{BeFlag, DefaultsFlags, merged, with_shorthand};
 pub(crate) use placement::{BalanceFlags, CapacityFlags};
@@ -78,6 +79,7 @@ pub(crate) use program::{ProgramVerb, ShellValue};
 pub(crate) use selection::{NodeRole, Selection, SelectionFlags};
 pub(crate) use since::Since;
 pub(crate) use site::{AllowedParameters, CommandFlags, CopyfileFlags};
+pub(crate) use storage::{PoolSettings, StorageOperation, StorageVerb};
 pub(crate) use tags::{ClusterTagsVerb, TagArgs, TagsVerb};
 pub(crate) use values::{NicParameters, RebootType};
 pub(crate) use watcher::WatcherVerb;
@@ -132,6 +134,9 @@ pub(crate) enum Group {
     /// Networks: manage the address pools of instances
     #[command(subcommand)]
     Network(NetworkVerb),
+    /// Storage pools: LVM, Ceph, ExtStorage and directories
+    #[command(subcommand)]
+    Storage(StorageVerb),
     /// Images and OS definitions: add, list and check them, set their parameters
     #[command(subcommand)]
     Os(OsVerb),
@@ -169,7 +174,7 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 10] = [
+const LINKS: [Link; 11] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
@@ -177,6 +182,7 @@ const LINKS: [Link; 10] = [
     ("gnt-job", Linked::<JobVerb>::command, |matches| linked(matches, Group::Job)),
     ("gnt-group", Linked::<GroupVerb>::command, |matches| linked(matches, Group::Group)),
     ("gnt-network", Linked::<NetworkVerb>::command, |matches| linked(matches, Group::Network)),
+    ("gnt-storage", Linked::<StorageVerb>::command, |matches| linked(matches, Group::Storage)),
     ("gnt-os", Linked::<OsVerb>::command, |matches| linked(matches, Group::Os)),
     ("gnt-hooks", Linked::<HooksVerb>::command, |matches| linked(matches, Group::Hooks)),
     ("gnt-web", Linked::<WebVerb>::command, |matches| linked(matches, Group::Web)),

@@ -88,6 +88,9 @@ pub(crate) enum NodeOperation {
         /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
         #[arg(long)]
         ignore_unmovable: bool,
+        /// Also move instances with unmirrored local disks, by copying those
+        #[arg(long)]
+        copy_disks: bool,
         /// Migrate a guest with cpu_type=host between different CPU models, which may crash it
         #[arg(long)]
         ignore_cpu_mismatch: bool,
@@ -113,26 +116,7 @@ pub(crate) enum NodeOperation {
         operation: OperationFlags,
     },
     /// Fail over all primary instances of a node to their secondary nodes, one job each; running ones are restarted
-    Failover {
-        /// The node
-        #[arg(value_name = "NODE", value_parser = values::node)]
-        name: NodeName,
-        /// Do not ask for confirmation
-        #[arg(short, long)]
-        force: bool,
-        /// Fail over even if a replica may be stale; writes that it missed are lost
-        #[arg(long)]
-        ignore_consistency: bool,
-        /// Confirm that the node, which is marked offline, no longer runs any instance
-        #[arg(long)]
-        fenced: bool,
-        #[command(flatten)]
-        timeout: ShutdownTimeout,
-        #[command(flatten)]
-        placement: AllocatorFlags,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
+    Failover(FailoverFlags),
     /// Move primary instances, secondary replicas, or both off a node
     #[command(
         group = ArgGroup::new("which").multiple(false).args(["primary_only", "secondary_only", "all"]),
@@ -200,6 +184,9 @@ pub(crate) struct EvacuateFlags {
     /// Skip instances that cannot be moved; by default, any such instance aborts the whole command
     #[arg(long)]
     pub(crate) ignore_unmovable: bool,
+    /// Also move instances with unmirrored local disks, by copying those
+    #[arg(long)]
+    pub(crate) copy_disks: bool,
     /// Has no effect: the job keeps its locks until it ends
     #[arg(long, help_heading = ganeti::HEADING)]
     pub(crate) early_release: bool,
@@ -223,4 +210,26 @@ pub(crate) enum TokenVerb {
         #[command(flatten)]
         json: AsJson,
     },
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct FailoverFlags {
+    /// The node
+    #[arg(value_name = "NODE", value_parser = values::node)]
+    pub(crate) name: NodeName,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) force: bool,
+    /// Fail over even if a replica may be stale; writes that it missed are lost
+    #[arg(long)]
+    pub(crate) ignore_consistency: bool,
+    /// Confirm that the node, which is marked offline, no longer runs any instance
+    #[arg(long)]
+    pub(crate) fenced: bool,
+    #[command(flatten)]
+    pub(crate) timeout: ShutdownTimeout,
+    #[command(flatten)]
+    pub(crate) placement: AllocatorFlags,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }

@@ -39,7 +39,7 @@ fn hypervisor_list(text: &str) -> Result<ParamChange<HvParams>, ParamError> {
 /// Parses `[TEMPLATE:]LIST`. All templates share one set of disk parameters.
 fn disk_list(text: &str) -> Result<ParamChange<DiskParams>, ParamError> {
     match syntax::split_prefix(text) {
-        (Some(template), _) if template != "plain" && DiskTemplate::parse(template).is_none() => {
+        (Some(template), _) if DiskTemplate::parse(template).is_none() => {
             Err(ParamError(format!("unsupported disk template {template}: expected drbd, plain or file")))
         }
         (_, list) => ParamChange::parse(list),
@@ -144,10 +144,10 @@ pub(crate) struct DefaultsFlags {
     #[arg(short = 'N', long, value_name = "LIST", value_parser = ParamChange::<NicParams>::parse)]
     #[arg(allow_hyphen_values = true, long_help = help::<NicParams>("NIC parameters"))]
     pub(crate) nic_parameters: Vec<ParamChange<NicParams>>,
-    /// Disk parameters; those of DRBD and LVM are stored but have no effect
+    /// Disk parameters; those of DRBD are stored but have no effect
     #[arg(short = 'D', long, value_name = "[TEMPLATE:]LIST", value_parser = disk_list, allow_hyphen_values = true)]
     pub(crate) disk_parameters: Vec<ParamChange<DiskParams>>,
-    /// LVM volume group; stored as the disk parameter vg, which has no effect
+    /// LVM volume group for the template plain; a pool of that name is added if none uses it
     #[arg(long, value_name = "VG")]
     pub(crate) vg_name: Option<String>,
     /// The same as --ipolicy-disk-templates, which takes precedence

@@ -20,6 +20,7 @@ use muster_core::{
     node_access::{CommandPattern, FilePath},
     ops::{Change, IpChange, OnErrorChange, RebootKind},
     params::{Accel, NicParams, ParamChange, ParamValue, RESET, syntax},
+    storage::{PoolKind, PoolName},
     tags::{TAG_BYTES_MAX, Tag},
 };
 
@@ -161,7 +162,10 @@ pub(super) fn disk_template() -> impl TypedValueParser<Value = DiskTemplate> {
     const WORDS: &[(&str, &str)] = &[
         ("diskless", "No disks"),
         ("file", "Files on the primary node"),
-        ("mirror", "Files mirrored on two nodes"),
+        ("mirror", "Mirrored on two nodes"),
+        ("plain", "LVM volumes on the primary node"),
+        ("rbd", "Ceph images"),
+        ("ext", "Volumes of an ExtStorage provider"),
         ("sharedfile", "Files in a directory shared by all nodes"),
         ("remote_raid1", "The same as mirror"),
         ("drbd", "The same as mirror"),
@@ -452,6 +456,20 @@ pub(super) fn client(text: &str) -> Result<ClientName, String> {
 /// Parses an allocator's name.
 pub(super) fn allocator(text: &str) -> Result<AllocatorName, String> {
     AllocatorName::parse(text).map_err(|error| error.why().to_owned())
+}
+
+/// Keeps the cause in an error of the form `WHAT "VALUE": CAUSE`, because clap names the value itself.
+fn cause(error: &impl ToString) -> String {
+    let text = error.to_string();
+    text.rsplit_once("\": ").map_or(text.as_str(), |(_, cause)| cause).to_owned()
+}
+
+pub(super) fn pool(text: &str) -> Result<PoolName, String> {
+    PoolName::parse(text).map_err(|error| cause(&error))
+}
+
+pub(super) fn pool_kind(text: &str) -> Result<PoolKind, String> {
+    PoolKind::parse(text).map_err(|error| cause(&error))
 }
 
 #[cfg(test)]

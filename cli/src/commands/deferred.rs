@@ -2,6 +2,7 @@
 
 use muster_client::{Master, answer};
 use muster_core::{
+    disk_template::DiskTemplate,
     names::{GroupName, InstanceName, NetworkName},
     ops::{
         InstanceFailover, InstanceReboot, InstanceShutdown, InstanceStart, MirrorsSync, NetworkConnect,
@@ -182,7 +183,13 @@ async fn resync(master: &Master, instance: InstanceName) -> Result<Vec<Op>, Fail
     let request = ListInstancesRequest { names: vec![instance.to_string()], live: false, ask_agents: false };
     let listed = answer(master.queries().list_instances(request)).await?.instances;
     let healthy = listed.iter().find(|found| {
-        !found.degraded && !found.disks.is_empty() && found.disks.iter().all(|disk| !disk.mirrors.is_empty())
+        !found.degraded
+            && !found.disks.is_empty()
+            && found.disks.iter().all(|disk| {
+                !disk.mirrors.is_empty()
+                    || (!found.secondaries.is_empty()
+                        && DiskTemplate::parse(&disk.template).is_some_and(DiskTemplate::is_shared))
+            })
     });
     if let Some(found) = healthy {
         note(&format!("No disks need replacement for instance '{}'", found.name));

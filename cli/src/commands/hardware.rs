@@ -74,7 +74,8 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
         primary: new.node.as_ref().map(|nodes| nodes.primary.clone()),
         secondary: new.node.and_then(|nodes| nodes.secondary),
         placement: new.parameters.placement.into(),
-        template: new.disk_template,
+        template: new.disk_template.unwrap_or(DiskTemplate::File),
+        pool: new.pool.clone(),
         no_nics: new.no_nics,
         os,
         force_variant: new.parameters.force_variant,
@@ -91,7 +92,8 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
 pub(super) fn add(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
     let os = os.unwrap_or_else(|| OsName::parse("none").expect("it is a valid name"));
     let add = new_instance(new, Some(os))?;
-    let unsized_disk = add.disks.iter().position(|disk| disk.size_mib.is_none());
+    let unsized_disk =
+        add.disks.iter().position(|disk| disk.size_mib.is_none() && disk.volume.adopt.is_none());
     match unsized_disk.or(add.disks.is_empty().then_some(0)) {
         Some(index) if add.template != DiskTemplate::Diskless => {
             let short = if index == 0 { ", or -s (--os-size)" } else { "" };
@@ -178,6 +180,7 @@ pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Fail
         force_variant: given.parameters.force_variant,
         ignore_ipolicy: given.parameters.ignore_ipolicy,
         template: given.disk_template,
+        pool: given.pool.clone(),
         secondary: given.node,
         placement: given.parameters.placement.into(),
         no_wait_for_sync: given.no_wait_for_sync,

@@ -110,6 +110,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Backup(verb) => backup::asked(verb)?,
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
+        Group::Storage(verb) => super::storage::asked(verb)?,
         Group::Os(verb) => os::asked(verb)?,
         Group::Job(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
     };

@@ -6,8 +6,8 @@ use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
     ops::{
-        DiskGrow, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover, InstanceMigrate, InstanceMove,
-        InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
+        DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover,
+        InstanceMigrate, InstanceMove, InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
     },
 };
 use muster_proto::v1::ListInstancesRequest;
@@ -21,8 +21,8 @@ use super::{
 };
 use crate::{
     args::{
-        ConnectionFlags, DiskVerb, InstanceOperation, InstanceVerb, OperationFlags, PowerVerb, RelocateVerb,
-        Selection, SelectionFlags, merged,
+        ConnectionFlags, DiskVerb, InstanceOperation, InstanceVerb, MoveFlags, OperationFlags, PowerVerb,
+        RelocateVerb, Selection, SelectionFlags, merged,
     },
     exit::Failure,
 };
@@ -48,6 +48,11 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
         InstanceVerb::Relocate(verb) => operation::carry_out(connection, relocate(verb)).await,
         InstanceVerb::OnDisk(DiskVerb::SyncMirrors { name, wait: true, operation }) => {
             resync::run(connection, name, &operation).await
+        }
+        InstanceVerb::OnDisk(DiskVerb::ActivateDisks { name, operation })
+            if !operation.submit && !operation.dry_run && !operation.json =>
+        {
+            super::activate::run(connection, name, &operation).await
         }
         InstanceVerb::OnDisk(verb) => operation::carry_out(connection, on_disk(verb)).await,
     }
@@ -153,6 +158,8 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
             force,
             ignore_cpu_mismatch,
             allow_failover,
+            copy_disks,
+            pool,
             checks: _,
             placement,
             operation,
@@ -164,6 +171,8 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
                 node: target_node,
                 ignore_cpu_mismatch,
                 allow_failover,
+                copy_disks,
+                pool,
                 placement: placement.into(),
             };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
@@ -195,28 +204,47 @@ fn relocate(verb: RelocateVerb) -> OperationBatch {
             };
             OperationBatch::one(failover, operation).after(question, force).about(subject)
         }
-        RelocateVerb::Move { name, node, force, timeout, policy: _, placement, operation } => {
-            let subjects =
-                std::iter::once(Subject::Instance(name.clone())).chain(node.clone().map(Subject::Node));
-            let target =
-                node.as_ref().map_or_else(|| "another node".to_owned(), |node| format!("node {node}"));
-            let question =
-                format!("This moves instance {name} to {target}; it is down while its disks are copied.");
-            let relocate = InstanceMove {
-                instance: name,
-                node,
-                shutdown_timeout_s: timeout.seconds,
-                placement: placement.into(),
-            };
-            subjects
-                .fold(OperationBatch::one(relocate, operation).after(question, force), OperationBatch::about)
-        }
+        RelocateVerb::Move(flags) => move_instance(flags),
     }
+}
+
+fn move_instance(flags: MoveFlags) -> OperationBatch {
+    let MoveFlags { live, name, node, pool, force, timeout, policy: _, placement, operation } = flags;
+    let subjects = std::iter::once(Subject::Instance(name.clone())).chain(node.clone().map(Subject::Node));
+    let target = node.as_ref().map_or_else(|| "another node".to_owned(), |node| format!("node {node}"));
+    let meanwhile = if live { "keeps running" } else { "is down" };
+    let question =
+        format!("This moves instance {name} to {target}; it {meanwhile} while its disks are copied.");
+    let placement = placement.into();
+    let batch = if live {
+        let migrate = InstanceMigrate {
+            node,
+            pool,
+            copy_disks: true,
+            allow_failover: true,
+            placement,
+            ..InstanceMigrate::new(name)
+        };
+        OperationBatch::one(migrate, operation)
+    } else {
+        let shutdown_timeout_s = timeout.seconds;
+        OperationBatch::one(
+            InstanceMove { instance: name, node, pool, shutdown_timeout_s, placement },
+            operation,
+        )
+    };
+    subjects.fold(batch.after(question, force), OperationBatch::about)
 }
 
 /// The operation of a verb on a disk.
 fn on_disk(verb: DiskVerb) -> OperationBatch {
     match verb {
+        DiskVerb::ActivateDisks { name, operation } => {
+            OperationBatch::one(DisksActivate { instance: name }, operation)
+        }
+        DiskVerb::DeactivateDisks { name, operation } => {
+            OperationBatch::one(DisksDeactivate { instance: name }, operation)
+        }
         DiskVerb::GrowDisk {
             name,
             disk,

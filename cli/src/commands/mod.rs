@@ -1,5 +1,6 @@
 //! Implementations of the verbs: one module for each command group, and the code that operations share.
 
+mod activate;
 mod backup;
 mod backup_store;
 mod client_cert;
@@ -32,6 +33,7 @@ mod os;
 mod placement;
 mod rehearse;
 mod show;
+mod storage;
 mod tag_files;
 mod tags;
 mod verify;
@@ -68,6 +70,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Job(verb) => job::run(&connection, verb).await,
         Group::Group(verb) => group::run(&connection, verb).await,
         Group::Network(verb) => network::run(&connection, verb).await,
+        Group::Storage(verb) => storage::run(&connection, verb).await,
         Group::Os(verb) => os::run(&connection, verb).await,
         Group::Hooks(verb) => hooks::run(&connection, verb).await,
         Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,

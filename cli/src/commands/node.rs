@@ -20,7 +20,10 @@ use super::{
     show, tags, warn_if_given,
 };
 use crate::{
-    args::{ConnectionFlags, EvacuateFlags, NodeOperation, NodeRole, NodeVerb, Selection, TokenVerb},
+    args::{
+        ConnectionFlags, EvacuateFlags, FailoverFlags, NodeOperation, NodeRole, NodeVerb, Selection,
+        TokenVerb,
+    },
     exit::Failure,
     output::{fields::select, nodes as render, note, print, print_json, text::rfc3339},
 };
@@ -115,6 +118,7 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             name,
             force,
             ignore_unmovable,
+            copy_disks,
             ignore_cpu_mismatch,
             placement,
             operation,
@@ -122,29 +126,18 @@ fn operation(verb: NodeOperation) -> OperationBatch {
         } => {
             let subject = Subject::Node(name.clone());
             let question = format!("This moves all primary instances off node {name}.");
-            let migrate =
-                NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement: placement.into() };
+            let migrate = NodeMigrate {
+                name,
+                ignore_unmovable,
+                copy_disks,
+                ignore_cpu_mismatch,
+                placement: placement.into(),
+            };
             OperationBatch::one(migrate, operation).after(question, force).about(subject)
         }
         NodeOperation::Maintenance(verb) => maintenance::node(verb),
         NodeOperation::Recover { name, operation } => OperationBatch::one(NodeRecover { name }, operation),
-        NodeOperation::Failover {
-            name,
-            force,
-            ignore_consistency,
-            fenced,
-            timeout,
-            placement,
-            operation,
-        } => {
-            // As in an evacuation, the N+1 reserve is there to be used.
-            let placement =
-                PlacementOptions { ignore_soft_errors: true, best_effort: true, ..placement.into() };
-            let shutdown_timeout_s = timeout.seconds;
-            let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement };
-            let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
-            OperationBatch::deferred(all, operation).confirmed_by("-f", force)
-        }
+        NodeOperation::Failover(flags) => failover(flags),
         NodeOperation::Evacuate(flags) => evacuate(flags),
         NodeOperation::Modify {
             name,
@@ -161,6 +154,16 @@ fn operation(verb: NodeOperation) -> OperationBatch {
             OperationBatch::one(change, operation)
         }
     }
+}
+
+fn failover(flags: FailoverFlags) -> OperationBatch {
+    let FailoverFlags { name, force, ignore_consistency, fenced, timeout, placement, operation } = flags;
+    // As in an evacuation, the N+1 reserve is there to be used.
+    let placement = PlacementOptions { ignore_soft_errors: true, best_effort: true, ..placement.into() };
+    let shutdown_timeout_s = timeout.seconds;
+    let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement };
+    let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
+    OperationBatch::deferred(all, operation).confirmed_by("-f", force)
 }
 
 fn promotion(name: NodeName) -> NodeModify {
@@ -201,6 +204,7 @@ fn evacuate(flags: EvacuateFlags) -> OperationBatch {
         ignore_consistency,
         fenced,
         ignore_unmovable,
+        copy_disks,
         placement,
         early_release,
         operation,
@@ -224,6 +228,7 @@ fn evacuate(flags: EvacuateFlags) -> OperationBatch {
         ignore_consistency,
         fenced,
         ignore_unmovable,
+        copy_disks,
         placement: placement.into(),
     };
     OperationBatch::one(evacuate, operation).after(question, force).about(subject)

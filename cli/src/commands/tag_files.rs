@@ -49,6 +49,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Job(_)
         | Group::Group(_)
         | Group::Network(_)
+        | Group::Storage(_)
         | Group::Os(_)
         | Group::Hooks(_)
         | Group::Web(_)

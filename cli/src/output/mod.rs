@@ -29,6 +29,7 @@ pub(crate) mod oses;
 mod params;
 pub(crate) mod placement;
 mod policy;
+pub(crate) mod pools;
 pub(crate) mod progress;
 pub(crate) mod rehearse;
 pub(crate) mod scripts;

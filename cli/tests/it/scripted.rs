@@ -296,6 +296,13 @@ impl query_service_server::QueryService for Service {
         Ok(Response::new(v1::ListNetworksResponse::default()))
     }
 
+    async fn list_pools(
+        &self,
+        _: Request<v1::ListPoolsRequest>,
+    ) -> Result<Response<v1::ListPoolsResponse>, Status> {
+        Ok(Response::new(v1::ListPoolsResponse::default()))
+    }
+
     async fn list_tags(
         &self,
         _: Request<v1::ListTagsRequest>,

@@ -180,6 +180,20 @@ fn disk_properties() -> Vec<Field> {
             json!(disk.given_name)
         }),
         DISKS.property(
+            ("disk.pool", "DiskPool"),
+            ("disk.pools", "Disk_pools"),
+            Kind::Text,
+            "Storage pool",
+            |disk| json!(disk.pool),
+        ),
+        DISKS.property(
+            ("disk.volume", "DiskVolume"),
+            ("disk.volumes", "Disk_volumes"),
+            Kind::Text,
+            "Volume name",
+            |disk| json!(disk.volume),
+        ),
+        DISKS.property(
             ("disk.uuid", "DiskUUID"),
             ("disk.ids", "Disk_IDs"),
             Kind::Text,

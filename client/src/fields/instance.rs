@@ -177,8 +177,8 @@ fn state() -> Vec<Field> {
             "disks_active",
             "DisksActive",
             Kind::Bool,
-            "As admin_up: disks open with the guest",
-            |it| json!(it.admin_up),
+            "Whether it is up or its disks were activated",
+            |it| json!(it.admin_up || it.disks_active),
         ),
         Field::new("oper_state", "Running", Kind::Bool, "Whether the guest runs", |it| json!(is_running(it)))
             .unknown_if(is_unreported),

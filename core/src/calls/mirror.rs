@@ -8,6 +8,7 @@ use uuid::Uuid;
 use crate::{
     names::{InstanceName, NodeName},
     spec::GuestSpec,
+    storage::VolumeRef,
 };
 
 /// The current status of a mirror.
@@ -65,6 +66,9 @@ pub enum MirrorCall {
     Serve {
         /// Each file with its size in MiB.
         copies: Vec<(Uuid, u64)>,
+        /// Those of them that are not files of the built-in pool `file`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        volumes: Vec<VolumeRef>,
         /// The only node that may write them.
         peer: NodeName,
         /// The serving node's address.
@@ -208,6 +212,9 @@ pub enum MigrationCall {
         port: Option<u16>,
         /// That node sees the same disks; else each must have a mirror there that is in sync.
         sees_disks: bool,
+        /// The volumes that it sees, if it does not see all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        shared: Vec<Uuid>,
         #[serde(default)]
         limits: MigrationLimits,
     },

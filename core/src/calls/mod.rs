@@ -6,8 +6,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    certificates::Fingerprint, hooks::HooksVersion, hypervisor::HypervisorNeeds,
-    master_address::MasterAddress, names::NodeName, os_image::OsImage, spec::GuestSpec,
+    certificates::Fingerprint,
+    hooks::HooksVersion,
+    hypervisor::HypervisorNeeds,
+    master_address::MasterAddress,
+    names::NodeName,
+    os_image::OsImage,
+    spec::GuestSpec,
+    storage::{PoolName, VolumeRef, compact},
 };
 
 mod host;
@@ -15,6 +21,7 @@ mod hotplug;
 mod mirror;
 mod node;
 mod os;
+mod volume;
 
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
@@ -23,6 +30,7 @@ pub use mirror::{
 };
 pub use node::NodeCall;
 pub use os::OsContext;
+pub use volume::{DiskMove, VolumeCall, disk_path_key};
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,13 +64,11 @@ impl AliveJobs {
 #[serde(rename_all = "snake_case", tag = "image")]
 pub enum Image {
     Disk {
-        disk: Uuid,
+        #[serde(with = "compact")]
+        disk: VolumeRef,
     },
     /// A file in an export, staged ones for writing.
-    Export {
-        export: Uuid,
-        name: String,
-    },
+    Export { export: Uuid, name: String },
 }
 
 /// A call that the master carries out itself.
@@ -172,7 +178,7 @@ pub struct Output {
     pub node: Option<NodeName>,
     /// The new certificate's fingerprint.
     pub fingerprint: Option<Fingerprint>,
-    /// Certificates for the job's result, PEM by name.
+    /// Values for the job's result: certificates as PEM, and the paths of activated disks as `disk/N`.
     pub result: BTreeMap<String, String>,
     /// Where copies, or a guest, are awaited: TCP ports by the copy's or the instance's uuid.
     pub ports: BTreeMap<Uuid, u16>,
@@ -247,6 +253,10 @@ impl Call {
         }
     }
 
+    pub fn uses_pool(&self, pool: &PoolName) -> bool {
+        matches!(self, Call::Node(_, call) if call.pools().contains(pool))
+    }
+
     /// Whether this call does what that one should have done.
     pub fn repairs(&self, failed: &Call) -> bool {
         match (self, failed) {
@@ -319,7 +329,7 @@ impl MasterCall {
                     (Image::Export { name, .. }, Image::Disk { .. }) => {
                         format!("import disk {}", disk_of_image(name))
                     }
-                    (Image::Disk { disk }, Image::Disk { .. }) => format!("copy disk {disk}"),
+                    (Image::Disk { disk }, Image::Disk { .. }) => format!("copy disk {}", disk.name),
                 };
                 if from_node == to_node { what } else { format!("{what} from {from_node} to {to_node}") }
             }

@@ -1,15 +1,18 @@
 //! Calls that the engine makes to node daemons.
 
+use std::{collections::BTreeSet, sync::Arc};
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync};
+use super::{HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync, VolumeCall};
 use crate::{
     devices::PoolName,
     names::{InstanceName, OsName},
     os_image::OsImage,
     params::{OsParams, Overrides},
     spec::{DiskSpec, GuestSpec},
+    storage::{VolumeInfo, VolumeRef, compact},
     text::size,
 };
 
@@ -24,19 +27,31 @@ pub enum NodeCall {
         /// Size in MiB.
         size_mib: u64,
         pool: PoolName,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        info: Option<Arc<VolumeInfo>>,
     },
-    /// Removes a disk's file.
-    DiskRemove { disk: Uuid },
-    /// Makes sure that there is no file of a disk, before another takes its place.
-    DiskAbsent { disk: Uuid },
+    /// Removes a volume.
+    DiskRemove {
+        #[serde(with = "compact")]
+        disk: VolumeRef,
+    },
+    /// Fails unless a volume is known to be gone, before another takes its place.
+    DiskAbsent {
+        #[serde(with = "compact")]
+        disk: VolumeRef,
+    },
     /// Makes sure that a disk is there, before a guest that uses it elsewhere is stopped.
     DiskPresent {
-        /// Names the disk.
-        disk: Uuid,
+        #[serde(with = "compact")]
+        disk: VolumeRef,
     },
     /// Opens a new disk's volume in a running guest, without a device: see [`DiskSpec::slot`]. Does nothing if the guest is
     /// down or has it open already.
-    DiskOpen { instance: Uuid, name: InstanceName, disk: DiskSpec },
+    DiskOpen {
+        instance: Uuid,
+        name: InstanceName,
+        disk: DiskSpec,
+    },
     /// Stops the mirrors of a disk and closes its volume. Fails, without a change, if the guest has a device for it. Does
     /// nothing if the guest is down or does not have it open.
     DiskClose {
@@ -46,7 +61,11 @@ pub enum NodeCall {
         disk: Uuid,
     },
     /// Changes the devices of a guest that is up.
-    Hotplug { instance: Uuid, name: InstanceName, change: HotplugChange },
+    Hotplug {
+        instance: Uuid,
+        name: InstanceName,
+        change: HotplugChange,
+    },
     /// Starts a guest. One that is up is left alone, or resumed if it is paused and `paused` is false.
     GuestStart {
         /// All that the hypervisor must know.
@@ -60,7 +79,10 @@ pub enum NodeCall {
         lock_wait_ms: u64,
     },
     /// Resumes a paused guest, and fails if it does not keep running. One that runs is left alone.
-    GuestResume { instance: Uuid, name: InstanceName },
+    GuestResume {
+        instance: Uuid,
+        name: InstanceName,
+    },
     GuestStop {
         instance: Uuid,
         name: InstanceName,
@@ -92,19 +114,31 @@ pub enum NodeCall {
         context: Box<OsContext>,
     },
     /// Runs the `verify` script of an OS definition. Does nothing if the node has no such definition or script.
-    OsVerify { os: OsName, params: Overrides<OsParams>, context: Box<OsContext> },
+    OsVerify {
+        os: OsName,
+        params: Overrides<OsParams>,
+        context: Box<OsContext>,
+    },
     /// Turns an upload into the file of an image, if it has the image's content.
-    ImagePublish { upload: Uuid, image: OsImage },
+    ImagePublish {
+        upload: Uuid,
+        image: OsImage,
+    },
     /// Removes the file of an image, if it exists.
-    ImageRemove { image: Uuid },
+    ImageRemove {
+        image: Uuid,
+    },
     /// Resizes a volume, unless that would cut off data. A running guest sees the new size after [`HotplugChange::GrowDisk`].
     DiskResize {
-        disk: Uuid,
+        #[serde(with = "compact")]
+        disk: VolumeRef,
         /// The size afterwards, in MiB.
         size_mib: u64,
     },
     /// Makes an export's staging directory.
-    ExportStage { export: Uuid },
+    ExportStage {
+        export: Uuid,
+    },
     /// Writes the manifest and renames the staged export into place.
     ExportPublish {
         export: Uuid,
@@ -112,9 +146,13 @@ pub enum NodeCall {
         manifest: String,
     },
     /// Removes an export, staged or published.
-    ExportRemove { export: Uuid },
+    ExportRemove {
+        export: Uuid,
+    },
     /// Checks the images of a published export against the checksums that were written with it.
-    ExportCheck { export: Uuid },
+    ExportCheck {
+        export: Uuid,
+    },
     /// Copies what all disks of a running guest hold at one moment into new files.
     DisksSnapshot {
         instance: Uuid,
@@ -126,6 +164,7 @@ pub enum NodeCall {
     Mirror(MirrorCall),
     /// About a guest that moves while it runs.
     Migration(MigrationCall),
+    Volume(VolumeCall),
 }
 
 impl NodeCall {
@@ -134,9 +173,9 @@ impl NodeCall {
             NodeCall::DiskCreate { disk, size_mib, .. } => {
                 format!("create disk {disk} ({})", size(*size_mib))
             }
-            NodeCall::DiskRemove { disk } => format!("remove disk {disk}"),
-            NodeCall::DiskAbsent { disk } => format!("verify that disk {disk} is absent"),
-            NodeCall::DiskPresent { disk } => format!("verify that disk {disk} exists"),
+            NodeCall::DiskRemove { disk } => format!("remove disk {}", disk.name),
+            NodeCall::DiskAbsent { disk } => format!("verify that disk {} is absent", disk.name),
+            NodeCall::DiskPresent { disk } => format!("verify that disk {} exists", disk.name),
             NodeCall::DiskOpen { disk, .. } => format!("open disk {}", disk.volume.name),
             NodeCall::DiskClose { disk, .. } => format!("close disk {disk}"),
             NodeCall::Hotplug { name, change, .. } => change.text(name),
@@ -156,7 +195,9 @@ impl NodeCall {
             NodeCall::OsVerify { os, .. } => format!("verify the parameters of OS {os}"),
             NodeCall::ImagePublish { image, .. } => format!("store image {}", image.name),
             NodeCall::ImageRemove { image } => format!("remove image {image}"),
-            NodeCall::DiskResize { disk, size_mib } => format!("resize disk {disk} to {}", size(*size_mib)),
+            NodeCall::DiskResize { disk, size_mib } => {
+                format!("resize disk {} to {}", disk.name, size(*size_mib))
+            }
             NodeCall::ExportStage { export } => format!("prepare export {export}"),
             NodeCall::ExportPublish { export, .. } => format!("publish export {export}"),
             NodeCall::ExportRemove { export } => format!("remove export {export}"),
@@ -164,18 +205,19 @@ impl NodeCall {
             NodeCall::DisksSnapshot { name, .. } => format!("snapshot the disks of {name}"),
             NodeCall::Mirror(call) => call.text(),
             NodeCall::Migration(call) => call.text(),
+            NodeCall::Volume(call) => call.text(),
         }
     }
 
     /// The disk file, export or guest that the call is about; the first where there are several.
-    pub(super) fn object(&self) -> Option<Uuid> {
+    pub fn object(&self) -> Option<Uuid> {
         match self {
-            NodeCall::DiskCreate { disk, .. }
-            | NodeCall::DiskRemove { disk }
+            NodeCall::DiskCreate { disk, .. } | NodeCall::DiskClose { disk, .. } => Some(*disk),
+            NodeCall::DiskRemove { disk }
             | NodeCall::DiskAbsent { disk }
             | NodeCall::DiskPresent { disk }
-            | NodeCall::DiskClose { disk, .. }
-            | NodeCall::DiskResize { disk, .. } => Some(*disk),
+            | NodeCall::DiskResize { disk, .. } => Some(disk.name),
+            NodeCall::Volume(call) => call.volumes().first().map(|volume| volume.name),
             NodeCall::DiskOpen { disk, .. } => Some(disk.volume.name),
             NodeCall::GuestStart { guest, .. }
             | NodeCall::OsCreate { guest, .. }
@@ -195,6 +237,51 @@ impl NodeCall {
             NodeCall::Mirror(call) => call.object(),
             NodeCall::Migration(call) => Some(call.instance()),
         }
+    }
+
+    /// Lists the volumes that the call describes. It names others only by UUID, because the node has them attached.
+    pub fn volumes(&self) -> Vec<VolumeRef> {
+        match self {
+            NodeCall::DiskCreate { disk, pool, info, .. } => {
+                vec![VolumeRef { pool: pool.clone(), name: *disk, info: info.clone() }]
+            }
+            NodeCall::DiskRemove { disk }
+            | NodeCall::DiskAbsent { disk }
+            | NodeCall::DiskPresent { disk }
+            | NodeCall::DiskResize { disk, .. } => vec![disk.clone()],
+            NodeCall::DiskOpen { disk, .. } => vec![disk.volume.clone()],
+            NodeCall::GuestStart { guest, .. }
+            | NodeCall::OsCreate { guest, .. }
+            | NodeCall::OsRename { guest, .. }
+            | NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
+                guest.disks.iter().map(|disk| disk.volume.clone()).collect()
+            }
+            NodeCall::Mirror(MirrorCall::Serve { volumes, .. }) => volumes.clone(),
+            NodeCall::Volume(call) => call.volumes(),
+            NodeCall::DiskClose { .. }
+            | NodeCall::Hotplug { .. }
+            | NodeCall::GuestResume { .. }
+            | NodeCall::GuestStop { .. }
+            | NodeCall::GuestReboot { .. }
+            | NodeCall::OsVerify { .. }
+            | NodeCall::ImagePublish { .. }
+            | NodeCall::ImageRemove { .. }
+            | NodeCall::ExportStage { .. }
+            | NodeCall::ExportPublish { .. }
+            | NodeCall::ExportRemove { .. }
+            | NodeCall::ExportCheck { .. }
+            | NodeCall::DisksSnapshot { .. }
+            | NodeCall::Mirror(_)
+            | NodeCall::Migration(_) => Vec::new(),
+        }
+    }
+
+    /// Lists the pools whose definitions the node needs for the call.
+    pub fn pools(&self) -> BTreeSet<PoolName> {
+        if let NodeCall::Volume(VolumeCall::CheckPool { pool }) = self {
+            return [pool.clone()].into();
+        }
+        self.volumes().into_iter().map(|volume| volume.pool).collect()
     }
 
     /// Fills in what only an earlier step's output knows: the ports at which copies and guests are awaited, which copies
@@ -246,6 +333,7 @@ impl NodeCall {
             | NodeCall::ExportCheck { .. }
             | NodeCall::DisksSnapshot { .. }
             | NodeCall::Mirror(_)
+            | NodeCall::Volume(_)
             | NodeCall::Migration(_) => {}
         }
     }

@@ -7,14 +7,13 @@ mod settings;
 mod slot;
 #[cfg(test)]
 mod tests;
-mod volume;
 
+pub use crate::storage::{PoolName, VolumeRef};
 pub use change::{DeviceChange, parse_indexed};
 pub use mac::Mac;
 pub use name::{Device, DeviceName, DeviceRef};
 pub use settings::{DeviceSettings, DiskSettings, MacRequest, NicSettings};
 pub use slot::{BUS_SLOT_FIRST, PORTS_MAX, Slot};
-pub use volume::{PoolName, VolumeRef};
 
 /// Most disks of an instance, as in Ganeti.
 pub const DISKS_MAX: usize = 16;

@@ -10,6 +10,7 @@ use crate::{
     change::{Change, IpChange},
     names::{NetworkName, is_none},
     params::{DiskParams, NicParams, ParamChange, ParamError, ParamSet, Params, RESET},
+    storage::VolumeRequest,
 };
 
 type Pairs = BTreeMap<String, String>;
@@ -102,6 +103,7 @@ pub struct DiskSettings {
     pub size_mib: Option<u64>,
     pub name: Option<Change<DeviceName>>,
     pub params: ParamChange<DiskParams>,
+    pub volume: VolumeRequest,
 }
 
 impl DiskSettings {
@@ -116,7 +118,7 @@ impl DiskSettings {
         let disk = |(name, size_mib)| DiskSettings {
             size_mib,
             name: DeviceName::parse(name).map(Change::Set),
-            params: ParamChange::default(),
+            ..DiskSettings::default()
         };
         [("sda", sda_mib), ("sdb", sdb_mib)].into_iter().take(count).map(disk).collect()
     }
@@ -128,6 +130,13 @@ impl DeviceSettings for DiskSettings {
     const KEYS: &'static [(&'static str, &'static str)] = &[
         ("size", "Size of a new disk, such as `10G`. Only `gnt-instance grow-disk` changes it."),
         ("name", "Name that is unique among the instance's disks, or `none`."),
+        ("pool", "Storage pool. Changing it moves the disk."),
+        ("vg", "Selects the pool on this LVM volume group."),
+        (
+            "provider",
+            "Selects the pool of this ExtStorage provider, which gets all unknown keys as parameters.",
+        ),
+        ("adopt", "Name of an existing volume to use for a new disk. Only for admins."),
     ];
 
     fn from_pairs(mut pairs: Pairs) -> Result<Self, ParamError> {
@@ -137,13 +146,19 @@ impl DeviceSettings for DiskSettings {
             name: take::<Self, _>(&mut pairs, "name", DeviceName::ACCEPTED, |text| {
                 change(text, DeviceName::parse)
             })?,
+            volume: VolumeRequest::take(&mut pairs, |key| {
+                DiskParams::def(key).is_some_and(|def| !def.is_cluster_only)
+            })?,
             params: rest::<Self>(pairs)?,
         })
     }
 
     fn to_pairs(&self) -> Pairs {
         let size = self.size_mib.map(|mib| mib.to_string());
-        pairs_of(&self.params, [("size", size), ("name", self.name.as_ref().map(change_text))])
+        let mut pairs =
+            pairs_of(&self.params, [("size", size), ("name", self.name.as_ref().map(change_text))]);
+        pairs.extend(self.volume.to_pairs());
+        pairs
     }
 }
 

@@ -35,7 +35,7 @@ const SPLIT: [(&str, Limit); 5] = [
     ("specs-nic-count", Limit::NicCount),
 ];
 /// Ganeti's templates that Muster lacks. A policy may list them, so that a site's policy can be copied.
-const FOREIGN_TEMPLATES: [&str; 5] = ["blockdev", "ext", "gluster", "plain", "rbd"];
+const FOREIGN_TEMPLATES: [&str; 2] = ["blockdev", "gluster"];
 
 /// Most ranges of a policy: the cluster's record is written with every commit.
 const RANGES_MAX: usize = 16;

@@ -109,6 +109,19 @@ impl InstancePolicy {
         self.bounds.iter().map(|range| range.excesses(values)).min_by_key(Vec::len).unwrap_or_default()
     }
 
+    /// Describes a template that is not allowed.
+    pub(crate) fn template_violation(&self, template: DiskTemplate) -> Option<String> {
+        let words = self
+            .disk_templates
+            .as_ref()
+            .filter(|words| words.iter().all(|word| word != template.ganeti_name()))?;
+        Some(format!(
+            "disk template {} is not among the allowed ones ({})",
+            template.as_str(),
+            words.join(", ")
+        ))
+    }
+
     /// Describes each limit that an instance exceeds.
     pub fn violations(
         &self,
@@ -131,11 +144,7 @@ impl InstancePolicy {
             |(index, mib): (usize, &u64)| (Limit::DiskSize, format!("disk-size of disk {index}"), *mib);
         values.extend(disk_sizes_mib.iter().enumerate().map(disk));
         let mut violations = self.excesses(&values);
-        let is_missing = |words: &&Vec<String>| !words.iter().any(|word| word == template.ganeti_name());
-        if let Some(words) = self.disk_templates.as_ref().filter(is_missing) {
-            let (template, allowed) = (template.as_str(), words.join(", "));
-            violations.push(format!("disk template {template} is not among the allowed ones ({allowed})"));
-        }
+        violations.extend(self.template_violation(template));
         violations
     }
 }

@@ -169,6 +169,7 @@ pub struct Instance {
     pub name: InstanceName,
     /// The node that it runs on.
     pub primary: NodeName,
+    /// Determines where it can run: see [`Instance::derive_template`].
     pub template: DiskTemplate,
     /// The [data disks](Instance::data_disks), and then the [UEFI variable store](Instance::firmware_store) if there is one.
     #[serde(deserialize_with = "exact")]
@@ -189,6 +190,9 @@ pub struct Instance {
     /// Whether it is down and may not be started (`gnt-instance modify --offline`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offline: bool,
+    /// Whether its disks are attached for use on the host while it is down (`gnt-instance activate-disks`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disks_active: bool,
     /// Milliseconds since 1970.
     pub created_ms: u64,
     /// The submission time of the last job that changed it.

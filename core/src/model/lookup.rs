@@ -34,9 +34,9 @@ impl Cluster {
     /// How many MiB an image has; `None` for one that is not in the configuration.
     pub fn image_mib(&self, image: &Image) -> Option<u64> {
         match image {
-            Image::Disk { disk: uuid } => {
+            Image::Disk { disk: volume } => {
                 let mut disks = self.instances.values().flat_map(|instance| &instance.disks);
-                disks.find(|disk| disk.has_volume(*uuid)).map(|disk| disk.size_mib)
+                disks.find(|disk| disk.has_volume(volume.name)).map(|disk| disk.size_mib)
             }
             Image::Export { export: uuid, name } => {
                 let export = self.exports.values().find(|export| export.uuid == *uuid)?;

@@ -1,5 +1,7 @@
 //! The instance policy that applies to an instance, and its violations.
 
+use std::collections::BTreeSet;
+
 use super::{Cluster, Instance};
 use crate::{ipolicy::InstancePolicy, names::NodeName};
 
@@ -20,7 +22,16 @@ impl Cluster {
             return Vec::new();
         }
         let sizes: Vec<u64> = instance.data_disks().iter().map(|disk| disk.size_mib).collect();
-        policy.violations(instance.template, &self.be_of(instance), &sizes, instance.nics.len())
+        let mut violations =
+            policy.violations(instance.template, &self.be_of(instance), &sizes, instance.nics.len());
+        let others = instance
+            .disks
+            .iter()
+            .map(|disk| instance.template_of(disk))
+            .filter(|it| *it != instance.template);
+        violations
+            .extend(BTreeSet::from_iter(others).into_iter().filter_map(|it| policy.template_violation(it)));
+        violations
     }
 
     /// Warns of the instances that violate their policy in this configuration, and did not in the one `before`.

@@ -1,6 +1,10 @@
 //! Example clusters. They are the basis of every operation's `examples`, and so of the property tests (laws) that run
 //! on all of them.
 
+mod storage;
+
+pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
+
 use std::{collections::BTreeMap, net::IpAddr};
 
 use uuid::Uuid;
@@ -188,6 +192,7 @@ fn instance(
         recovered_ms: Vec::new(),
         cloud_init: Default::default(),
         os_is_image: false,
+        disks_active: false,
     }
 }
 
@@ -296,6 +301,7 @@ pub fn new_cluster() -> Cluster {
         clients: BTreeMap::new(),
         cleanups: BTreeMap::new(),
         images: Default::default(),
+        pools: Default::default(),
     }
 }
 
@@ -479,6 +485,7 @@ pub fn context() -> SubmitContext {
         node_facts: Some(node_facts()),
         has_place_hooks: Default::default(),
         unfit_nodes: Default::default(),
+        adopted_mib: Default::default(),
     }
 }
 
@@ -516,6 +523,7 @@ pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> Instance
         os_params_private: Default::default(),
         os_params_secret: Default::default(),
         placement: Default::default(),
+        pool: None,
     }
 }
 

@@ -1,5 +1,9 @@
 //! Lookups of nodes, instances, devices and groups by name. Each refuses an object that is unknown or unfit for the purpose.
 
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
 use super::Refusal;
 use crate::{
     devices::{Device, DeviceRef},
@@ -96,6 +100,10 @@ pub(super) fn image<'a>(cluster: &'a Cluster, name: &OsName) -> Result<&'a OsIma
 pub(super) fn group<'a>(cluster: &'a Cluster, name: &GroupName) -> Result<&'a Group, Refusal> {
     let known = || cluster.groups.values().map(|group| group.name.as_str());
     cluster.group_named(name).ok_or_else(|| unknown("group", name.as_str(), known()))
+}
+
+pub(super) fn group_uuids(cluster: &Cluster, names: &[GroupName]) -> Result<BTreeSet<Uuid>, Refusal> {
+    names.iter().map(|name| Ok(group(cluster, name)?.uuid)).collect()
 }
 
 /// Refuses a name that a group has.

@@ -1,7 +1,7 @@
 //! The table of operations. Each operation has one file, one row in `operations!` and one protobuf message.
 //!
 //! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
-//! checks), `guest` (parameter and policy checks), `plan` and `plan_parts` (steps and edits) and `hooks` (hook nodes and
+//! checks), `guest` (parameter and policy checks), `plan`, `plan_parts` and `volumes` (steps and edits) and `hooks` (hook nodes and
 //! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine.
 //!
 //! # Adding an operation
@@ -39,6 +39,7 @@ use crate::{
     names::NodeName,
     params::ParamError,
     placement::Hosts,
+    storage::VolumeId,
 };
 
 mod addresses;
@@ -64,9 +65,11 @@ mod plan;
 mod plan_parts;
 mod prepare;
 mod redact;
+mod storage;
 mod tags;
 #[cfg(test)]
 mod tests;
+mod volumes;
 
 pub use crate::{
     amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
@@ -247,6 +250,9 @@ pub struct SubmitContext {
     /// Whether `instance-place.d` has scripts. Without any, a job that names its nodes does not run the directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_place_hooks: bool,
+    /// The sizes of the volumes that the operation adopts, in MiB.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub adopted_mib: BTreeMap<VolumeId, u64>,
 }
 
 impl SubmitContext {
@@ -354,7 +360,7 @@ macro_rules! operations {
                 if let Op::NodeModify(NodeModify { master_candidate: Some(_), .. }) = self {
                     return Submitter::Admin;
                 }
-                self.row().submitter
+                if self.adopted().is_empty() { self.row().submitter } else { Submitter::Admin }
             }
 
             /// Whether global scripts are asked before it. Where it only records what is so already, a denial would
@@ -387,8 +393,10 @@ macro_rules! operations {
             }
 
             /// Checks and plans it, and returns the instance that it would commit.
-            fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
-                match self { $(Op::$name(op) => Ok(op.plan(given, &op.check(given)?).claim().cloned()),)+ }
+            pub fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
+                let plan = match self { $(Op::$name(op) => op.plan(given, &op.check(given)?),)+ };
+                prepare::check_plan(given.cluster, self.row(), &self.target(), &plan)?;
+                Ok(plan.claim().cloned())
             }
 
             /// The names that it locks.
@@ -474,6 +482,11 @@ operations! {
     node::maintenance::NodeMaintenance,
     node::roll::NodeRoll,
     cluster::roll::ClusterRoll,
+    storage::add::StorageAdd,
+    storage::modify::StorageModify,
+    storage::remove::StorageRemove,
+    disk::activate::DisksActivate,
+    disk::deactivate::DisksDeactivate,
 }
 
 pub use cluster::defaults::DefaultsChange;

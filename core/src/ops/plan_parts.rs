@@ -8,10 +8,10 @@ use super::{
 };
 use crate::{
     calls::{Call, HostCall, HotplugChange, Image, MasterCall, NodeCall},
-    devices::{PoolName, VolumeRef},
-    disk_template::{DiskTemplate, Reach},
+    devices::VolumeRef,
+    disk_template::Reach,
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Disk, Instance, Mirror, Node},
+    model::{Cluster, CopyState, Instance, Mirror, Node},
     names::{InstanceName, NodeName},
     spec::GuestSpec,
 };
@@ -108,7 +108,7 @@ pub(super) fn guest_start(cluster: &Cluster, instance: &Instance, force: bool) -
 /// or one from which the instance was recovered.
 pub(super) fn lock_wait_ms(cluster: &Cluster, before: &Instance) -> u64 {
     let is_gone = lookup::node_online(cluster, &before.primary).is_err() || !before.recovered_ms.is_empty();
-    if is_gone && before.template.is_shared() { LOCK_WAIT_MS } else { 0 }
+    if is_gone && before.shared_volumes().next().is_some() { LOCK_WAIT_MS } else { 0 }
 }
 
 /// Changes the devices of an instance's guest.
@@ -145,30 +145,6 @@ pub(super) fn plan_stop(plan: Plan, cluster: &Cluster, instance: &Instance, time
     }
 }
 
-/// Makes a disk as an instance's template keeps it, and removes it on the way back.
-pub(super) fn plan_disk(
-    plan: Plan,
-    template: DiskTemplate,
-    node: &NodeName,
-    disk: Uuid,
-    size_mib: u64,
-) -> Plan {
-    let create =
-        Call::Node(node.clone(), NodeCall::DiskCreate { disk, size_mib, pool: PoolName::of(template) });
-    plan.step(create, disk_remove(node, disk))
-}
-
-/// Creates the volume of a new disk and those of its replicas.
-pub(super) fn plan_volumes(plan: Plan, instance: &Instance, disk: &Disk) -> Plan {
-    let create = |plan, (node, volume)| plan_disk(plan, instance.template, node, volume, disk.size_mib);
-    files(instance, disk).fold(plan, create)
-}
-
-/// Removes a disk's file.
-pub(super) fn disk_remove(node: &NodeName, disk: Uuid) -> Call {
-    Call::Node(node.clone(), NodeCall::DiskRemove { disk })
-}
-
 /// Copies an image from a node to a node.
 pub(super) fn copy(from: (&NodeName, Image), to: (&NodeName, Image)) -> Call {
     Call::Master(MasterCall::CopyImage {
@@ -180,10 +156,15 @@ pub(super) fn copy(from: (&NodeName, Image), to: (&NodeName, Image)) -> Call {
 }
 
 /// A new copy that does not hold the disk's data, with the instance's next DISK_ID.
-pub(super) fn new_mirror(instance: &mut Instance, node: &NodeName, uuid: Uuid, state: CopyState) -> Mirror {
+pub(super) fn new_mirror(
+    instance: &mut Instance,
+    node: &NodeName,
+    volume: VolumeRef,
+    state: CopyState,
+) -> Mirror {
     let id = instance.next_mirror_id;
     instance.next_mirror_id += 1;
-    Mirror { id, node: node.clone(), volume: VolumeRef::new(instance.template, uuid), state, guard: None }
+    Mirror { id, node: node.clone(), volume, state, guard: None }
 }
 
 /// The one secondary of an instance, where it has one.
@@ -203,7 +184,7 @@ pub(super) fn next_primary(
             let template = instance.template.as_str();
             Err(Refusal(format!(
                 "the disks of {name} are not mirrored (template {template}) and exist only on {primary}: add a mirror first, or \
-                 copy them elsewhere with gnt-instance move -n NODE"
+                 copy them elsewhere with gnt-instance move -n NODE, or migrate --copy-disks"
             )))
         }
         (Reach::Secondary, named) => {
@@ -247,13 +228,6 @@ pub(super) fn may_take_over(
         .then(|| format!("node {node} is drained, but receives {name} because {primary} is offline")))
 }
 
-/// Makes sure that the new primary sees the disks that an instance takes along uncopied: nothing is stopped in vain.
-pub(super) fn plan_sees_disks(plan: Plan, after: &Instance) -> Plan {
-    let disks = after.disks.iter().filter(|_| after.template.reach() == Reach::AnyNode);
-    let present = |disk: &Disk| NodeCall::DiskPresent { disk: disk.volume.name };
-    disks.fold(plan, |plan, disk| plan.harmless(Call::Node(after.primary.clone(), present(disk))))
-}
-
 /// The locks of an operation that takes an instance to another node, where one is named.
 pub(super) fn lock_next_primary(locks: Locks, named: Option<&NodeName>) -> Locks {
     match named {
@@ -261,15 +235,6 @@ pub(super) fn lock_next_primary(locks: Locks, named: Option<&NodeName>) -> Locks
         // A node with copies can't be removed, so it needs no lock.
         None => locks,
     }
-}
-
-/// All files of a disk, each with its node.
-pub(super) fn files<'a>(
-    instance: &'a Instance,
-    disk: &'a Disk,
-) -> impl Iterator<Item = (&'a NodeName, Uuid)> + 'a {
-    let copies = disk.mirrors.iter().map(|copy| (&copy.node, copy.volume.name));
-    std::iter::once((&instance.primary, disk.volume.name)).chain(copies)
 }
 
 pub(super) fn host(call: HostCall) -> Call {

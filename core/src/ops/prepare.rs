@@ -1,12 +1,15 @@
 //! Preparation of an operation: its check, its plan, and the nodes and environment of its hooks.
 
-use super::{CheckInput, HookNodes, ObjectKind, Operation, Plan, Prepared, Refusal, hooks::points};
+use super::{
+    CheckInput, DisksActivate, DisksDeactivate, HookNodes, InstanceRemove, InstanceShutdown, InstanceStart,
+    ObjectKind, Operation, Plan, Prepared, Refusal, Row, hooks::points,
+};
 use crate::{
     edit::Edit,
     facts::facts_env,
     hooks::{Env, HookPhase, HooksVersion},
     model::Cluster,
-    names::NodeName,
+    names::{InstanceName, NodeName},
 };
 
 /// The properties of a job that hook scripts see.
@@ -48,9 +51,39 @@ pub(super) fn prepare<O: Operation>(
 ) -> Result<Prepared, Refusal> {
     let checked = op.check(given)?;
     let prepared = prepare_checked(op, given, &checked, job);
+    check_plan(given.cluster, &O::ROW, &op.target(), &prepared.plan)?;
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;
     Ok(prepared)
+}
+
+/// Applies the rules that hold for every operation: an instance stays within the reach of its pools, and no node works on
+/// disks that are in use on the host.
+pub(super) fn check_plan(cluster: &Cluster, row: &Row, target: &str, plan: &Plan) -> Result<(), Refusal> {
+    if row.object != ObjectKind::Instance {
+        return Ok(());
+    }
+    let before = InstanceName::parse(target).ok().and_then(|name| cluster.instances.get(&name));
+    let allowed = [
+        DisksActivate::ROW,
+        DisksDeactivate::ROW,
+        InstanceStart::ROW,
+        InstanceShutdown::ROW,
+        InstanceRemove::ROW,
+    ];
+    let uses_disks = !plan.steps.is_empty() || !plan.cleanups.is_empty();
+    if before.is_some_and(|it| it.disks_active)
+        && uses_disks
+        && allowed.iter().all(|it| it.op_id != row.op_id)
+    {
+        return Err(Refusal(format!(
+            "its disks are active: run gnt-instance deactivate-disks {target} first"
+        )));
+    }
+    match plan.claim().filter(|after| before.is_none_or(|before| before.volumes().ne(after.volumes()))) {
+        Some(after) => cluster.check_pools(after).map_err(Refusal),
+        None => Ok(()),
+    }
 }
 
 pub(super) fn prepare_checked<O: Operation>(

@@ -20,7 +20,13 @@ const fn refused(name: &'static str, why: &'static str) -> ParamDef {
 }
 
 const fn lvm(name: &'static str) -> ParamDef {
-    ParamDef::new::<Line>(name, "", Support::Ignored, "LVM storage is not supported yet").cluster_only()
+    ParamDef::new::<Line>(
+        name,
+        "",
+        Support::Ignored,
+        "logical volumes are linear, and mirrors need no metadata volume",
+    )
+    .cluster_only()
 }
 
 const fn drbd(name: &'static str) -> ParamDef {
@@ -29,10 +35,21 @@ const fn drbd(name: &'static str) -> ParamDef {
 }
 
 const OTHERS: &[ParamDef] = &[
-    refused("adopt", "existing volumes cannot be adopted yet"),
-    refused("provider", "external storage providers are not supported yet"),
+    ParamDef::new::<Line>(
+        "access",
+        "",
+        Support::Ignored,
+        "QEMU opens RBD images itself, and prefers a provider's block device",
+    ),
+    refused("pool", "a Ceph pool is configured with gnt-storage add NAME rbd pool=POOL").cluster_only(),
     refused("spindles", "exclusive storage is not supported"),
-    lvm("vg"),
+    ParamDef::new::<Line>(
+        "vg",
+        "",
+        Support::Honoured(super::Applies::Immediately),
+        "Volume group of the default pool for the template `plain` (`--vg-name`).",
+    )
+    .cluster_only(),
     lvm("metavg"),
     lvm("stripes"),
     drbd("c-delay-target"),

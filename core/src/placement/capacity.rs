@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use uuid::Uuid;
+
 use super::{
     choose::{Candidates, Request},
     layout::{Amounts, amount},
     model::{Guest, Model, Power},
+    pools::{self, Share},
     rules::{Change, Severity},
 };
 use crate::{
@@ -14,6 +17,7 @@ use crate::{
     ipolicy::{InstancePolicy, Limit},
     model::Cluster,
     params::{BeParams, Overrides, ParamChange, ParamError, resolve},
+    storage::VolumeRequest,
     tags::Tags,
 };
 
@@ -41,6 +45,8 @@ pub struct Size {
     pub template: DiskTemplate,
     pub be: BeParams,
     pub disk_mib: u64,
+    /// The index of the template's default pool.
+    pool: Option<usize>,
     tags: Vec<String>,
 }
 
@@ -61,12 +67,20 @@ impl Size {
     /// Completes a request with the most common disk template, the policy's standard instance, and the cluster's defaults.
     fn of(request: &CapacityRequest, model: &Model, cluster: Option<&Cluster>) -> Result<Self, ParamError> {
         let count = |template: &DiskTemplate| {
-            model.entries.iter().filter(|it| it.guest.reach == template.reach()).count()
+            model.entries.iter().filter(|it| it.guest.template == template.ganeti_name()).count()
         };
         let if_empty = if model.layout().nodes.len() > 1 { DiskTemplate::Mirror } else { DiskTemplate::File };
-        let common = [DiskTemplate::Mirror, DiskTemplate::File, DiskTemplate::SharedFile, if_empty]
-            .into_iter()
-            .max_by_key(count);
+        let common = [
+            DiskTemplate::Mirror,
+            DiskTemplate::File,
+            DiskTemplate::SharedFile,
+            DiskTemplate::Plain,
+            DiskTemplate::Rbd,
+            DiskTemplate::Ext,
+            if_empty,
+        ]
+        .into_iter()
+        .max_by_key(count);
         let template = request.template.or(common).unwrap_or(if_empty);
         let std = |limit| model.layout().cluster_policy.std.get(&limit).copied().filter(|value| *value > 0);
         let standard = [("maxmem", Limit::MemorySize), ("vcpus", Limit::CpuCount)].into_iter();
@@ -75,8 +89,15 @@ impl Size {
         )?;
         let defaults = cluster.map(|cluster| cluster.defaults.be.clone()).unwrap_or_default();
         let disk_mib = request.disk_mib.or(std(Limit::DiskSize)).unwrap_or(DISK_MIB_DEFAULT);
+        let pool = cluster
+            .filter(|_| template.has_disks())
+            .map(|it| it.pools.choose(&VolumeRequest::default(), template, Uuid::nil()))
+            .transpose()?;
         Ok(Size {
             template,
+            pool: cluster.zip(pool).and_then(|(cluster, pool)| {
+                pools::index_of(cluster, &cluster.pools.default_for(template).unwrap_or(pool).name)
+            }),
             be: resolve(&[&defaults, &standard.changed(&request.be)?]),
             disk_mib: if template.has_disks() { disk_mib } else { 0 },
             tags: request.tags.to_texts(),
@@ -85,6 +106,7 @@ impl Size {
 
     fn guest(&self, overhead: i64) -> Guest {
         let disk = amount(self.disk_mib);
+        let replica = if self.template.has_copies() { disk } else { 0 };
         Guest {
             name: String::new(),
             size: Amounts {
@@ -92,7 +114,9 @@ impl Size {
                 disk,
                 vcpus: self.be.vcpus.0.into(),
             },
-            replica_disk: if self.template.has_copies() { disk } else { 0 },
+            replica_disk: replica,
+            shares: self.pool.map(|pool| [(pool, Share { primary: disk, replica, adopted: 0 })].into()),
+            needs_shared_storage: self.template.is_shared() && self.pool.is_none(),
             template: self.template.ganeti_name(),
             reach: self.template.reach(),
             power: Power::Up,

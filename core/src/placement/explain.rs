@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{
     choose::{Pool, Request},
-    layout::{Amounts, real},
+    layout::{Amounts, real, whole},
     model::{Guest, Model},
+    pools::Share,
     rules::{Change, Severity, Violation},
     usage::{Assignment, Demand},
 };
@@ -54,10 +55,11 @@ impl Violation {
         match self {
             Violation::Closed => "not available",
             Violation::NoSharedStorage => "no shared storage",
+            Violation::PoolUnusable { .. } => "storage pool unusable",
             Violation::Unmeasured => "resources not reported",
             Violation::Filtered => "required_nodes",
             Violation::Memory { .. } => "memory",
-            Violation::Disk { .. } => "disk space",
+            Violation::PoolSpace { .. } | Violation::Disk { .. } => "disk space",
             Violation::Vcpus { .. } => "vCPUs",
             Violation::Reserve { .. } | Violation::Stranded { .. } => "memory for N+1",
             Violation::Exclusion { .. } => "exclusion tag",
@@ -71,6 +73,7 @@ impl Violation {
         match self {
             Violation::Memory { needs, has }
             | Violation::Disk { needs, has }
+            | Violation::PoolSpace { needs, has, .. }
             | Violation::Vcpus { needs, has } => real(needs - has.max(0)) / real(needs),
             Violation::Reserve { needs, free, .. } => real(needs - free.max(0)) / real(needs) / 2.0,
             Violation::Stranded { .. } => 0.0,
@@ -78,7 +81,10 @@ impl Violation {
             | Violation::Exclusion { .. }
             | Violation::Separated { .. }
             | Violation::Migration { .. } => 1.0,
-            Violation::Closed | Violation::NoSharedStorage | Violation::Unmeasured => 100.0,
+            Violation::Closed
+            | Violation::NoSharedStorage
+            | Violation::PoolUnusable { .. }
+            | Violation::Unmeasured => 100.0,
         }
     }
 }
@@ -86,8 +92,8 @@ impl Violation {
 impl Model {
     /// Describes a violation, to follow the name of its node.
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
-        let name = |node| self.layout().name(node);
-        let short = |what, needs, has: i64| {
+        let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
+        let short = |what: &str, needs, has: i64| {
             // The last MiB must stay free.
             let (needs, has) = sizes(needs, has - 1);
             format!("has {has} of {what} left, but {needs} is needed")
@@ -112,6 +118,17 @@ impl Model {
             }
             Violation::Memory { needs, has } => short("memory", needs, has),
             Violation::Disk { needs, has } => short("disk space", needs, has),
+            Violation::PoolUnusable { pool } => format!(
+                "cannot use pool {}: {}",
+                pools[pool].name,
+                pools[pool].problem.as_deref().unwrap_or_default()
+            ),
+            Violation::PoolSpace { pool, .. } if pools[pool].is_full => {
+                format!("has too little free space in pool {} for new volumes", pools[pool].name)
+            }
+            Violation::PoolSpace { pool, needs, has } => {
+                short(&format!("space in pool {}", pools[pool].name), needs, has + 1)
+            }
             Violation::Vcpus { needs, has } => {
                 format!("has {} left, but needs {needs}", text::counted(has.max(0), "vCPU"))
             }
@@ -277,11 +294,23 @@ impl Model {
 
 impl Demand {
     fn resized(&self, primary: Amounts) -> Demand {
+        let scale = |mib| {
+            if self.primary.disk > 0 {
+                whole(real(mib) / real(self.primary.disk) * real(primary.disk))
+            } else {
+                mib
+            }
+        };
+        let resize = |&(pool, share): &(usize, Share)| {
+            (pool, Share { primary: scale(share.primary), replica: scale(share.replica), ..share })
+        };
+        let shares = self.shares.as_ref().map(|shares| shares.iter().map(resize).collect());
         let unless_zero = |old: i64, new: i64| if old > 0 { new } else { 0 };
         Demand {
             primary,
             replica_disk: unless_zero(self.replica_disk, primary.disk),
             protected: unless_zero(self.protected, primary.memory),
+            shares,
             ..self.clone()
         }
     }

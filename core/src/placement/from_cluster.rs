@@ -4,6 +4,7 @@ use super::{
     hosts::{Host, Hosts},
     layout::{self, Amounts, Group, Layout, NodeState, amount, real, whole},
     model::{Guest, Model, Nodes, Power},
+    pools,
 };
 use crate::{
     disk_template::Reach,
@@ -12,6 +13,7 @@ use crate::{
     model::{Cluster, CopyState, Instance, Node},
     names::NodeName,
     params::NodeFields,
+    storage::PoolName,
 };
 
 /// The size assumed for a node that has not reported its own.
@@ -39,10 +41,19 @@ impl Guest {
             name: instance.name.to_string(),
             size: Amounts {
                 memory: amount(be.memory_mib() + cluster.hypervisor.memory_overhead_mib()),
-                disk: amount(instance.disks.iter().map(|disk| disk.size_mib).sum::<u64>()),
+                disk: amount(
+                    instance
+                        .disks
+                        .iter()
+                        .filter(|disk| disk.is_local() || reach == Reach::AnyNode)
+                        .map(|disk| disk.size_mib)
+                        .sum::<u64>(),
+                ),
                 vcpus: be.vcpus.0.into(),
             },
             replica_disk: amount(replicas().sum::<u64>()),
+            shares: pools::shares_of(cluster, instance),
+            needs_shared_storage: instance.shared_volumes().any(|it| it.pool == PoolName::SHARED_FILE),
             template: instance.template.ganeti_name(),
             reach,
             power: match (instance.offline, instance.up) {
@@ -61,7 +72,7 @@ impl Guest {
     /// Whether the two take the same of their nodes.
     pub fn has_same_size(&self, other: &Guest) -> bool {
         let size = |guest: &Guest| (guest.on_primary(), guest.replica_disk, guest.auto_balance);
-        size(self) == size(other)
+        size(self) == size(other) && self.shares == other.shares
     }
 }
 
@@ -70,22 +81,28 @@ fn can_move(cluster: &Cluster, instance: &Instance) -> bool {
     let is_offline = |name: &NodeName| cluster.nodes.get(name).is_none_or(|node| node.offline);
     let is_ready = |disk: &crate::model::Disk| match &disk.mirrors[..] {
         [replica] => replica.state == CopyState::Consistent || is_offline(&replica.node),
-        _ => !instance.template.has_copies(),
+        _ => !instance.template_of(disk).has_copies(),
     };
     let is_allocable =
         cluster.group_of(&instance.primary).is_some_and(|it| it.alloc_policy != AllocPolicy::Unallocable);
-    is_allocable && !is_offline(&instance.primary) && instance.disks.iter().all(is_ready)
+    is_allocable
+        && !instance.disks_active
+        && !is_offline(&instance.primary)
+        && instance.disks.iter().all(is_ready)
 }
 
 /// Returns the totals of a host with the ratios applied, and the limits for its instances.
-fn sizes(host: Option<&Host>, overcommit: Overcommit) -> Option<(Amounts, Amounts)> {
+fn sizes(cluster: &Cluster, host: Option<&Host>, overcommit: Overcommit) -> Option<(Amounts, Amounts)> {
     let host = host?;
     let (memory, cpus) = (amount(host.facts.memory_mib?), i64::from(host.facts.cpus?));
     let times = |amount: i64, ratio: f64| whole(real(amount) * ratio);
     let reserved = amount(overcommit.host_memory_mib).min(memory);
+    let added = pools::rooms_of(cluster, Some(host), overcommit.disk)
+        .into_iter()
+        .filter(|it| !it.is_shared && !it.name.is_built_in());
     let limit = Amounts {
         memory: times(memory - reserved, overcommit.memory),
-        disk: times(amount(host.disk_mib?), overcommit.disk),
+        disk: times(amount(host.disk_mib?), overcommit.disk) + added.filter_map(|it| it.limit).sum::<i64>(),
         vcpus: times(cpus, overcommit.vcpus),
     };
     Some((Amounts { memory: memory.max(limit.memory + reserved), disk: limit.disk, vcpus: cpus }, limit))
@@ -93,7 +110,7 @@ fn sizes(host: Option<&Host>, overcommit: Overcommit) -> Option<(Amounts, Amount
 
 /// Returns the amounts that a node's instances may have, if the node has reported its resources.
 pub fn limits_of(cluster: &Cluster, node: &NodeName, host: Option<&Host>) -> Option<Amounts> {
-    sizes(host, cluster.ipolicy_on(node).overcommit()).map(|(_, limit)| limit)
+    sizes(cluster, host, cluster.ipolicy_on(node).overcommit()).map(|(_, limit)| limit)
 }
 
 /// Returns the amounts that a node's primary and secondary instances take of it.
@@ -149,7 +166,7 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
     let node = |node: &Node| {
         let group = cluster.groups.keys().position(|uuid| *uuid == node.group)?;
         let host = hosts.known.get(&node.name).map(|host| &**host);
-        let measured = sizes(host, groups[group].policy.overcommit());
+        let measured = sizes(cluster, host, groups[group].policy.overcommit());
         let (total, limit) = measured.unwrap_or((UNMEASURED, UNMEASURED));
         let lacks = || Some(format!("lacks {}", host?.facts.lacks(&needs)?));
         Some(layout::Node {
@@ -167,6 +184,7 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
                 .then(|| "is unreachable".to_owned())
                 .or_else(lacks),
             lacks_shared_storage: host.is_some_and(|host| host.lacks_shared_storage),
+            pools: pools::rooms_of(cluster, host, groups[group].policy.overcommit().disk),
             is_measured: measured.is_some(),
             total,
             limit,

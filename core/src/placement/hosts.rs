@@ -1,8 +1,11 @@
 //! The resources and the reachability of the nodes, which are not part of the configuration.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use crate::{facts::NodeFacts, names::NodeName, shared_map::SharedMap};
+use crate::{facts::NodeFacts, names::NodeName, shared_map::SharedMap, storage::PoolName};
 
 /// The resources that a node last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -12,6 +15,21 @@ pub struct Host {
     pub disk_mib: Option<u64>,
     /// Whether it has no directory for shared disks.
     pub lacks_shared_storage: bool,
+    /// The added pools that it has reported on.
+    pub pools: BTreeMap<PoolName, PoolState>,
+}
+
+/// A node's report on a storage pool, without the figures that change with every write.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PoolState {
+    /// The space that is free or in the cluster's own volumes, if the pool tells.
+    pub capacity_mib: Option<u64>,
+    /// Whether volumes take space only as they are written.
+    pub is_thin: bool,
+    /// Whether it takes no new volumes.
+    pub is_full: bool,
+    /// The reason why the node cannot use it.
+    pub problem: Option<String>,
 }
 
 /// The hosts of all nodes. Cloning is cheap.

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::tags::{NodeTags, TagRules};
+use super::{
+    pools::Room,
+    tags::{NodeTags, TagRules},
+};
 use crate::{groups::AllocPolicy, ipolicy::InstancePolicy, params::NodeFields};
 
 /// The largest amount in a model. Sums of a million such amounts still fit in an `i64`.
@@ -80,6 +83,8 @@ pub(super) struct Node {
     /// The reason why it cannot take instances although it is online, such as `is unreachable`.
     pub(super) obstacle: Option<String>,
     pub(super) lacks_shared_storage: bool,
+    /// By the index of the pool.
+    pub(super) pools: Vec<Room>,
     /// Otherwise its amounts are stand-ins, which only serve to spread instances.
     pub(super) is_measured: bool,
     /// The amounts of which the score takes shares; `vcpus` is the number of CPUs.

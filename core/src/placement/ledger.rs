@@ -28,6 +28,8 @@ pub struct Ledger {
     stale: BTreeSet<InstanceName>,
     /// The amounts that claims leave behind, by node.
     held: Vec<(usize, Amounts)>,
+    /// The same by pool and node.
+    held_in_pools: Vec<(usize, usize, i64)>,
 }
 
 impl Ledger {
@@ -57,6 +59,7 @@ impl Ledger {
             | ConfigPart::Group(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::Pools
             | ConfigPart::All
             | ConfigPart::Destroyed => {
                 *self = Ledger { hosts: std::mem::take(&mut self.hosts), ..Ledger::default() }
@@ -69,6 +72,9 @@ impl Ledger {
         let model = self.model.get_or_insert_with(|| Model::of(cluster, &self.hosts));
         for (node, amounts) in self.held.drain(..) {
             model.usage.hold(node, amounts, -1);
+        }
+        for (pool, node, mib) in self.held_in_pools.drain(..) {
+            model.usage.hold_in_pool(pool, node, -mib);
         }
         for name in std::mem::take(&mut self.stale) {
             match cluster.instances.get(&name) {
@@ -87,6 +93,12 @@ impl Ledger {
                 let left = before.demand.on(node, before.at).beyond(after.demand.on(node, after.at));
                 model.usage.hold(node, left, 1);
                 self.held.push((node, left));
+                for (pool, _) in before.demand.shares() {
+                    let [had, has] =
+                        [&before, &after].map(|it| model.usage.pool_part((&it.demand, it.at), *pool, node));
+                    model.usage.hold_in_pool(*pool, node, (had - has).max(0));
+                    self.held_in_pools.push((*pool, node, (had - has).max(0)));
+                }
             }
         }
         model

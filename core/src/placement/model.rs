@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     layout::{Amounts, Layout},
+    pools::Shares,
     score::Objective,
     usage::{Assignment, Demand, Rules, Usage},
 };
@@ -25,6 +26,9 @@ pub struct Guest {
     pub(super) size: Amounts,
     /// The disk space on its secondary node.
     pub(super) replica_disk: i64,
+    pub(super) shares: Shares,
+    /// Whether it has a disk in the built-in pool `sharedfile`.
+    pub(super) needs_shared_storage: bool,
     /// Ganeti's name of its disk template.
     pub(super) template: &'static str,
     pub(super) reach: Reach,
@@ -118,7 +122,8 @@ impl Model {
             replica_disk: guest.replica_disk,
             protected: if guest.auto_balance { primary.memory } else { 0 },
             reach: guest.reach,
-            needs_shared_storage: guest.reach == Reach::AnyNode && guest.size.disk > 0,
+            needs_shared_storage: guest.needs_shared_storage,
+            shares: guest.shares.clone(),
             rules: (rules != Rules::default()).then(|| Arc::new(rules)),
         }
     }

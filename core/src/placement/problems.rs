@@ -82,7 +82,21 @@ impl Model {
                 format!("has {limit} of memory for instances, but they need {used} once all are started"),
             ));
         }
-        if free.disk < 0 {
+        for (pool, room) in node.pools.iter().enumerate() {
+            let used = self.usage.pool_used(pool, index);
+            if let Some((limit, used)) =
+                room.limit.filter(|limit| used > *limit).map(|limit| sizes(limit, used))
+            {
+                found.push((
+                    ProblemKind::Disk,
+                    format!(
+                        "has {limit} of space in pool {}, but its disks need {used} once all are full",
+                        room.name
+                    ),
+                ));
+            }
+        }
+        if free.disk < 0 && node.pools.is_empty() {
             let (limit, used) = sizes(node.limit.disk, used.disk);
             found.push((
                 ProblemKind::Disk,

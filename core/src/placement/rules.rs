@@ -28,6 +28,14 @@ pub enum Severity {
 pub(super) enum Violation {
     Closed,
     NoSharedStorage,
+    PoolUnusable {
+        pool: usize,
+    },
+    PoolSpace {
+        pool: usize,
+        needs: i64,
+        has: i64,
+    },
     Unmeasured,
     Filtered,
     Memory {
@@ -67,9 +75,14 @@ pub(super) enum Violation {
 impl Violation {
     pub(super) fn severity(self) -> Severity {
         match self {
-            Violation::Closed | Violation::NoSharedStorage => Severity::Closed,
+            Violation::Closed | Violation::NoSharedStorage | Violation::PoolUnusable { .. } => {
+                Severity::Closed
+            }
             Violation::Filtered => Severity::Required,
-            Violation::Unmeasured | Violation::Memory { .. } | Violation::Disk { .. } => Severity::Capacity,
+            Violation::Unmeasured
+            | Violation::Memory { .. }
+            | Violation::Disk { .. }
+            | Violation::PoolSpace { .. } => Severity::Capacity,
             Violation::Vcpus { .. }
             | Violation::Reserve { .. }
             | Violation::Stranded { .. }
@@ -149,6 +162,10 @@ impl Usage {
             report(index, Violation::Closed)?;
         } else if node.lacks_shared_storage && demand.needs_shared_storage {
             report(index, Violation::NoSharedStorage)?;
+        } else if let Some(&(pool, _)) =
+            demand.shares().iter().find(|(pool, _)| node.pools[*pool].problem.is_some())
+        {
+            report(index, Violation::PoolUnusable { pool })?;
         } else if !node.is_measured {
             report(index, Violation::Unmeasured)?;
         }
@@ -203,7 +220,9 @@ impl Usage {
         if is_full {
             report(index, Violation::Memory { needs: needs.memory, has: has.memory })?;
         }
-        if needs.disk > 0 && needs.disk >= has.disk {
+        if change.demand.shares.is_some() {
+            self.check_pools(change, to, index, report)?;
+        } else if needs.disk > 0 && needs.disk >= has.disk {
             report(index, Violation::Disk { needs: needs.disk, has: has.disk })?;
         }
         if needs.vcpus > 0 && needs.vcpus > has.vcpus {
@@ -213,6 +232,30 @@ impl Usage {
             Some(violation) if !is_full => report(index, violation),
             Some(_) | None => ControlFlow::Continue(()),
         }
+    }
+
+    fn check_pools(
+        &self,
+        change: &Change<'_>,
+        to: Assignment,
+        node: usize,
+        report: &mut impl Report,
+    ) -> ControlFlow<()> {
+        for &(pool, share) in change.demand.shares() {
+            let room = &self.layout.nodes[node].pools[pool];
+            let Some(limit) = room.limit.filter(|_| node == to.primary || !room.is_shared) else { continue };
+            let had = change.before.map_or(0, |before| self.pool_part(before, pool, node));
+            // A volume that is being adopted has its space already.
+            let adopted = share.adopted - change.before.map_or(0, |(before, _)| before.share(pool).adopted);
+            let needs = self.pool_part((change.demand, to), pool, node)
+                - had
+                - adopted.max(0) * i64::from(node == to.primary);
+            let has = if room.is_full { 0 } else { limit - self.pool_used(pool, node) - had };
+            if needs > 0 && needs > has {
+                report(node, Violation::PoolSpace { pool, needs, has })?;
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     /// Finds the failure of another node for which this one would lack the most memory, and more than before the change.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     layout::{Amounts, Layout},
+    pools::{Share, Shares},
     score::{Objective, Points, Sums},
     tags::Affinity,
 };
@@ -52,6 +53,7 @@ pub(super) struct Rules {
 pub(super) struct Demand {
     pub(super) primary: Amounts,
     pub(super) replica_disk: i64,
+    pub(super) shares: Shares,
     /// The memory that it needs elsewhere if its primary node fails.
     pub(super) protected: i64,
     pub(super) reach: Reach,
@@ -60,6 +62,14 @@ pub(super) struct Demand {
 }
 
 impl Demand {
+    pub(super) fn shares(&self) -> &[(usize, Share)] {
+        self.shares.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn share(&self, pool: usize) -> Share {
+        self.shares().iter().find(|(index, _)| *index == pool).map(|(_, share)| *share).unwrap_or_default()
+    }
+
     /// Returns what it takes of a node.
     #[inline]
     pub(super) fn on(&self, node: usize, at: Assignment) -> Amounts {
@@ -127,6 +137,8 @@ pub(super) struct Usage {
     pub(super) floating: Vec<Vec<i64>>,
     /// By group: the number of such instances.
     pub(super) floating_counts: Vec<i64>,
+    /// The committed space, by the index of the pool and, for a local pool, that of the node.
+    pools: BTreeMap<(usize, Option<usize>), i64>,
     pub(super) tags: Vec<TagUse>,
     tag_indexes: BTreeMap<String, usize>,
     /// By group.
@@ -145,6 +157,7 @@ impl Usage {
             takes_over: vec![Tally::default(); count],
             floating: vec![Vec::new(); count],
             floating_counts: vec![0; layout.groups.len()],
+            pools: BTreeMap::new(),
             tags: Vec::new(),
             tag_indexes: BTreeMap::new(),
             sums,
@@ -183,6 +196,28 @@ impl Usage {
         self.set_load(node, Load { used: self.loads[node].used.plus(amounts, times), ..self.loads[node] });
     }
 
+    fn pool_key(&self, pool: usize, node: usize) -> (usize, Option<usize>) {
+        (pool, (!self.layout.nodes[node].pools[pool].is_shared).then_some(node))
+    }
+
+    /// Returns the committed space of a pool as a node sees it.
+    pub(super) fn pool_used(&self, pool: usize, node: usize) -> i64 {
+        self.pools.get(&self.pool_key(pool, node)).copied().unwrap_or(0)
+    }
+
+    /// Returns an instance's part of that.
+    pub(super) fn pool_part(&self, (demand, at): (&Demand, Assignment), pool: usize, node: usize) -> i64 {
+        let (share, is_here) =
+            (demand.share(pool), |other| self.pool_key(pool, other) == self.pool_key(pool, node));
+        share.primary * i64::from(is_here(at.primary))
+            + share.replica * i64::from(at.secondary.is_some_and(is_here))
+    }
+
+    /// Commits space in a pool, or releases it.
+    pub(super) fn hold_in_pool(&mut self, pool: usize, node: usize, mib: i64) {
+        *self.pools.entry(self.pool_key(pool, node)).or_default() += mib;
+    }
+
     fn count_points(&mut self, demand: &Demand, at: Assignment, times: f64) {
         let points = self.points(demand, at);
         self.sums[self.layout.nodes[at.primary].group].add_points(points, times);
@@ -190,6 +225,11 @@ impl Usage {
 
     fn count(&mut self, demand: &Demand, at: Assignment, times: i64) {
         let primary = at.primary;
+        for (pool, share) in demand.shares() {
+            for (node, mib) in at.nodes().zip([share.primary, share.replica]) {
+                self.hold_in_pool(*pool, node, times * mib);
+            }
+        }
         if let Some(rules) = demand.rules.as_ref().filter(|_| self.layout.is_online(primary)) {
             for (tag, _) in &rules.tags {
                 let tag = &mut self.tags[*tag];

@@ -5,6 +5,7 @@ use crate::{
     disk_template::Reach,
     model::{Cluster, CopyState, Instance, Mirror, NodeMode},
     params::OnFailure,
+    storage::VolumeRef,
     text::{counted, duration},
 };
 
@@ -39,16 +40,22 @@ pub fn check_candidates(cluster: &Cluster) -> Result<(), String> {
 /// Checks that there is a way to prove that an instance's old guest has stopped writing.
 ///
 /// # Errors
-/// When its disks are local, or shared without a fence command.
+/// When its disks are local, or shared with nothing to fence them.
 pub fn check_storage(cluster: &Cluster, instance: &Instance) -> Result<(), String> {
     let template = instance.template.as_str();
     match instance.template.reach() {
         Reach::Primary => Err(format!(
             "its disks exist only on its primary node (template {template}; gnt-instance modify -t mirror mirrors them)"
         )),
-        Reach::AnyNode if cluster.fence_command.is_none() => Err(format!(
-            "the template {template} needs a fence command (gnt-cluster modify --fence-command PATH)"
-        )),
+        Reach::Secondary | Reach::AnyNode
+            if cluster.fence_command.is_none() && instance.needs_node_fence() =>
+        {
+            let kind = instance.shared_volumes().map(VolumeRef::kind).find(|kind| !kind.fences);
+            let template = kind.map_or(template, |kind| kind.template.as_str());
+            Err(format!(
+                "the template {template} needs a fence command (gnt-cluster modify --fence-command PATH)"
+            ))
+        }
         Reach::Secondary | Reach::AnyNode => Ok(()),
     }
 }
@@ -59,7 +66,7 @@ pub fn check_storage(cluster: &Cluster, instance: &Instance) -> Result<(), Strin
 /// As [`check_storage`], and when a disk has no usable replica.
 pub fn check_proof(cluster: &Cluster, instance: &Instance) -> Result<(), String> {
     check_storage(cluster, instance)?;
-    for (index, disk) in instance.disks.iter().enumerate().filter(|_| instance.template.has_copies()) {
+    for (index, disk) in instance.disks.iter().enumerate().filter(|(_, disk)| disk.is_local()) {
         // A failover promotes the first consistent replica.
         let consistent = disk.mirrors.iter().find(|replica| replica.state == CopyState::Consistent);
         let Some(replica) = consistent.or(disk.mirrors.first()) else {

@@ -44,6 +44,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Cleanup(key) => store_entry!(cleanups, key),
         ConfigPart::Group(key) => store_entry!(groups, key),
         ConfigPart::Network(key) => store_entry!(networks, key),
+        ConfigPart::Pools => stored.pools = cluster.pools.clone(),
         ConfigPart::Roll => stored.roll = cluster.roll.clone(),
         ConfigPart::ClusterTags => stored.tags = cluster.tags.clone(),
     }

@@ -106,6 +106,8 @@ fn the_error_of_a_failed_migration_quotes_its_receiver() {
         ignore_cpu_mismatch: false,
         allow_failover: false,
         placement: Default::default(),
+        copy_disks: false,
+        pool: None,
     };
     let answer = |call: &Call| {
         if let Call::Node(_, NodeCall::Migration(MigrationCall::Finish { .. })) = call {

@@ -10,13 +10,13 @@ use std::{
 use muster_core::{
     calls::{
         Call, CallAnswer, Image, MasterCall, MigrationCall, MirrorCall, MirrorStatus, NodeCall, Output, Sync,
+        VolumeCall,
     },
-    devices::PoolName,
-    disk_template::Reach,
     master_address::MasterAddress,
     model::{Cluster, Export, Instance},
     names::NodeName,
     spec::GuestSpec,
+    storage::VolumeRef,
 };
 use uuid::Uuid;
 
@@ -87,7 +87,7 @@ impl World {
             for disk in &instance.disks {
                 let file =
                     File { size_mib: disk.size_mib, content: format!("{} {:?}", instance.name, disk.id) };
-                if instance.template.reach() == Reach::AnyNode {
+                if disk.volume.is_shared() {
                     world.shared.insert(disk.volume.name);
                 }
                 world.disks.insert(world.at(primary, disk.volume.name), file.clone());
@@ -154,8 +154,8 @@ impl World {
     #[expect(clippy::too_many_lines, reason = "an arm for each call")]
     fn apply_node(&mut self, node: &NodeName, call: &NodeCall) -> Result<Output, String> {
         match call {
-            NodeCall::DiskCreate { disk, size_mib, pool } => {
-                if *pool == PoolName::SHARED_FILE {
+            NodeCall::DiskCreate { disk, size_mib, .. } => {
+                if call.volumes()[0].is_shared() {
                     self.shared.insert(*disk);
                 }
                 let new = File { size_mib: *size_mib, content: String::new() };
@@ -175,11 +175,11 @@ impl World {
                     open.remove(disk);
                 }
             }
-            NodeCall::DiskRemove { disk } => {
+            NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.remove(&self.at(node, *disk));
                 self.shared.remove(disk);
             }
-            NodeCall::DiskAbsent { disk } => {
+            NodeCall::DiskAbsent { disk: VolumeRef { name: disk, .. } } => {
                 if self.disks.contains_key(&self.at(node, *disk)) {
                     return Err(format!("disk {disk} is still there"));
                 }
@@ -213,10 +213,10 @@ impl World {
             NodeCall::OsVerify { .. } | NodeCall::Hotplug { .. } => {}
             NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
-            NodeCall::DiskPresent { disk } => {
+            NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get(&self.at(node, *disk)).ok_or("no such disk")?;
             }
-            NodeCall::DiskResize { disk, size_mib } => {
+            NodeCall::DiskResize { disk: VolumeRef { name: disk, .. }, size_mib } => {
                 let file = self.disks.get_mut(&self.at(node, *disk)).ok_or("no such disk")?;
                 file.size_mib = *size_mib;
             }
@@ -239,14 +239,50 @@ impl World {
                     return Err(format!("{name} does not run on {node}"));
                 }
                 for (disk, snapshot) in disks {
-                    let content = self.read(node, &Image::Disk { disk: *disk })?;
-                    self.write(node, &Image::Disk { disk: *snapshot }, content)?;
+                    let content = self.read(node, &Image::Disk { disk: (*disk).into() })?;
+                    self.write(node, &Image::Disk { disk: (*snapshot).into() }, content)?;
                 }
             }
+            NodeCall::Volume(call) => self.apply_volume(node, call)?,
             NodeCall::Mirror(call) => return self.apply_mirror(node, call),
             NodeCall::Migration(call) => return self.apply_migration(node, call),
         }
         Ok(Output::default())
+    }
+
+    fn apply_volume(&mut self, node: &NodeName, call: &VolumeCall) -> Result<(), String> {
+        match call {
+            VolumeCall::Adopt { volumes } => {
+                let file = File {
+                    size_mib: volumes[0].info.as_ref().ok_or("no name")?.size_mib,
+                    content: "adopted".to_owned(),
+                };
+                self.disks.insert(self.at(node, volumes[0].name), file);
+            }
+            VolumeCall::Disown { volumes } => drop(self.disks.remove(&self.at(node, volumes[0].name))),
+            VolumeCall::MoveStart(disks) => {
+                for (old, new) in &disks.volumes {
+                    let content = self.read(node, &Image::Disk { disk: (*old).into() })?;
+                    self.write(node, &Image::Disk { disk: new.clone() }, content)?;
+                }
+            }
+            VolumeCall::MoveCommit(disks) => {
+                for (old, new) in &disks.volumes {
+                    let open = self.open.get_mut(&(node.clone(), disks.instance)).ok_or("it does not run")?;
+                    open.remove(old);
+                    open.insert(new.name);
+                }
+            }
+            VolumeCall::Fence { node, .. } => assert!(self.offline.contains(node), "{node} is asked first"),
+            VolumeCall::CheckPool { .. }
+            | VolumeCall::Activate { .. }
+            | VolumeCall::Locate { .. }
+            | VolumeCall::Deactivate { .. }
+            | VolumeCall::Share { .. }
+            | VolumeCall::Unshare { .. }
+            | VolumeCall::MoveAbort(_) => {}
+        }
+        Ok(())
     }
 
     fn apply_mirror(&mut self, node: &NodeName, call: &MirrorCall) -> Result<Output, String> {
@@ -282,8 +318,8 @@ impl World {
                     if !self.open[&(node.clone(), *instance)].contains(&link.disk) {
                         return Err(format!("{name} does not have disk {} open", link.disk));
                     }
-                    let content = self.read(node, &Image::Disk { disk: link.disk })?;
-                    let copy = Image::Disk { disk: link.copy };
+                    let content = self.read(node, &Image::Disk { disk: link.disk.into() })?;
+                    let copy = Image::Disk { disk: link.copy.into() };
                     match sync {
                         Sync::Full => self.write(peer, &copy, content)?,
                         Sync::Same | Sync::Unproven => {
@@ -332,7 +368,9 @@ impl World {
 
     fn read(&self, node: &NodeName, image: &Image) -> Result<String, String> {
         match image {
-            Image::Disk { disk } => self.disks.get(&self.at(node, *disk)).map(|file| file.content.clone()),
+            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
+                self.disks.get(&self.at(node, *disk)).map(|file| file.content.clone())
+            }
             Image::Export { export, name } => {
                 self.exports.get(&(node.clone(), *export)).and_then(|dir| dir.images.get(name).cloned())
             }
@@ -342,7 +380,7 @@ impl World {
 
     fn write(&mut self, node: &NodeName, image: &Image, content: String) -> Result<(), String> {
         match image {
-            Image::Disk { disk } => {
+            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
                 let file = self.disks.get_mut(&self.at(node, *disk)).ok_or("no such disk")?;
                 file.content = content;
             }
@@ -449,7 +487,12 @@ impl World {
         let up = cluster.instances.values().filter(|instance| instance.up && !away(&instance.primary));
         let guests: BTreeSet<_> = up.map(|instance| (instance.primary.clone(), instance.uuid)).collect();
         assert_eq!(self.guests, guests, "guests");
-        for instance in cluster.instances.values() {
+        // A guest stays paused until the commit of its disks' move has reached it.
+        let is_moving = cluster
+            .cleanups
+            .values()
+            .any(|it| matches!(it.call, Call::Node(_, NodeCall::Volume(VolumeCall::MoveCommit(_)))));
+        for instance in cluster.instances.values().filter(|_| !is_moving) {
             let open = self.open.get(&(instance.primary.clone(), instance.uuid));
             assert!(
                 open.is_none_or(|open| *open == volumes(instance)),
@@ -504,7 +547,9 @@ impl World {
             }
         }
         for cleanup in cluster.cleanups.values() {
-            if let Call::Node(node, NodeCall::DiskRemove { disk }) = &cleanup.call {
+            if let Call::Node(node, NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } }) =
+                &cleanup.call
+            {
                 unknown.remove(&self.at(node, *disk));
             }
         }

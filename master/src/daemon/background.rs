@@ -15,7 +15,7 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, recovery,
+        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, pools, recovery,
         state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
@@ -54,6 +54,7 @@ pub(crate) fn start(master: &Master) {
     until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
     let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
     until_stopped(handle, facts);
+    until_stopped(handle, pools::keep(term.clone()));
     until_stopped(handle, events::keep(events.clone(), handle.clone()));
     until_stopped(handle, every(Duration::from_millis(ALIVE_PERIOD_MS), term.clone(), note_alive));
     until_stopped(handle, every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address));

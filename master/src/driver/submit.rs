@@ -8,6 +8,7 @@ use muster_core::{
     model::Cluster,
     names::NodeName,
     ops::{JobRepair, Op, PendingNode, Repair, SubmitContext},
+    storage::VolumeId,
 };
 use muster_host::error_chain;
 
@@ -32,6 +33,8 @@ pub struct Request {
     pub unfit_nodes: BTreeMap<NodeName, String>,
     /// See [`SubmitContext::has_place_hooks`].
     pub has_place_hooks: bool,
+    /// See [`SubmitContext::adopted_mib`].
+    pub adopted_mib: BTreeMap<VolumeId, u64>,
     /// The cluster that an init would make.
     pub new_cluster: Option<Box<Cluster>>,
     /// Jobs that must be over before.
@@ -59,6 +62,7 @@ impl Request {
             node_facts: None,
             unfit_nodes: BTreeMap::new(),
             has_place_hooks: false,
+            adopted_mib: BTreeMap::new(),
             new_cluster: None,
             depends: Vec::new(),
             priority: Priority::default(),
@@ -127,6 +131,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             node_facts: request.node_facts,
             unfit_nodes: request.unfit_nodes,
             has_place_hooks: request.has_place_hooks,
+            adopted_mib: request.adopted_mib,
         };
         let mut submission = Submission {
             id,

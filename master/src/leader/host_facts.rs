@@ -16,8 +16,9 @@ use muster_core::{
     hooks::Env,
     model::Cluster,
     names::NodeName,
-    placement::{Host, Hosts},
+    placement::{Host, Hosts, PoolState},
     shared_map::SharedMap,
+    storage::PoolName,
 };
 use muster_host::lock;
 use muster_proto::{convert::host, v1};
@@ -54,6 +55,7 @@ impl StoredFacts {
             facts: self.facts.clone(),
             disk_mib: self.disk_mib,
             lacks_shared_storage: self.lacks_shared_storage,
+            pools: BTreeMap::new(),
         }
     }
 }
@@ -78,7 +80,10 @@ struct State {
 
 impl State {
     fn keep(&mut self, name: NodeName, kept: StoredFacts) {
-        let host = kept.host();
+        let host = Host {
+            pools: self.hosts.get(&name).map(|known| known.pools.clone()).unwrap_or_default(),
+            ..kept.host()
+        };
         if self.hosts.get(&name).is_none_or(|known| **known != host) {
             self.hosts.insert(name.clone(), Arc::new(host));
         }
@@ -129,6 +134,21 @@ impl HostFactsStore {
 
     pub fn host(&self, name: &NodeName) -> Option<Arc<Host>> {
         self.state().hosts.get(name).cloned()
+    }
+
+    /// Notes a node's report on a pool.
+    pub fn set_pool(&self, node: &NodeName, pool: &PoolName, mut reported: PoolState) {
+        let mut state = self.state();
+        let Some(host) = state.hosts.get(node) else { return };
+        let known = host.pools.get(pool);
+        if let Some(mib) = reported.capacity_mib.filter(|_| reported.is_thin) {
+            reported.capacity_mib = disk_mib(known.and_then(|it| it.capacity_mib), mib);
+        }
+        if known != Some(&reported) {
+            let mut host = Host::clone(host);
+            host.pools.insert(pool.clone(), reported);
+            state.hosts.insert(node.clone(), Arc::new(host));
+        }
     }
 
     /// Returns the hosts as placement sees them.

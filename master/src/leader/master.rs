@@ -113,6 +113,7 @@ impl Master {
             cleanups: Default::default(),
             images: Default::default(),
             roll: None,
+            pools: Default::default(),
         })))
     }
 }

@@ -29,6 +29,7 @@ pub mod master;
 pub(crate) mod master_address;
 pub(crate) mod master_calls;
 pub(crate) mod mirrors;
+pub(crate) mod pools;
 pub(crate) mod reconcile;
 pub mod recovery;
 pub(crate) mod roll;

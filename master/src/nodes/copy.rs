@@ -101,6 +101,7 @@ async fn copy(
     let request = v1::ReadImageRequest {
         context: Some(from.inner.shared.context()),
         image: Some(from_image.clone().into()),
+        pools: from.definitions_for(from_image),
         job_id: job,
     };
     let chunks = from_link.node().read_image(request).await;
@@ -112,6 +113,7 @@ async fn copy(
     let start = v1::WriteImageStart {
         context: Some(to.inner.shared.context()),
         image: Some(to_image.clone().into()),
+        pools: to.definitions_for(to_image),
         job_id: job,
     };
     pieces.try_send(part(Part::Start(start))).expect("the channel is empty and its receiver is held here");

@@ -64,6 +64,7 @@ impl NodeClient {
             context: None,
             call_id: call_id.to_owned(),
             job_id: job,
+            pools: self.definitions(call.pools()),
             call: Some(call.clone().into()),
         };
         self.execute_tries(call, request, on_progress).await.unwrap_or_else(CallError::into_answer)

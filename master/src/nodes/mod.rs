@@ -36,6 +36,7 @@ mod limits;
 mod link;
 mod paced_channel;
 mod phase_timeout;
+mod pools;
 mod read_to_end;
 mod recovery;
 mod registry;

@@ -147,6 +147,7 @@ impl Shared {
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::Pools
             | ConfigPart::Destroyed => false,
         }
     }

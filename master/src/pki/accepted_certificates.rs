@@ -157,6 +157,7 @@ impl AcceptedCertificates {
                 | ConfigPart::Network(_)
                 | ConfigPart::ClusterTags
                 | ConfigPart::Roll
+                | ConfigPart::Pools
                 | ConfigPart::Destroyed => {}
             }
         }
@@ -181,6 +182,7 @@ impl AcceptedCertificates {
                     | ConfigPart::Network(_)
                     | ConfigPart::ClusterTags
                     | ConfigPart::Roll
+                    | ConfigPart::Pools
                     | ConfigPart::Destroyed => {}
                 }
             }

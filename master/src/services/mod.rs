@@ -31,6 +31,7 @@ mod operation;
 mod oses;
 mod permits;
 mod placement;
+mod pools;
 mod preflight;
 mod query;
 mod rehearse;

@@ -53,6 +53,7 @@ async fn hand_to_driver(
         node_facts: master.term.facts_for(&op),
         unfit_nodes: placement.unfit_nodes,
         has_place_hooks: placement.has_place_hooks,
+        adopted_mib: placement.adopted_mib,
         new_cluster: master.new_cluster(&op).await?,
         op,
         user: caller::user(peer, &master.term.handle.view),

@@ -210,6 +210,15 @@ impl QueryService for Queries {
         Ok(Response::new(explain::explain(&self.master, &peer, request.into_inner()).await?))
     }
 
+    async fn list_pools(
+        &self,
+        request: Request<v1::ListPoolsRequest>,
+    ) -> Result<Response<v1::ListPoolsResponse>, Status> {
+        let (cluster, request) = (self.term.handle.cluster()?, request.into_inner());
+        let nodes = Vec::from_iter(nodes_named(&cluster, &request.nodes)?.into_iter().map(|node| &node.name));
+        super::pools::list(&self.term, &cluster, &request, &nodes).await.map(Response::new)
+    }
+
     async fn list_node_oses(
         &self,
         request: Request<v1::ListNodeOsesRequest>,

@@ -111,6 +111,7 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
             changes.insert(keys::CLUSTER_TAGS.to_owned(), encode_tags(cluster));
         }
         ConfigPart::Roll => drop(changes.insert(keys::ROLL.to_owned(), cluster.roll.as_ref().map(encode))),
+        ConfigPart::Pools => drop(changes.insert(keys::POOLS.to_owned(), encode_pools(cluster))),
         ConfigPart::All => change_all(cluster, changes),
     }
 }
@@ -125,12 +126,17 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
+    changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
     changes.extend(encode_tags(cluster).map(|tags| (keys::CLUSTER_TAGS.to_owned(), Some(tags))));
 }
 
 /// In a record of their own: the cluster-wide one is written with each commit, and tags may be many.
 fn encode_tags(cluster: &Cluster) -> Option<String> {
     (!cluster.tags.is_empty()).then(|| encode(&cluster.tags))
+}
+
+fn encode_pools(cluster: &Cluster) -> Option<String> {
+    (!cluster.pools.is_empty()).then(|| encode(&cluster.pools))
 }
 
 fn encode_globals(cluster: &Cluster) -> String {
@@ -215,6 +221,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         cleanups: cleanups(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         roll: optional(records, keys::ROLL)?,
+        pools: optional(records, keys::POOLS)?.unwrap_or_default(),
         groups: objects(records, keys::GROUP, |group: &Group| (keys::group(group.uuid), group.uuid))?,
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,
     };

@@ -23,6 +23,8 @@ pub const RECOVERY_SUSPENDED: &str = "recovery_suspended";
 pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
 /// The progress of an unfinished roll.
 pub const ROLL: &str = "roll";
+/// The added storage pools, and the default pools.
+pub const POOLS: &str = "pools";
 /// The number that the next job gets, at the least. Written with every commit that archives jobs, since numbers are
 /// otherwise drawn above the highest live job's, and the archive may hold a higher one. Kept when the cluster ends.
 pub const NEXT_JOB: &str = "next_job";

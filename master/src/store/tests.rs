@@ -345,8 +345,10 @@ fn cluster() -> Cluster {
         created_ms: 7,
     };
     cluster.clients.insert(name, client);
-    let call =
-        Call::Node(NodeName::parse("node1").unwrap(), NodeCall::DiskRemove { disk: Uuid::from_u128(8) });
+    let call = Call::Node(
+        NodeName::parse("node1").unwrap(),
+        NodeCall::DiskRemove { disk: Uuid::from_u128(8).into() },
+    );
     let cleanup = Cleanup {
         call,
         what: "remove sda of web1".to_owned(),

@@ -58,6 +58,7 @@ fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
             | MirrorCall::Revoke { .. },
         )
         | NodeCall::Migration(MigrationCall::Machine { .. })
+        | NodeCall::Volume(_)
         | NodeCall::DiskCreate { .. }
         | NodeCall::DiskRemove { .. }
         | NodeCall::DiskAbsent { .. }

@@ -29,6 +29,21 @@ pub struct Hypervisors {
 }
 
 impl Hypervisors {
+    /// Whether a guest has a volume open; `None` if the record of some guest is lost.
+    pub(crate) fn has_open(&self, volume: Uuid) -> Option<bool> {
+        let (mut guests, problems) = self.states();
+        guests.retain(GuestReport::is_up);
+        let is_open = guests
+            .iter()
+            .flat_map(|guest| &guest.spec)
+            .any(|spec| spec.disks.iter().any(|disk| disk.volume.name == volume))
+            || guests.iter().any(|guest| {
+                self.of_guest(guest.instance).disk_moves().targets(guest.instance).contains(&volume)
+            });
+        (is_open || (problems.is_empty() && guests.iter().all(|guest| guest.spec.is_some())))
+            .then_some(is_open)
+    }
+
     /// Opens them all and finds the guests that run; `changed` is called whenever a guest's state changes by itself.
     ///
     /// # Errors

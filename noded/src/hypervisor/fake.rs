@@ -17,7 +17,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::HotplugChange,
+    calls::{DiskMove, HotplugChange},
     params::DiskType,
     spec::{DiskSpec, GuestSpec},
 };
@@ -26,13 +26,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Consoles, GuestAgents, GuestReport, HotplugError, Hypervisor, HypervisorError, HypervisorKind,
-    LiveMigration, Logs, Mirrors, RunState, Screens, StartRequest,
+    Consoles, DiskMoves, GuestAgents, GuestReport, HotplugError, Hypervisor, HypervisorError, HypervisorKind,
+    LiveMigration, Logs, Mirrors, MoveEnd, RunState, Screens, StartRequest,
     hotplug_rules::{Action, disk_label, nic_label},
 };
 use crate::{
     cancel::Cancel,
-    storage::{DiskStores, file_uuid, names, sync_dir},
+    progress::ProgressFn,
+    storage::{DiskStores, StorageError, file_uuid, names, sync_dir},
 };
 
 /// Version 2 adds `spec`.
@@ -134,8 +135,11 @@ impl Fake {
 
     /// Fails unless a real guest could open the disk.
     fn check_disk(&self, instance: Uuid, disk: &DiskSpec) -> Result<(), HypervisorError> {
-        let opened = self.disks.of_volume(&disk.volume).and_then(|store| store.open_write(disk.volume.name));
-        opened.map(drop).map_err(|source| HypervisorError::Disk { instance, source })
+        let opened = self.disks.of_volume(&disk.volume).and_then(|volume| match volume.directory() {
+            Some(_) => volume.open_write().map(drop),
+            None => volume.address().map(drop),
+        });
+        opened.map_err(|source| HypervisorError::Disk { instance, source })
     }
 
     fn write(&self, instance: Uuid, kept: &GuestFile) -> Result<(), HypervisorError> {
@@ -171,6 +175,37 @@ fn device_to_release(guest: &GuestSpec, action: Action<'_>) -> Option<String> {
         | Action::GrowDisk { .. }
         | Action::PlugNic { .. }
         | Action::RewireNic { .. } => None,
+    }
+}
+
+/// Its guests write nothing, so the master copies their disks.
+impl DiskMoves for Fake {
+    fn start_move(
+        &self,
+        _: &DiskMove,
+        _: &dyn Fn() -> Result<(), StorageError>,
+        _: ProgressFn<'_>,
+        _: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        Ok(())
+    }
+
+    fn end_move(&self, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
+        let Some(mut kept) = self.read_up(disks.instance)?.filter(|_| end == MoveEnd::Commit) else {
+            return Ok(());
+        };
+        for (old, new) in &disks.volumes {
+            kept.disks.iter_mut().filter(|name| *name == old).for_each(|name| *name = new.name);
+        }
+        if let Some(spec) = &mut kept.spec {
+            disks.apply(spec);
+            spec.disks.iter().try_for_each(|disk| self.check_disk(disks.instance, disk))?;
+        }
+        self.write(disks.instance, &kept)
+    }
+
+    fn targets(&self, _instance: Uuid) -> Vec<Uuid> {
+        Vec::new()
     }
 }
 
@@ -329,6 +364,10 @@ impl Hypervisor for Fake {
 
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Err(HypervisorError::NoMoves(self.kind()))
+    }
+
+    fn disk_moves(&self) -> &dyn DiskMoves {
+        self
     }
 
     fn mirrors(&self) -> Option<&dyn Mirrors> {

@@ -8,6 +8,7 @@
 
 mod access;
 mod all;
+mod disk_moves;
 mod error;
 mod fake;
 mod hotplug_rules;
@@ -25,6 +26,7 @@ use uuid::Uuid;
 
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
+pub use disk_moves::{DiskMoves, MoveEnd};
 pub use error::{HypervisorError, IoError};
 pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
@@ -178,6 +180,8 @@ pub trait Hypervisor: Send + Sync {
     /// When it can't.
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError>;
 
+    fn disk_moves(&self) -> &dyn DiskMoves;
+
     /// How copies follow its guests' disks, where they do.
     fn mirrors(&self) -> Option<&dyn Mirrors>;
 }
@@ -192,6 +196,8 @@ pub struct Destination {
     pub port: u16,
     /// It sees the same disks; else each must have a mirror there that is in sync.
     pub sees_disks: bool,
+    /// The volumes that it sees, if it does not see all.
+    pub shared: Vec<Uuid>,
 }
 
 /// The capability to migrate running guests between hosts and to copy their disks. Calls block, as those of

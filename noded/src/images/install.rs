@@ -34,7 +34,7 @@ pub(crate) fn install(
     // Uploads have passed the stricter checks when they arrived.
     let image = ImageFile::open(path, Origin::Definition)?;
     let store = disks.of_volume(volume)?;
-    let (needed, disk) = (image.header.virtual_bytes, store.size(volume.name)?);
+    let (needed, disk) = (image.header.virtual_bytes, store.size()?);
     if needed > disk {
         return Err(ImageFileError::TooLarge { needed_mib: needed.div_ceil(MIB), disk_mib: disk / MIB });
     }
@@ -42,7 +42,7 @@ pub(crate) fn install(
         if cancel.is_cancelled() {
             return Err(ImageFileError::Cancelled);
         }
-        Ok(ImageWriter::begin(store.open_write(volume.name)?, Target::Disk(disk), needed)?)
+        Ok(ImageWriter::begin(store.open_write()?, Target::Disk(disk), needed)?)
     };
     match image.header.format {
         ImageFormat::Raw => copy(&image.file, needed, begin()?, |_, _| (), tell, cancel),

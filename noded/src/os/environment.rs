@@ -145,7 +145,8 @@ fn words(items: &[impl ToString]) -> String {
 
 fn disk_variables(guest: &GuestSpec, index: usize, disk: &DiskSpec, address: &DiskAddress) -> Variables {
     let backend = match address {
-        DiskAddress::File(_) => "file:loop",
+        DiskAddress::File(_) | DiskAddress::Network { .. } => "file:loop",
+        DiskAddress::Device(_) => "block",
     };
     let values = [
         ("PATH", Some(address.path().display().to_string())),

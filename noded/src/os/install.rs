@@ -141,8 +141,7 @@ impl Oses {
         disks: &DiskStores,
         cancel: &Cancel,
     ) -> Result<(), OsError> {
-        let addresses =
-            guest.data_disks().map(|disk| disks.of_volume(&disk.volume)?.address(disk.volume.name));
+        let addresses = guest.data_disks().map(|disk| disks.of_volume(&disk.volume)?.local_address());
         let addresses = addresses.collect::<Result<Vec<_>, _>>()?;
         let run = Run {
             key: guest.uuid.to_string(),
@@ -168,7 +167,7 @@ fn named(os: &OsName, warnings: Vec<String>) -> Vec<String> {
 /// Reads the start of the first disk, if there is one and it can be read.
 fn first_sector(guest: &GuestSpec, disks: &DiskStores) -> Option<[u8; boot_check::SECTOR_BYTES]> {
     let volume = &guest.data_disks().next()?.volume;
-    let disk = disks.of_volume(volume).and_then(|store| store.open_read(volume.name)).ok()?;
+    let disk = disks.of_volume(volume).and_then(|store| store.open_read()).ok()?;
     let mut sector = [0; boot_check::SECTOR_BYTES];
     disk.read_exact_at(&mut sector, 0).ok().map(|()| sector)
 }

@@ -2,16 +2,28 @@
 
 use std::path::Path;
 
+use muster_core::params::DiskAio;
 use serde_json::{Value, json};
 
 use crate::storage::DiskAddress;
 
 /// The block node that opens a disk where its store has it.
 pub(crate) fn disk(name: &str, address: &DiskAddress) -> Value {
-    match address {
-        DiskAddress::File(path) => json!({
-            "driver": "file", "node-name": name, "filename": path.display().to_string(), "discard": "unmap",
-        }),
+    let mut node = match address {
+        DiskAddress::File(path) => json!({ "driver": "file", "filename": path.display().to_string() }),
+        DiskAddress::Device(path) => {
+            json!({ "driver": "host_device", "filename": path.display().to_string() })
+        }
+        DiskAddress::Network { options, .. } => options.clone(),
+    };
+    (node["node-name"], node["discard"]) = (json!(name), json!("unmap"));
+    node
+}
+
+/// Sets the asynchronous I/O interface of such a node. Only files and devices have one.
+pub(crate) fn set_aio(node: &mut Value, aio: DiskAio) {
+    if node.get("filename").is_some() {
+        node["aio"] = json!(aio.as_str());
     }
 }
 

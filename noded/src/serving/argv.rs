@@ -23,6 +23,8 @@ pub(super) struct Export<'a> {
     pub(super) copy: Uuid,
     /// Where it is.
     pub(super) disk: &'a DiskAddress,
+    /// The size of the replica in bytes, if its volume is larger.
+    pub(super) limit: Option<u64>,
     /// Whether a write completes before it is on stable storage.
     pub(super) write_back: bool,
     /// The interface for direct I/O; `None` uses the page cache.
@@ -48,7 +50,12 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     let mut file = objects::disk("file", export.disk);
     if let Some(aio) = export.direct {
         file["cache"] = json!({ "direct": true });
-        file["aio"] = json!(aio.as_str());
+        objects::set_aio(&mut file, aio);
+    }
+    if let Some(bytes) = export.limit {
+        file["node-name"] = json!("volume");
+        file =
+            json!({ "driver": "raw", "node-name": "file", "size": bytes, "file": file, "discard": "unmap" });
     }
     let tls = objects::credentials("tls", export.certificates, End::Server);
     let peers = objects::only_peer("peers", export.peer);

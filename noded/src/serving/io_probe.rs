@@ -80,6 +80,9 @@ impl Probe {
 
 /// Tests whether a volume allows direct I/O, and evicts it from the page cache if so.
 pub(crate) async fn allows_direct(address: &DiskAddress) -> bool {
+    if let DiskAddress::Network { .. } = address {
+        return true;
+    }
     let path = address.path().to_owned();
     let read = spawn_blocking(move || read_direct(&path)).await.unwrap_or_else(|error| Err(error.into()));
     if let Err(error) = &read {

@@ -2,7 +2,7 @@
 //! daemon and is found again after a restart, and which admits one peer, identified by the name in its certificate.
 
 mod argv;
-mod disks;
+
 pub(crate) mod io_probe;
 mod offers;
 mod saturation;
@@ -13,7 +13,7 @@ use std::{
     fs, io,
     net::{IpAddr, TcpListener},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -31,14 +31,13 @@ use tokio::{
 };
 use uuid::Uuid;
 
-pub(crate) use self::disks::UnservedDisks;
 use self::{argv::Export, io_probe::QemuProgram};
 use crate::{
     guest_users::{GuestProgram, GuestUserError, GuestUsers, listen},
     process,
     program_log::{self, tail},
     qmp::Qmp,
-    storage::{DiskAddress, DiskStore, StorageError, file_uuid, names},
+    storage::{DiskAddress, DiskStores, StorageError, file_uuid, names},
 };
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
@@ -126,7 +125,7 @@ pub(crate) struct Serving {
     run: PathBuf,
     /// The link to the data certificate's directory.
     certificates: PathBuf,
-    disks: Arc<dyn DiskStore>,
+    disks: DiskStores,
     users: GuestUsers,
     runtime: Handle,
     /// One change of a copy at a time.
@@ -142,7 +141,7 @@ impl Serving {
         state: PathBuf,
         run: PathBuf,
         certificates: PathBuf,
-        disks: Arc<dyn DiskStore>,
+        disks: DiskStores,
         users: GuestUsers,
     ) -> Result<Self, ServingError> {
         for folder in [&state, &state.with_file_name(offers::LINEAGES)] {
@@ -200,8 +199,8 @@ impl Serving {
         guard: Option<Guard>,
     ) -> Result<u16, ServingError> {
         let disk = |source| ServingError::Disk { copy, source };
-        let bytes = self.disks.size(copy).map_err(disk)?;
-        let address = self.disks.address(copy).map_err(disk)?;
+        let volume = self.disks.of(copy).map_err(disk)?;
+        let (bytes, (address, whole)) = (volume.size().map_err(disk)?, volume.attach(None).map_err(disk)?);
         if bytes != size_mib * MIB {
             return Err(ServingError::Size { copy, bytes, size_mib });
         }
@@ -239,7 +238,7 @@ impl Serving {
                 logged_since: guard,
                 revoked: false,
             };
-            match self.launch(copy, &files, (&address, bytes), write_back, &record)? {
+            match self.launch(copy, &files, (&address, bytes, whole), write_back, &record)? {
                 None => return Ok(port),
                 Some(words) => {
                     self.end(copy, &files)?;
@@ -275,7 +274,7 @@ impl Serving {
         &self,
         copy: Uuid,
         files: &Files,
-        (disk, bytes): (&DiskAddress, u64),
+        (disk, bytes, whole): (&DiskAddress, u64, u64),
         write_back: bool,
         record: &Record,
     ) -> Result<Option<String>, ServingError> {
@@ -297,6 +296,7 @@ impl Serving {
         }
         let arguments = argv::arguments(&Export {
             events: events.as_deref(),
+            limit: (bytes < whole).then_some(bytes),
             copy,
             write_back,
             direct,
@@ -343,6 +343,17 @@ impl Serving {
     pub(crate) fn release(&self, copies: &[Uuid]) -> Result<(), ServingError> {
         let _turn = lock(&self.turn);
         copies.iter().try_for_each(|copy| self.end(*copy, &self.files(*copy)))
+    }
+
+    /// Stops serving a volume that something else is about to write or remove.
+    pub(crate) fn discard(&self, volume: Uuid) -> Result<(), ServingError> {
+        self.release(&[volume])?;
+        self.end_lineage(volume)
+    }
+
+    pub(crate) fn is_served(&self, volume: Uuid) -> bool {
+        let files = self.files(volume);
+        files.record.exists() && process::find(&files.pid).is_some()
     }
 
     /// Ends serving copies, as their peer's guest is to run here: as [`Serving::release`], but that they had all of its writes

@@ -22,12 +22,15 @@ impl Serving {
     /// Returns the offer for a replica that is served, with checksums if their peer and address are given. Without an offer,
     /// the primary copies everything.
     pub(crate) fn offer(&self, copy: Uuid, checksums: Option<(&str, IpAddr)>) -> Option<ResyncOffer> {
+        // A shared volume is served only once, as the target of a move.
+        self.disks.of(copy).ok().filter(|volume| !volume.reference.is_shared())?;
         let warn = |error: &io::Error| tracing::warn!(%copy, error = error_chain(error), "a resync will copy everything");
         self.try_offer(copy, checksums).inspect_err(warn).ok()
     }
 
     fn try_offer(&self, copy: Uuid, checksums: Option<(&str, IpAddr)>) -> io::Result<ResyncOffer> {
-        let (path, file) = (self.lineage_file(copy), self.disks.open_read(copy).map_err(io::Error::other)?);
+        let volume = self.disks.of(copy).map_err(io::Error::other)?;
+        let (path, file) = (self.lineage_file(copy), volume.open_read().map_err(io::Error::other)?);
         let mut token = read_if_there(&path).map_err(io::Error::other)?.unwrap_or_default();
         if token.is_empty() {
             token.extend(Uuid::new_v4().as_bytes());
@@ -35,10 +38,12 @@ impl Serving {
         }
         // An administrator may have replaced the file.
         let metadata = file.metadata()?;
-        token.extend(format!("{} {:?}", metadata.ino(), metadata.created().ok()).bytes());
+        if metadata.is_file() {
+            token.extend(format!("{} {:?}", metadata.ino(), metadata.created().ok()).bytes());
+        }
         let listen = |(peer, address)| {
             let peer = DataPeer::new(&self.certificates, peer).map_err(io::Error::other)?;
-            let replica = Hasher::new(file, self.disks.size(copy).map_err(io::Error::other)?);
+            let replica = Hasher::new(file, volume.size().map_err(io::Error::other)?);
             self.runtime.block_on(checksums::offer(replica, address, peer))
         };
         Ok(ResyncOffer {

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::{devices::PoolName, spec::GuestSpec};
+use muster_core::spec::GuestSpec;
 use rustix::process::{Flock, FlockOffsetType, FlockType, fcntl_getlk};
 
 use muster_proto::progress::percent;
@@ -74,12 +74,15 @@ fn still_locked(guest: &GuestSpec, path: &Path, limit: Duration) -> String {
 
 /// Returns the first locked disk. One that cannot be opened or tested is left to the start, which reports the cause.
 fn locked_disk(disks: &DiskStores, guest: &GuestSpec) -> Option<PathBuf> {
-    let store = disks.of_pool(&PoolName::SHARED_FILE).ok()?;
-    let shared =
-        guest.disks.iter().map(|disk| &disk.volume).filter(|volume| volume.pool == PoolName::SHARED_FILE);
-    let locked =
-        shared.map(|it| it.name).find(|name| store.open_read(*name).is_ok_and(|file| is_locked(&file)))?;
-    Some(store.address(locked).ok()?.path().to_owned())
+    let shared = guest
+        .disks
+        .iter()
+        .filter(|disk| disk.volume.is_shared())
+        .filter_map(|disk| disks.exactly(&disk.volume).ok());
+    let locked = shared
+        .filter(|it| it.directory().is_some())
+        .find(|it| it.open_read().is_ok_and(|file| is_locked(&file)))?;
+    Some(locked.address().ok()?.path().to_owned())
 }
 
 fn is_locked(file: &File) -> bool {

@@ -1,13 +1,20 @@
-//! The traits that every storage backend implements for disks and exports, and [`DiskStores`], which dispatches to the
-//! disk stores.
+//! The storage of a node: a [`PoolDriver`] for each kind of pool, the volumes that are attached, and exports.
 //!
-//! To add a disk store, add a directory here that implements [`DiskStore`], a field of [`DiskStores`], and a [`PoolName`]
-//! that [`DiskStores::of_pool`] maps to it. A store whose disks are not files also adds a variant of [`DiskAddress`],
-//! and the compiler points to the code that converts it to a QEMU disk and passes it to OS definitions. Copying whole
-//! images (`crate::image`) still requires a file that can be sparse.
+//! To add a kind, add its row in `core/src/storage/kind.rs`, a directory here that implements [`PoolDriver`], and an arm in
+//! `factory.rs`. Then run it through the contract test in `noded/tests/it/pool_contract.rs`.
 
+mod device;
+mod driver;
+mod ext;
+mod factory;
 mod file;
+mod fuse;
+mod lvm;
+mod rbd;
+mod report;
 mod stores;
+mod tool;
+mod volume;
 
 use std::{
     fs::File,
@@ -16,24 +23,34 @@ use std::{
     sync::Arc,
 };
 
-use muster_core::devices::PoolName;
+use muster_core::{devices::PoolName, storage::VolumeRef};
 use uuid::Uuid;
 
-pub use self::stores::DiskStores;
+pub(crate) use self::{
+    driver::{Access, DiskAddress, Space, Task},
+    file::FileDisks,
+    report::PoolQuery,
+    stores::{Lease, PoolSet},
+    volume::Volume,
+};
+pub use self::{ext::parse_attach_output, lvm::parse_lvm_report, rbd::private_ceph_conf, stores::DiskStores};
 
 use crate::cancel::{Cancel, ENDED};
+
+pub(crate) const MIB: u64 = 1024 * 1024;
 
 /// An error of a storage operation.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// The disk is served to another node, and that does not end.
-    #[error("disk {disk} is in use")]
-    Served {
-        disk: Uuid,
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
+    /// A tool or a provider's script failed. `code` is its exit status, unless it was killed.
+    #[error("{message}")]
+    Tool { code: Option<u8>, message: String },
+    /// A pool or a volume is not as it must be.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Host(#[from] muster_host::FileError),
     /// A file or directory could not be used.
     #[error("could not {doing} {path}")]
     File {
@@ -63,8 +80,8 @@ pub enum StorageError {
     #[error("disk {0} is not on this node")]
     NoDisk(Uuid),
     /// A disk that should be lost is here.
-    #[error("its file still exists: {}", .0.display())]
-    FileExists(PathBuf),
+    #[error("its {what} still exists: {place}")]
+    Exists { what: &'static str, place: String },
     /// No export (or no staged export) of this uuid is here.
     #[error("{what} {export} is not on this node")]
     NoExport {
@@ -84,6 +101,15 @@ pub enum StorageError {
     /// The call was told to end.
     #[error("{ENDED}: export {0} is left in its current state")]
     Cancelled(Uuid),
+}
+
+impl StorageError {
+    fn missing(volume: &VolumeRef) -> Self {
+        match volume.info {
+            Some(_) => StorageError::Refused(format!("pool {} has no volume {}", volume.pool, volume.id())),
+            None => StorageError::NoDisk(volume.name),
+        }
+    }
 }
 
 /// The file name of a disk image in an export: a word and `.raw`, so that it never leaves the export's directory.
@@ -124,42 +150,6 @@ impl std::fmt::Display for ImageName {
     }
 }
 
-/// A store's report of one disk.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DiskReport {
-    /// The disk (or mirror component).
-    pub disk: Uuid,
-    /// Its size in bytes.
-    pub bytes: u64,
-    /// The bytes really used.
-    pub used_bytes: u64,
-}
-
-/// The location of a disk's content, for programs that use it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DiskAddress {
-    /// A raw file.
-    File(PathBuf),
-}
-
-impl DiskAddress {
-    /// The path under which scripts find it.
-    pub fn path(&self) -> &Path {
-        match self {
-            DiskAddress::File(path) => path,
-        }
-    }
-}
-
-/// The capacity of a store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Space {
-    /// All bytes.
-    pub total: u64,
-    /// Those that are left for a user without privileges, as `df` counts.
-    pub free: u64,
-}
-
 /// The contents of a store's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listing<T> {
@@ -167,42 +157,6 @@ pub struct Listing<T> {
     pub own: Vec<T>,
     /// Names that are none of the store's.
     pub unknown: Vec<String>,
-}
-
-/// A store of disks, keyed by uuid. Calls block; several may come at once, but never two for one disk. What a call
-/// answered survives a crash of the host.
-pub trait DiskStore: Send + Sync {
-    /// Makes a disk that reads as zeros; one that exists with the same size is left as it is (a repeated call is fine).
-    /// On failure nothing but what [`DiskStore::remove`] removes is left behind.
-    fn create(&self, disk: Uuid, size_mib: u64) -> Result<(), StorageError>;
-
-    /// Gives a disk another size; one that has it is fine (a repeated call). Nothing uses the disk, and what would be cut
-    /// off holds no data, else it is refused. On failure the disk has one of the two sizes.
-    fn resize(&self, disk: Uuid, size_mib: u64) -> Result<(), StorageError>;
-
-    /// Removes a disk and what a broken-off [`DiskStore::create`] left; one that is gone is fine.
-    fn remove(&self, disk: Uuid) -> Result<(), StorageError>;
-
-    /// Fails where there is a disk of this uuid, whatever it is.
-    fn absent(&self, disk: Uuid) -> Result<(), StorageError>;
-
-    /// All disks here. Called often.
-    fn list(&self) -> Result<Listing<DiskReport>, StorageError>;
-
-    /// Opens a disk's content for reading.
-    fn open_read(&self, disk: Uuid) -> Result<File, StorageError>;
-
-    /// Opens a disk's content for reading and writing; the caller must keep its length.
-    fn open_write(&self, disk: Uuid) -> Result<File, StorageError>;
-
-    /// A disk's size in bytes.
-    fn size(&self, disk: Uuid) -> Result<u64, StorageError>;
-
-    /// Where a disk's content is, for programs. The disk's uuid is in it.
-    fn address(&self, disk: Uuid) -> Result<DiskAddress, StorageError>;
-
-    /// The space that disks have.
-    fn space(&self) -> Result<Space, StorageError>;
 }
 
 /// A store of exports, keyed by uuid: staged ones, which may be incomplete, and published ones, which are complete.
@@ -236,26 +190,17 @@ pub trait ExportStore: Send + Sync {
     fn sync(&self, export: Uuid) -> Result<(), StorageError>;
 }
 
-/// Disks as sparse raw files in a directory, which is made where it is missing.
-///
-/// # Errors
-/// When the directory can't be made.
-pub fn file_disks(folder: &Path) -> Result<Arc<dyn DiskStore>, StorageError> {
-    Ok(Arc::new(file::FileDisks::open(folder)?))
-}
-
-/// Disks as sparse raw files in a directory that other nodes see, too. It is not made: while the share is not mounted there is
-/// none, and nothing goes to the wrong place.
-pub fn shared_file_disks(folder: &Path) -> Arc<dyn DiskStore> {
-    Arc::new(file::FileDisks::at(folder))
-}
-
 /// Exports as directories in a directory, which is made where it is missing.
 ///
 /// # Errors
 /// When the directory can't be made.
 pub fn file_exports(folder: &Path) -> Result<Arc<dyn ExportStore>, StorageError> {
     Ok(Arc::new(file::FileExports::open(folder)?))
+}
+
+fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError + use<> {
+    let path = path.to_owned();
+    move |source| StorageError::File { doing, path, source }
 }
 
 /// Makes a directory's entries durable.

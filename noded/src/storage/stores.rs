@@ -1,107 +1,296 @@
-//! All disk stores of a node.
+//! The volumes that a node knows, by UUID.
+//!
+//! A call brings the definitions of its pools and volumes, and leases those volumes. They stay known while they are
+//! attached. The files of the built-in pools need no definition.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, atomic::Ordering},
+    time::Duration,
+};
 
-use muster_core::devices::{PoolName, VolumeRef};
+use muster_core::{
+    disk_template::DiskTemplate,
+    storage::{Pool, PoolName, VolumeRef},
+};
+use muster_host::{Config, error_chain, lock, make_dir, remove_file};
+use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-use super::{DiskStore, StorageError};
+use super::{
+    FileDisks, StorageError,
+    driver::{Context, PoolDriver, Task},
+    factory, failed, file_uuid, names,
+    volume::{Attachment, FORMAT, Record, Volume},
+};
 
-/// The disk stores of a node, one for each pool. A call that names no pool goes to the store that has the disk.
+/// Guests must reach their credentials.
+const RUN_MODE: u32 = 0o711;
+/// The limit for a pool that has no parameter `timeout`.
+const LIMIT_DEFAULT_S: u64 = 60;
+/// A volume's lock and markers are kept for so long after its last use, for a call that is repeated.
+const RUNTIME_FILE_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// The definitions of the added pools that a call uses.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PoolSet {
+    pub(crate) cluster: Uuid,
+    pub(crate) pools: Vec<Pool>,
+}
+
+/// The storage of a node. Clones share everything.
 #[derive(Clone)]
 pub struct DiskStores {
-    own: Arc<dyn DiskStore>,
-    /// Disks that all nodes see; not every node is told where.
-    shared: Option<Arc<dyn DiskStore>>,
+    own: Arc<FileDisks>,
+    shared: Option<Arc<FileDisks>>,
+    run: PathBuf,
+    provider_dirs: Vec<PathBuf>,
+    known: Arc<Mutex<BTreeMap<Uuid, Volume>>>,
+    /// The permits of the queries that may wait for each pool.
+    pub(super) queries: Arc<Mutex<BTreeMap<PoolName, Arc<Semaphore>>>>,
+}
+
+/// A call's hold on volumes, which keeps them known and attached.
+#[derive(Default)]
+pub(crate) struct Lease(Vec<Volume>);
+
+impl Lease {
+    pub(crate) fn volumes(&self) -> &[Volume] {
+        &self.0
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        for volume in &self.0 {
+            volume.attachment.leases.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
 }
 
 impl DiskStores {
-    /// The node's own store.
-    pub fn new(own: Arc<dyn DiskStore>) -> Self {
-        DiskStores { own, shared: None }
+    /// Returns a storage that has only the pool `file`, whose directory is created.
+    pub(crate) fn new(storage_dir: &Path) -> Result<Self, StorageError> {
+        let (shared, run, provider_dirs, known, queries) = Default::default();
+        Ok(DiskStores {
+            own: Arc::new(FileDisks::open(storage_dir)?),
+            shared,
+            run,
+            provider_dirs,
+            known,
+            queries,
+        })
     }
 
-    /// The same with a store that all nodes see.
-    #[must_use]
-    pub fn with_shared(self, shared: Option<Arc<dyn DiskStore>>) -> Self {
-        DiskStores { shared, ..self }
+    /// Opens a node's storage, with the volumes that an earlier daemon has attached. It waits for no pool.
+    pub(crate) fn open(config: &Config) -> Result<Self, StorageError> {
+        let stores = DiskStores {
+            shared: config.shared_storage_dir.as_deref().map(|dir| Arc::new(FileDisks::at(dir))),
+            run: config.run_dir.join("volumes"),
+            provider_dirs: config.extstorage_dirs.clone(),
+            ..DiskStores::new(&config.storage_dir)?
+        };
+        make_dir(&stores.run, RUN_MODE)?;
+        for name in names(&stores.run)
+            .map_err(failed("list", &stores.run))?
+            .iter()
+            .filter(|name| name.ends_with(".json"))
+        {
+            match FORMAT.read::<Record>(&stores.run.join(name)) {
+                Ok(Some(Record { cluster, pool, volume, state })) => {
+                    let attachment =
+                        Arc::new(Attachment { state: Mutex::new(state), ..Attachment::default() });
+                    let handle = Volume {
+                        attachment,
+                        ..stores.handle(&PoolSet { cluster, pools: vec![pool] }, &volume)?
+                    };
+                    lock(&stores.known).insert(volume.name, handle);
+                }
+                Ok(None) => {}
+                Err(error) if error.is_damage() => {
+                    tracing::warn!(error = error_chain(&error), "a volume may stay attached")
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(stores)
     }
 
-    /// Returns the store of a pool.
-    ///
-    /// # Errors
-    /// When this node does not have the pool.
-    pub fn of_pool(&self, pool: &PoolName) -> Result<&dyn DiskStore, StorageError> {
-        let pools = [(PoolName::FILE, Some(&*self.own)), (PoolName::SHARED_FILE, self.shared.as_deref())];
-        let store = pools.into_iter().find(|(name, _)| name == pool).and_then(|(_, store)| store);
-        store.ok_or_else(|| StorageError::NoStore(pool.clone()))
+    /// Returns the directory of the pool `file`.
+    pub(crate) fn own(&self) -> &FileDisks {
+        &self.own
     }
 
-    /// Returns the store of a volume's pool. A volume that the pool `file` lacks is searched for in all stores, because
-    /// masters and jobs from before 0.2.0 name that pool for every volume.
-    ///
-    /// # Errors
-    /// When this node does not have the pool.
-    pub fn of_volume(&self, volume: &VolumeRef) -> Result<&dyn DiskStore, StorageError> {
-        if volume.pool == PoolName::FILE { Ok(self.of(volume.name)) } else { self.of_pool(&volume.pool) }
+    pub(crate) fn has_attachments(&self) -> bool {
+        !lock(&self.known).is_empty()
     }
 
-    fn all(&self) -> impl Iterator<Item = &dyn DiskStore> {
-        std::iter::once(&*self.own).chain(self.shared.as_deref())
+    pub(crate) fn has_shared_dir(&self) -> bool {
+        self.shared.is_some()
     }
 
-    fn find(&self, disk: Uuid) -> Option<&dyn DiskStore> {
-        self.all().find(|store| store.absent(disk).is_err())
+    pub(super) fn context(&self, set: &PoolSet, name: &PoolName) -> Result<Context, StorageError> {
+        let pool = Pool::built_in(name).or_else(|| set.pools.iter().find(|pool| pool.name == *name));
+        let pool = pool
+            .ok_or_else(|| {
+                StorageError::Refused(format!("the master has not sent the definition of pool {name}"))
+            })?
+            .clone();
+        let limit = Duration::from_secs(
+            pool.param("timeout").and_then(|it| it.parse().ok()).unwrap_or(LIMIT_DEFAULT_S),
+        );
+        Ok(Context {
+            pool,
+            cluster: set.cluster,
+            run: self.run.clone(),
+            provider_dirs: self.provider_dirs.clone(),
+            limit,
+        })
     }
 
-    /// The store that has a disk; where none has it the node's own, which says so.
-    pub fn of(&self, disk: Uuid) -> &dyn DiskStore {
-        self.find(disk).unwrap_or(&*self.own)
+    pub(super) fn driver(&self, context: &Context) -> Result<Arc<dyn PoolDriver>, StorageError> {
+        let name = &context.pool.name;
+        if !name.is_built_in() {
+            return factory::driver(context.clone());
+        }
+        let files = if *name == PoolName::FILE { Some(&self.own) } else { self.shared.as_ref() };
+        Ok(files.ok_or_else(|| StorageError::NoStore(name.clone()))?.clone())
     }
 
-    /// Removes a disk and what a broken-off creation left of it, wherever that was; one that is gone is fine.
-    ///
-    /// # Errors
-    /// When it can't be removed.
-    pub fn remove(&self, disk: Uuid) -> Result<(), StorageError> {
-        match self.find(disk) {
-            Some(store) => store.remove(disk),
-            // What is left of one that was never whole may be anywhere.
-            None => self.all().try_for_each(|store| store.remove(disk)),
+    fn handle(&self, set: &PoolSet, volume: &VolumeRef) -> Result<Volume, StorageError> {
+        let context = Arc::new(self.context(set, &volume.pool)?);
+        Ok(Volume {
+            reference: volume.clone(),
+            driver: self.driver(&context)?,
+            context,
+            attachment: Arc::default(),
+        })
+    }
+
+    /// Makes volumes known for the duration of a call. The lease omits the files that need no definition.
+    pub(crate) fn lease(&self, set: &PoolSet, volumes: &[VolumeRef]) -> Result<Lease, StorageError> {
+        let (mut known, mut lease) = (lock(&self.known), Lease::default());
+        for volume in volumes.iter().filter(|volume| volume.info.is_some()) {
+            let attachment = known.get(&volume.name).map(|it| Arc::clone(&it.attachment)).unwrap_or_default();
+            let handle = Volume { attachment, ..self.handle(set, volume)? };
+            handle.attachment.leases.fetch_add(1, Ordering::SeqCst);
+            known.insert(volume.name, handle.clone());
+            lease.0.push(handle);
+        }
+        Ok(lease)
+    }
+
+    /// Returns exactly this volume.
+    pub(crate) fn exactly(&self, volume: &VolumeRef) -> Result<Volume, StorageError> {
+        let known = lock(&self.known).get(&volume.name).cloned();
+        known.map_or_else(|| self.handle(&PoolSet::default(), volume), Ok)
+    }
+
+    /// Returns a volume. One that the pool `file` lacks is looked for in `sharedfile`, because masters and jobs from before
+    /// 0.2.0 name the pool `file` for both.
+    pub(crate) fn of_volume(&self, volume: &VolumeRef) -> Result<Volume, StorageError> {
+        let named = self.exactly(volume)?;
+        if named.reference != volume.name.into() || self.shared.is_none() || named.inspect()?.is_some() {
+            return Ok(named);
+        }
+        let shared = self.exactly(&VolumeRef::new(DiskTemplate::SharedFile, volume.name))?;
+        Ok(if matches!(shared.inspect(), Ok(Some(_))) { shared } else { named })
+    }
+
+    /// Returns a volume that is attached, or a file of a built-in pool.
+    pub(crate) fn of(&self, name: Uuid) -> Result<Volume, StorageError> {
+        self.of_volume(&name.into())
+    }
+
+    /// Gives a volume's disk another size. Only the file of a built-in pool shrinks again; others just expose less.
+    pub(crate) fn resize(
+        &self,
+        volume: &VolumeRef,
+        size_mib: u64,
+        task: Task<'_>,
+    ) -> Result<(), StorageError> {
+        let mut handle = self.of_volume(volume)?;
+        if volume.info.as_ref().is_none_or(|info| size_mib > info.size_mib) {
+            handle.resize(size_mib, task)?;
+        }
+        handle.reference.set_size(size_mib);
+        lock(&self.known).entry(volume.name).and_modify(|known| known.clone_from(&handle));
+        handle.update_record()
+    }
+
+    /// Detaches those of these volumes that nothing needs, and returns warnings.
+    pub(crate) fn release(&self, volumes: &[Uuid], is_used: &dyn Fn(Uuid) -> bool) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for name in volumes {
+            let Some(volume) = lock(&self.known).get(name).cloned() else { continue };
+            if let Err(error) = volume.release(is_used) {
+                warnings.push(format!(
+                    "volume {} stays attached until a retry succeeds: {}",
+                    volume.reference.id(),
+                    error_chain(&error)
+                ));
+            }
+            let (mut known, Attachment { state, leases }) = (lock(&self.known), &*volume.attachment);
+            let is_current =
+                known.get(name).is_some_and(|it| Arc::ptr_eq(&it.attachment, &volume.attachment));
+            if is_current
+                && leases.load(Ordering::SeqCst) == 0
+                && state.try_lock().is_ok_and(|state| !state.is_recorded)
+            {
+                known.remove(name);
+            }
+        }
+        warnings
+    }
+
+    /// Detaches the volumes of guests that have ended by themselves and of interrupted calls, and prunes runtime files.
+    pub(crate) fn sweep(&self, is_used: &dyn Fn(Uuid) -> bool) {
+        let all = Vec::from_iter(lock(&self.known).keys().copied());
+        for warning in self.release(&all, is_used) {
+            tracing::warn!("{warning}");
+        }
+        for name in names(&self.run).unwrap_or_default() {
+            let (path, known) = (self.run.join(&name), lock(&self.known));
+            let is_unknown =
+                name.split('.').next().and_then(file_uuid).is_some_and(|uuid| !known.contains_key(&uuid));
+            let age = || path.symlink_metadata().ok()?.modified().ok()?.elapsed().ok();
+            if is_unknown && age() > Some(RUNTIME_FILE_AGE_MAX) {
+                let _retried_next_time = remove_file(&path);
+            }
         }
     }
+}
 
-    /// The store whose disks are this node's alone: it reports them, and the space that they have.
-    pub fn own(&self) -> &dyn DiskStore {
-        &*self.own
+#[cfg(test)]
+impl DiskStores {
+    /// Creates a file in the pool `file`.
+    pub(crate) fn create(&self, name: Uuid, size_mib: u64) -> Result<Vec<String>, StorageError> {
+        self.of(name)?.create(size_mib, Task { tell: &drop, cancel: &crate::Cancel::default() })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::file_disks;
 
     #[test]
-    fn only_the_pool_file_falls_back_to_a_search() {
+    fn a_share_that_is_not_mounted_proves_nothing_and_does_not_affect_local_files() {
         let folder = tempfile::tempdir().unwrap();
-        let [own, shared] = ["own", "shared"].map(|name| file_disks(&folder.path().join(name)).unwrap());
-        let [in_own, in_shared, in_both] = [1, 2, 3].map(Uuid::from_u128);
-        for (store, disk, size_mib) in
-            [(&own, in_own, 1), (&own, in_both, 1), (&shared, in_shared, 2), (&shared, in_both, 2)]
-        {
-            store.create(disk, size_mib).unwrap();
-        }
-        let size_mib = |stores: &DiskStores, pool, name| {
-            let size = stores.of_volume(&VolumeRef { pool, name }).and_then(|store| store.size(name));
-            size.map(|bytes| bytes >> 20).map_err(|error| error.to_string())
-        };
-        let stores = DiskStores::new(own);
-        assert!(size_mib(&stores, PoolName::SHARED_FILE, in_own).unwrap_err().contains("shared_storage_dir"));
-        let stores = stores.with_shared(Some(shared));
-        assert_eq!(size_mib(&stores, PoolName::FILE, in_both), Ok(1));
-        assert_eq!(size_mib(&stores, PoolName::SHARED_FILE, in_both), Ok(2));
-        assert_eq!(size_mib(&stores, PoolName::FILE, in_shared), Ok(2));
-        assert!(size_mib(&stores, PoolName::SHARED_FILE, in_own).is_err());
+        let (share, name) = (folder.path().join("share"), Uuid::max());
+        let shared = VolumeRef::new(DiskTemplate::SharedFile, name);
+        let stores = DiskStores::new(&folder.path().join("own")).unwrap();
+        assert!(matches!(stores.of_volume(&shared), Err(StorageError::NoStore(_))));
+        let stores = DiskStores { shared: Some(Arc::new(FileDisks::at(&share))), ..stores };
+        let volume = stores.of_volume(&shared).unwrap();
+        assert!(
+            volume.check_absent().is_err() && volume.check_present().is_err() && volume.remove().is_err()
+        );
+        stores.of(name).unwrap().check_absent().unwrap();
+
+        std::fs::create_dir(&share).unwrap();
+        volume.check_absent().unwrap();
+        std::fs::write(share.join(shared.id().as_str()), "").unwrap();
+        assert_eq!(stores.of(name).unwrap().reference, shared, "older masters name no pool");
     }
 }

@@ -9,7 +9,12 @@ use prost::Message;
 use crate::program::{Program, answer, names, uuid, wait_for};
 
 fn disk_create(size_mib: u64) -> Call {
-    Call::DiskCreate(DiskCreate { disk_uuid: uuid(2), size_mib, disk_template: "file".to_owned() })
+    Call::DiskCreate(DiskCreate {
+        disk_uuid: uuid(2),
+        size_mib,
+        disk_template: "file".to_owned(),
+        details: None,
+    })
 }
 
 fn guest_start() -> Call {
@@ -60,7 +65,7 @@ async fn an_instances_life() {
     assert_eq!((state.disks[0].uuid.as_str(), state.disks[0].size_mib), (uuid(2).as_str(), 64));
     assert_eq!((state.guests[0].state(), state.guests[0].memory_mib), (RunState::Running, 512));
     program.call("2/1/1", guest_stop()).await.unwrap();
-    program.call("2/2/1", Call::DiskRemove(DiskRemove { disk_uuid: uuid(2) })).await.unwrap();
+    program.call("2/2/1", Call::DiskRemove(DiskRemove { disk_uuid: uuid(2), volume: None })).await.unwrap();
     let after = program.state().await;
     assert!(after.disks.is_empty() && after.guests.is_empty());
 
@@ -79,7 +84,8 @@ async fn a_disk_opened_in_a_running_guest_is_reported_without_a_device() {
     let program = Program::start().await;
     program.call("1/1/1", disk_create(64)).await.unwrap();
     program.call("1/2/1", guest_start()).await.unwrap();
-    let create = DiskCreate { disk_uuid: uuid(3), size_mib: 1, disk_template: "file".to_owned() };
+    let create =
+        DiskCreate { disk_uuid: uuid(3), size_mib: 1, disk_template: "file".to_owned(), details: None };
     program.call("2/1/1", Call::DiskCreate(create)).await.unwrap();
     let (instance_uuid, name) = (uuid(1), "web1".to_owned());
     let disk = GuestDisk {

@@ -12,7 +12,12 @@ use crate::{
 const LONG_MS: u64 = 3_600_000;
 
 fn disk_create() -> Call {
-    Call::DiskCreate(DiskCreate { disk_uuid: uuid(2), size_mib: 16, disk_template: "file".to_owned() })
+    Call::DiskCreate(DiskCreate {
+        disk_uuid: uuid(2),
+        size_mib: 16,
+        disk_template: "file".to_owned(),
+        details: None,
+    })
 }
 
 /// A guest that boots nothing: it runs at once, and follows no power button.

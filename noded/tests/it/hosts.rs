@@ -47,6 +47,7 @@ impl Host {
             disk_uuid: uuid(number),
             size_mib: SIZE_MIB,
             disk_template: "file".to_owned(),
+            details: None,
         });
         self.bench.call(call).await.expect("a disk");
     }
@@ -85,6 +86,7 @@ impl Host {
             write_back_uuids: Default::default(),
             guard: None,
             resync: false,
+            volumes: Default::default(),
         };
         Ok(self.mirror_call(mirror_call::Call::Serve(serve)).await?.ports[&uuid(copy)])
     }

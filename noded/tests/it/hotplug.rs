@@ -22,7 +22,7 @@ pub(crate) fn plug_nic(port: u8) -> Change {
 }
 
 fn size(volume: u128, size_mib: u64) -> DiskResize {
-    DiskResize { disk_uuid: uuid(volume), size_mib }
+    DiskResize { disk_uuid: uuid(volume), size_mib, volume: None }
 }
 
 /// Counts the disks with a device and the NICs in the reported specification.

@@ -14,11 +14,14 @@ use crate::program::{Program, context, names, uuid, wait_for};
 const MIB: u64 = 1024 * 1024;
 
 fn disk() -> ImageRef {
-    ImageRef { image: Some(Image::DiskUuid(uuid(2))) }
+    ImageRef { image: Some(Image::DiskUuid(uuid(2))), volume: None }
 }
 
 fn export(name: &str) -> ImageRef {
-    ImageRef { image: Some(Image::Export(ExportImage { export_uuid: uuid(9), name: name.to_owned() })) }
+    ImageRef {
+        image: Some(Image::Export(ExportImage { export_uuid: uuid(9), name: name.to_owned() })),
+        volume: None,
+    }
 }
 
 fn disk_path(program: &Program) -> PathBuf {
@@ -30,7 +33,12 @@ async fn with_disk(size_mib: u64) -> Program {
     program
         .call(
             "1/1/1",
-            Call::DiskCreate(DiskCreate { disk_uuid: uuid(2), size_mib, disk_template: "file".to_owned() }),
+            Call::DiskCreate(DiskCreate {
+                disk_uuid: uuid(2),
+                size_mib,
+                disk_template: "file".to_owned(),
+                details: None,
+            }),
         )
         .await
         .expect("a disk");
@@ -42,7 +50,8 @@ async fn with_disk(size_mib: u64) -> Program {
 }
 
 async fn read(program: &Program, image: ImageRef) -> Result<Vec<ImageChunk>, Status> {
-    let request = v1::ReadImageRequest { context: context(), image: Some(image), job_id: 7 };
+    let request =
+        v1::ReadImageRequest { context: context(), image: Some(image), job_id: 7, pools: Default::default() };
     let chunks = program.node().await.read_image(request).await?.into_inner();
     chunks.collect::<Vec<_>>().await.into_iter().collect()
 }
@@ -52,7 +61,8 @@ async fn write(
     image: ImageRef,
     chunks: Vec<ImageChunk>,
 ) -> Result<v1::WriteImageResponse, Status> {
-    let start = v1::WriteImageStart { context: context(), image: Some(image), job_id: 7 };
+    let start =
+        v1::WriteImageStart { context: context(), image: Some(image), job_id: 7, pools: Default::default() };
     let parts = [Part::Start(start)].into_iter().chain(chunks.into_iter().map(Part::Chunk));
     let requests = stream::iter(parts.map(|part| WriteImageRequest { part: Some(part) }));
     Ok(program.node().await.write_image(requests).await?.into_inner())
@@ -99,8 +109,8 @@ async fn an_image_that_is_not_right_is_refused() {
         (disk(), vec![first(MIB), data(5), data(5)], Code::InvalidArgument),
         (disk(), vec![first(MIB), data(MIB)], Code::InvalidArgument),
         (export("../sda.raw"), vec![first(MIB)], Code::InvalidArgument),
-        (ImageRef { image: Some(Image::DiskUuid(uuid(3))) }, vec![first(MIB)], Code::NotFound),
-        (ImageRef { image: None }, vec![first(MIB)], Code::InvalidArgument),
+        (ImageRef { image: Some(Image::DiskUuid(uuid(3))), volume: None }, vec![first(MIB)], Code::NotFound),
+        (ImageRef { image: None, volume: None }, vec![first(MIB)], Code::InvalidArgument),
     ] {
         let what = format!("{image:?} {chunks:?}");
         assert_eq!(write(&program, image, chunks).await.unwrap_err().code(), expected, "{what}");
@@ -108,7 +118,7 @@ async fn an_image_that_is_not_right_is_refused() {
     assert_eq!(fs::metadata(disk_path(&program)).unwrap().len(), MIB, "the disk keeps its size");
     for (image, expected) in [
         (export("sda.raw"), Code::NotFound),
-        (ImageRef { image: Some(Image::DiskUuid(uuid(3))) }, Code::NotFound),
+        (ImageRef { image: Some(Image::DiskUuid(uuid(3))), volume: None }, Code::NotFound),
         (export(".."), Code::InvalidArgument),
     ] {
         assert_eq!(read(&program, image).await.unwrap_err().code(), expected);
@@ -137,7 +147,12 @@ async fn a_reader_ends_with_its_job_also_if_its_caller_takes_nothing() {
     let program = with_disk(64).await;
     let file = fs::OpenOptions::new().write(true).open(disk_path(&program)).unwrap();
     file.write_all_at(&vec![7; usize::try_from(32 * MIB).unwrap()], 0).unwrap();
-    let request = v1::ReadImageRequest { context: context(), image: Some(disk()), job_id: 7 };
+    let request = v1::ReadImageRequest {
+        context: context(),
+        image: Some(disk()),
+        job_id: 7,
+        pools: Default::default(),
+    };
     let mut chunks = program.node().await.read_image(request).await.unwrap().into_inner();
     chunks.message().await.unwrap().unwrap();
     assert_eq!(end_job(&program).await, 1);
@@ -156,7 +171,12 @@ async fn a_writer_ends_with_its_job_and_a_delay_too() {
     let program = with_disk(1).await;
     for text in ["", "[write_image]\ndelay_ms = 600000\n"] {
         program.faults(text);
-        let start = v1::WriteImageStart { context: context(), image: Some(export("sda.raw")), job_id: 7 };
+        let start = v1::WriteImageStart {
+            context: context(),
+            image: Some(export("sda.raw")),
+            job_id: 7,
+            pools: Default::default(),
+        };
         let first = ImageChunk { offset: 0, data: Vec::new(), length: Some(MIB) };
         let data = ImageChunk { offset: 0, data: vec![1], length: None };
         let parts = [Part::Start(start), Part::Chunk(first), Part::Chunk(data)];

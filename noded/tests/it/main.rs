@@ -17,7 +17,10 @@ mod mirrors;
 mod moves;
 mod opened_disks;
 mod oses;
+mod pool_contract;
 mod process;
 mod program;
 mod qemu;
 mod screens;
+#[path = "../../../tests/storage/lab.rs"]
+mod storage_lab;

@@ -63,8 +63,9 @@ async fn mirrored(one: &Host, two: &Host, sync: MirrorSync) {
 
 /// Writes an image on a disk of the host.
 async fn write_image(host: &Host, disk: u128) {
-    let image = Some(ImageRef { image: Some(Image::DiskUuid(uuid(disk))) });
-    let start = Part::Start(WriteImageStart { context: context(), image, job_id: 7 });
+    let image = Some(ImageRef { image: Some(Image::DiskUuid(uuid(disk))), volume: None });
+    let start =
+        Part::Start(WriteImageStart { context: context(), image, job_id: 7, pools: Default::default() });
     let chunk =
         |length: Option<u64>, data: &[u8]| Part::Chunk(ImageChunk { offset: 0, data: data.to_vec(), length });
     let parts = [start, chunk(Some(512), b""), chunk(None, b"another system")];

@@ -63,7 +63,12 @@ async fn a_disk_larger_than_the_file_size_limit_of_the_start_is_copied() {
     host.disk(2).await;
     host.bench.call(start_paused(guest("none"))).await.unwrap();
     for volume in [3, 4] {
-        let create = DiskCreate { disk_uuid: uuid(volume), size_mib: 64, disk_template: "file".to_owned() };
+        let create = DiskCreate {
+            disk_uuid: uuid(volume),
+            size_mib: 64,
+            disk_template: "file".to_owned(),
+            details: None,
+        };
         host.bench.call(Call::DiskCreate(create)).await.unwrap();
     }
     host.open_disk(3, 2).await.unwrap();

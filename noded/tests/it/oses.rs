@@ -30,7 +30,12 @@ fn os_create(os: &str, hypervisor: &str) -> Call {
 async fn a_system_comes_onto_the_disk_whatever_runs_the_guest() {
     let program = Program::start().await;
     definition(&program, "echo $HYPERVISOR $INSTANCE_NAME $OLD_INSTANCE_NAME >$DISK_0_PATH");
-    let size = |size_mib| DiskCreate { disk_uuid: uuid(2), size_mib, disk_template: "file".to_owned() };
+    let size = |size_mib| DiskCreate {
+        disk_uuid: uuid(2),
+        size_mib,
+        disk_template: "file".to_owned(),
+        details: None,
+    };
     program.call("1/1/1", Call::DiskCreate(size(16))).await.unwrap();
     let disk = program.path("storage_dir").join(format!("{}.raw", uuid(2)));
     for (id, hypervisor, said) in [("1/2/1", "fake", "fake web1\n"), ("1/3/1", "qemu", "kvm web1\n")] {
@@ -41,7 +46,7 @@ async fn a_system_comes_onto_the_disk_whatever_runs_the_guest() {
         OsRename { guest: Some(guest("debian")), old_name: "old1".to_owned(), context: Default::default() };
     program.call("1/4/1", Call::OsRename(rename)).await.unwrap();
     assert_eq!(fs::read_to_string(&disk).unwrap(), "kvm web1 old1\n");
-    let resize = |size_mib| Call::DiskResize(DiskResize { disk_uuid: uuid(2), size_mib });
+    let resize = |size_mib| Call::DiskResize(DiskResize { disk_uuid: uuid(2), size_mib, volume: None });
     for (id, size_mib) in [("2/1/1", 32), ("2/2/1", 16)] {
         program.call(id, resize(size_mib)).await.unwrap();
         assert_eq!(program.state().await.disks[0].size_mib, size_mib);
@@ -93,7 +98,8 @@ async fn a_script_whose_daemon_died_is_ended_before_it_is_run_again() {
     let mut program = Program::start().await;
     let pids = program.path("pids");
     definition(&program, &format!("echo $$ >>{}; exec sleep 1000", pids.display()));
-    let size = DiskCreate { disk_uuid: uuid(2), size_mib: 1, disk_template: "file".to_owned() };
+    let size =
+        DiskCreate { disk_uuid: uuid(2), size_mib: 1, disk_template: "file".to_owned(), details: None };
     program.call("1/1/1", Call::DiskCreate(size)).await.unwrap();
     let _stream = program.execute("1/2/1", os_create("debian", "fake")).await.unwrap();
     let pid = wait_for(async || {

@@ -123,7 +123,13 @@ impl Program {
     pub(crate) async fn execute(&self, id: &str, call: Call) -> Result<Streaming<v1::ExecuteEvent>, Status> {
         let job_id = id.split('/').next().and_then(|job| job.parse().ok()).expect("ids start with a job");
         let call = Some(v1::NodeCall { call: Some(call) });
-        let request = v1::ExecuteRequest { context: context(), call_id: id.to_owned(), job_id, call };
+        let request = v1::ExecuteRequest {
+            context: context(),
+            call_id: id.to_owned(),
+            job_id,
+            call,
+            pools: Default::default(),
+        };
         Ok(self.node().await.execute(request).await?.into_inner())
     }
 
@@ -162,7 +168,7 @@ pub(crate) async fn answer(stream: Streaming<v1::ExecuteEvent>) -> Result<String
 }
 
 /// Waits for a call's answer.
-async fn output(mut stream: Streaming<v1::ExecuteEvent>) -> Result<v1::Output, String> {
+pub(crate) async fn output(mut stream: Streaming<v1::ExecuteEvent>) -> Result<v1::Output, String> {
     use v1::answer::Answer;
     while let Some(event) = stream.message().await.map_err(|status| status.to_string())? {
         if let Some(Event::Answer(answer)) = event.event {

@@ -133,7 +133,8 @@ impl Bench {
     /// Asserts that nothing of any guest is left, no process, no file, no child that nobody has fetched.
     pub(crate) async fn nothing_is_left(&self) {
         assert_eq!(self.processes(), Vec::<i32>::new());
-        assert_eq!(crate::program::names(&self.program.path("run_dir")), ["node.sock"]);
+        assert_eq!(crate::program::names(&self.program.path("run_dir")), ["node.sock", "volumes"]);
+        assert_eq!(crate::program::names(&self.program.path("run_dir/volumes")), [""; 0]);
         assert_eq!(crate::program::names(&self.program.path("state_dir/node/qemu")), Vec::<String>::new());
         assert!(self.program.state().await.guests.is_empty());
         let parent = format!(" Z {} ", self.program.pid());

@@ -1,24 +1,45 @@
 //! Converts node calls between protobuf and core types.
 
 use muster_core::{
-    calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output},
+    calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output, disk_path_key},
     devices::{DISKS_MAX, PoolName},
     model::Export,
     names::InstanceName,
     spec::DiskSpec,
+    storage::VolumeRef,
+    text::visible_line,
 };
 use uuid::Uuid;
 
-use super::{WireError, fields, guest, hotplug, mirror, os};
+use super::{
+    WireError, fields, guest, hotplug,
+    message::Field,
+    mirror, os,
+    storage::{read_disk, write_disk},
+};
 use crate::v1;
 
 /// Most warnings of one call that are kept, and their length. They are stored with the job, whatever the node sends.
 const WARNINGS_MAX: usize = 32;
 const WARNING_CHARS_MAX: usize = 4096;
 
-/// Reads a pool, or the disk template that a master of protocol 2 sends instead.
-fn pool(text: &str) -> Result<PoolName, WireError> {
-    PoolName::parse(text).map_or_else(|| fields::disk_template("disk_template", text).map(PoolName::of), Ok)
+fn read_create(wire: v1::DiskCreate) -> Result<NodeCall, WireError> {
+    // A master of protocol 2 sends a disk template instead of a pool.
+    let pool = match wire.details {
+        Some(_) => Field::read("disk_template", wire.disk_template)?,
+        None => PoolName::built_in(fields::disk_template("disk_template", &wire.disk_template)?),
+    };
+    Ok(NodeCall::DiskCreate {
+        disk: fields::uuid("disk_uuid", &wire.disk_uuid)?,
+        size_mib: wire.size_mib,
+        pool,
+        info: Field::read("details", wire.details)?,
+    })
+}
+
+fn with_disk<T>(disk: VolumeRef, message: impl FnOnce(String, Option<v1::Volume>) -> T) -> T {
+    let (uuid, volume) = write_disk(disk);
+    message(uuid, volume)
 }
 
 fn write_open(instance: Uuid, name: InstanceName, disk: DiskSpec) -> v1::DiskOpen {
@@ -51,18 +72,24 @@ fn read_snapshot(wire: &v1::DisksSnapshot) -> Result<NodeCall, WireError> {
 }
 
 impl From<NodeCall> for v1::NodeCall {
+    #[expect(clippy::too_many_lines, reason = "an arm for each call")]
     fn from(call: NodeCall) -> Self {
         use v1::node_call::Call as Wire;
         let call = match call {
-            NodeCall::DiskCreate { disk, size_mib, pool } => Wire::DiskCreate(v1::DiskCreate {
+            NodeCall::DiskCreate { disk, size_mib, pool, info } => Wire::DiskCreate(v1::DiskCreate {
                 disk_uuid: disk.to_string(),
                 size_mib,
                 disk_template: pool.to_string(),
+                details: info.write(),
             }),
-            NodeCall::DiskRemove { disk } => Wire::DiskRemove(v1::DiskRemove { disk_uuid: disk.to_string() }),
-            NodeCall::DiskAbsent { disk } => Wire::DiskAbsent(v1::DiskAbsent { disk_uuid: disk.to_string() }),
+            NodeCall::DiskRemove { disk } => {
+                Wire::DiskRemove(with_disk(disk, |disk_uuid, volume| v1::DiskRemove { disk_uuid, volume }))
+            }
+            NodeCall::DiskAbsent { disk } => {
+                Wire::DiskAbsent(with_disk(disk, |disk_uuid, volume| v1::DiskAbsent { disk_uuid, volume }))
+            }
             NodeCall::DiskPresent { disk } => {
-                Wire::DiskPresent(v1::DiskPresent { disk_uuid: disk.to_string() })
+                Wire::DiskPresent(with_disk(disk, |disk_uuid, volume| v1::DiskPresent { disk_uuid, volume }))
             }
             NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(write_open(instance, name, disk)),
             NodeCall::DiskClose { instance, name, disk } => Wire::DiskClose(v1::DiskClose {
@@ -101,7 +128,11 @@ impl From<NodeCall> for v1::NodeCall {
                 Wire::ImageRemove(v1::ImageRemove { image_uuid: image.to_string() })
             }
             NodeCall::DiskResize { disk, size_mib } => {
-                Wire::DiskResize(v1::DiskResize { disk_uuid: disk.to_string(), size_mib })
+                Wire::DiskResize(with_disk(disk, |disk_uuid, volume| v1::DiskResize {
+                    disk_uuid,
+                    size_mib,
+                    volume,
+                }))
             }
             NodeCall::ExportStage { export } => {
                 Wire::ExportStage(v1::ExportStage { export_uuid: export.to_string() })
@@ -120,6 +151,7 @@ impl From<NodeCall> for v1::NodeCall {
             }
             NodeCall::Mirror(call) => Wire::Mirror(call.into()),
             NodeCall::Migration(call) => Wire::Migration(call.into()),
+            NodeCall::Volume(call) => Wire::Volume(call.into()),
         };
         v1::NodeCall { call: Some(call) }
     }
@@ -131,14 +163,10 @@ impl TryFrom<v1::NodeCall> for NodeCall {
     fn try_from(wire: v1::NodeCall) -> Result<Self, WireError> {
         use v1::node_call::Call as Wire;
         Ok(match wire.call.ok_or(WireError::Missing { field: "call" })? {
-            Wire::DiskCreate(w) => NodeCall::DiskCreate {
-                disk: fields::uuid("disk_uuid", &w.disk_uuid)?,
-                size_mib: w.size_mib,
-                pool: pool(&w.disk_template)?,
-            },
-            Wire::DiskRemove(w) => NodeCall::DiskRemove { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
-            Wire::DiskAbsent(w) => NodeCall::DiskAbsent { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
-            Wire::DiskPresent(w) => NodeCall::DiskPresent { disk: fields::uuid("disk_uuid", &w.disk_uuid)? },
+            Wire::DiskCreate(w) => read_create(w)?,
+            Wire::DiskRemove(w) => NodeCall::DiskRemove { disk: read_disk(&w.disk_uuid, w.volume)? },
+            Wire::DiskAbsent(w) => NodeCall::DiskAbsent { disk: read_disk(&w.disk_uuid, w.volume)? },
+            Wire::DiskPresent(w) => NodeCall::DiskPresent { disk: read_disk(&w.disk_uuid, w.volume)? },
             Wire::DiskOpen(w) => NodeCall::DiskOpen {
                 instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
                 name: fields::instance("name", &w.name)?,
@@ -175,7 +203,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
                 NodeCall::ImageRemove { image: fields::uuid("image_uuid", &w.image_uuid)? }
             }
             Wire::DiskResize(w) => {
-                NodeCall::DiskResize { disk: fields::uuid("disk_uuid", &w.disk_uuid)?, size_mib: w.size_mib }
+                NodeCall::DiskResize { disk: read_disk(&w.disk_uuid, w.volume)?, size_mib: w.size_mib }
             }
             Wire::ExportStage(w) => {
                 NodeCall::ExportStage { export: fields::uuid("export_uuid", &w.export_uuid)? }
@@ -193,6 +221,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::DisksSnapshot(w) => read_snapshot(&w)?,
             Wire::Mirror(w) => NodeCall::Mirror(w.try_into()?),
             Wire::Migration(w) => NodeCall::Migration(w.try_into()?),
+            Wire::Volume(w) => NodeCall::Volume(w.try_into()?),
         })
     }
 }
@@ -200,13 +229,13 @@ impl TryFrom<v1::NodeCall> for NodeCall {
 impl From<Image> for v1::ImageRef {
     fn from(image: Image) -> Self {
         use v1::image_ref::Image as Wire;
-        let image = match image {
-            Image::Disk { disk } => Wire::DiskUuid(disk.to_string()),
+        let (image, volume) = match image {
+            Image::Disk { disk } => with_disk(disk, |uuid, volume| (Wire::DiskUuid(uuid), volume)),
             Image::Export { export, name } => {
-                Wire::Export(v1::ExportImage { export_uuid: export.to_string(), name })
+                (Wire::Export(v1::ExportImage { export_uuid: export.to_string(), name }), None)
             }
         };
-        v1::ImageRef { image: Some(image) }
+        v1::ImageRef { image: Some(image), volume }
     }
 }
 
@@ -216,7 +245,7 @@ impl TryFrom<v1::ImageRef> for Image {
     fn try_from(wire: v1::ImageRef) -> Result<Self, WireError> {
         use v1::image_ref::Image as Wire;
         Ok(match wire.image.ok_or(WireError::Missing { field: "image" })? {
-            Wire::DiskUuid(disk) => Image::Disk { disk: fields::uuid("disk_uuid", &disk)? },
+            Wire::DiskUuid(disk) => Image::Disk { disk: read_disk(&disk, wire.volume)? },
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
@@ -246,6 +275,7 @@ impl From<Output> for v1::Output {
                 .map(|spec| (spec.uuid.to_string(), guest::protocol2::machine(spec)))
                 .collect(),
             running: output.running.map(|spec| (*spec).into()),
+            disk_paths: (0..).map_while(|index| output.result.get(&disk_path_key(index)).cloned()).collect(),
             warnings: output.warnings,
         }
     }
@@ -269,6 +299,10 @@ impl TryFrom<v1::Output> for Output {
                 .map(|text| fields::uuid("same_uuids", text))
                 .collect::<Result<_, _>>()?,
             running: wire.running.map(|spec| spec.try_into().map(Box::new)).transpose()?,
+            result: (0..DISKS_MAX)
+                .map(disk_path_key)
+                .zip(wire.disk_paths.iter().map(|path| cut(&visible_line(path))))
+                .collect(),
             warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()
         })
@@ -350,7 +384,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 24, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 25, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]
@@ -389,7 +423,7 @@ mod tests {
         for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdr.raw"] {
             let export =
                 v1::ExportImage { export_uuid: uuid::Uuid::nil().to_string(), name: name.to_owned() };
-            let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)) };
+            let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)), volume: None };
             assert!(Image::try_from(wire).is_err(), "{name}");
         }
     }

@@ -93,7 +93,7 @@ pub(crate) fn hypervisor(field: &'static str, text: &str) -> Result<HypervisorKi
 
 /// Reads how disks are kept.
 pub(crate) fn disk_template(field: &'static str, text: &str) -> Result<DiskTemplate, WireError> {
-    let right = "expected diskless, file, mirror (also remote_raid1, drbd) or sharedfile";
+    let right = "expected diskless, file, mirror (also remote_raid1, drbd), sharedfile, plain, rbd or ext";
     DiskTemplate::parse(text).ok_or_else(|| WireError::wrong(field, text, right))
 }
 

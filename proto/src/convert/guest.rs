@@ -8,7 +8,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use muster_core::{
-    devices::{DISKS_MAX, DeviceName, NICS_MAX, PORTS_MAX, PoolName, Slot, VolumeRef},
+    devices::{DISKS_MAX, DeviceName, NICS_MAX, PORTS_MAX, Slot},
     params::{Accel, Overrides, ParamSet, ParamValue, Params},
     spec::{DiskSpec, GuestSpec, Machine, NetworkSpec, NicSpec, StartParams},
 };
@@ -198,6 +198,7 @@ impl From<DiskSpec> for v1::GuestDisk {
             slot: slot.map(|slot| slot.to_string()),
             serial,
             pool: volume.pool.to_string(),
+            details: volume.info.write(),
             disk_uuid: volume.name.to_string(),
             size_mib,
             params: params.to_map(),
@@ -209,17 +210,14 @@ impl TryFrom<v1::GuestDisk> for DiskSpec {
     type Error = WireError;
 
     fn try_from(wire: v1::GuestDisk) -> Result<Self, WireError> {
-        let v1::GuestDisk { id, name, slot: address, serial, pool, disk_uuid, size_mib, params } = wire;
-        let unknown = || WireError::wrong("guest.disks.pool", &pool, "expected file or sharedfile");
+        let v1::GuestDisk { id, name, slot: address, serial, pool, disk_uuid, size_mib, params, details } =
+            wire;
         Ok(DiskSpec {
             id: fields::uuid("guest.disks.id", &id)?,
             name: device_name("guest.disks.name", Some(name).filter(|name| !name.is_empty()))?,
             slot: address.map(|text| slot("guest.disks.slot", &text)).transpose()?,
             serial: word("guest.disks.serial", serial, SERIAL_BYTES_MAX, b"-_")?,
-            volume: VolumeRef {
-                pool: PoolName::parse(&pool).ok_or_else(unknown)?,
-                name: fields::uuid("guest.disks.disk_uuid", &disk_uuid)?,
-            },
+            volume: v1::Volume { pool, uuid: disk_uuid, details }.try_into()?,
             size_mib,
             params: values("guest.disks.params", &params)?,
         })

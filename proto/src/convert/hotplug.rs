@@ -14,7 +14,7 @@ pub(super) fn write(instance: Uuid, name: InstanceName, change: HotplugChange) -
         HotplugChange::PlugDisk { disk } => Change::PlugDisk((*disk).into()),
         HotplugChange::UnplugDisk { volume } => Change::UnplugDisk(volume.to_string()),
         HotplugChange::GrowDisk { volume, size_mib } => {
-            Change::GrowDisk(v1::DiskResize { disk_uuid: volume.to_string(), size_mib })
+            Change::GrowDisk(v1::DiskResize { volume: None, disk_uuid: volume.to_string(), size_mib })
         }
         HotplugChange::PlugNic { index, nic } => Change::PlugNic(v1::PlugNic {
             index: u32::try_from(index).unwrap_or(u32::MAX),
@@ -31,7 +31,7 @@ pub(super) fn read(wire: v1::Hotplug) -> Result<NodeCall, WireError> {
         Change::UnplugDisk(volume) => {
             HotplugChange::UnplugDisk { volume: fields::uuid("unplug_disk", &volume)? }
         }
-        Change::GrowDisk(v1::DiskResize { disk_uuid, size_mib }) => {
+        Change::GrowDisk(v1::DiskResize { disk_uuid, size_mib, .. }) => {
             HotplugChange::GrowDisk { volume: fields::uuid("grow_disk.disk_uuid", &disk_uuid)?, size_mib }
         }
         Change::PlugNic(v1::PlugNic { index, nic }) => HotplugChange::PlugNic {

@@ -12,6 +12,7 @@ use muster_core::{
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
     ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind, RollAction},
+    storage::{PoolKind, PoolName},
     tags::{Tag, TagObject, Tags},
 };
 
@@ -78,6 +79,8 @@ texts! {
     GroupName: fields::group, Into::into;
     NetworkName: fields::network, Into::into;
     OsName: fields::os, Into::into;
+    PoolName: |field, text| fields::params(field, PoolName::parse(text)), |name| name.to_string();
+    PoolKind: |field, text| fields::params(field, PoolKind::parse(text)), Into::into;
     DeviceRef: fields::device, Into::into;
     Uuid: fields::uuid, |uuid| uuid.to_string();
     DiskTemplate: |field, text| fields::disk_template(field, fields::present(field, text)?),

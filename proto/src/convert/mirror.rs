@@ -7,7 +7,11 @@ use muster_core::calls::{
 };
 use uuid::Uuid;
 
-use super::{WireError, fields, guest};
+use super::{
+    WireError, fields, guest,
+    message::Field,
+    storage::{read_volumes, write_volumes},
+};
 use crate::v1;
 
 fn texts(uuids: &[Uuid]) -> Vec<String> {
@@ -137,7 +141,7 @@ impl From<MirrorCall> for v1::MirrorCall {
     fn from(call: MirrorCall) -> Self {
         use v1::mirror_call::Call as Wire;
         let call = match call {
-            MirrorCall::Serve { copies, peer, listen, write_back, guard, resync } => {
+            MirrorCall::Serve { copies, volumes, peer, listen, write_back, guard, resync } => {
                 let copy =
                     |(copy, size_mib): (Uuid, u64)| v1::ServedCopy { copy_uuid: copy.to_string(), size_mib };
                 let copies = copies.into_iter().map(copy).collect();
@@ -146,6 +150,7 @@ impl From<MirrorCall> for v1::MirrorCall {
                     peer: peer.into(),
                     listen_ip: listen.to_string(),
                     write_back_uuids: texts(&write_back),
+                    volumes: write_volumes(volumes),
                     guard: guard.map(Into::into),
                     resync,
                 })
@@ -208,6 +213,7 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
                     peer: fields::node("peer", &w.peer)?,
                     listen: fields::ip("listen_ip", &w.listen_ip)?,
                     write_back: copies(&w.write_back_uuids)?,
+                    volumes: read_volumes(w.volumes)?,
                     guard: w.guard.map(Into::into),
                     resync: w.resync,
                 }
@@ -263,7 +269,7 @@ impl From<MigrationCall> for v1::MigrationCall {
                     listen_ip: listen.to_string(),
                 })
             }
-            MigrationCall::Send { instance, name, peer, address, port, sees_disks, limits } => {
+            MigrationCall::Send { instance, name, peer, address, port, sees_disks, shared, limits } => {
                 Wire::Send(v1::MigrateSend {
                     instance_uuid: instance.to_string(),
                     name: name.into(),
@@ -271,6 +277,7 @@ impl From<MigrationCall> for v1::MigrationCall {
                     ip: address.to_string(),
                     port: port.map(u32::from).unwrap_or_default(),
                     sees_disks,
+                    shared_uuids: texts(&shared),
                     bandwidth_mib_s: limits.bandwidth_mib_s,
                     downtime_ms: limits.downtime_ms,
                 })
@@ -310,6 +317,7 @@ impl TryFrom<v1::MigrationCall> for MigrationCall {
                 address: fields::ip("ip", &w.ip)?,
                 port: port(w.port)?,
                 sees_disks: w.sees_disks,
+                shared: Field::read("shared_uuids", w.shared_uuids)?,
                 limits: MigrationLimits { bandwidth_mib_s: w.bandwidth_mib_s, downtime_ms: w.downtime_ms },
             },
             Wire::Finish(w) => MigrationCall::Finish {

@@ -25,6 +25,7 @@ pub mod query;
 mod recovery;
 pub mod rehearsal;
 pub mod releases;
+mod storage;
 
 pub use fields::WireError;
 pub use guest::{decode_spec, encode_spec};

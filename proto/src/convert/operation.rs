@@ -160,6 +160,8 @@ operations! {
     ClusterRoll { action, nodes, expect_reboot, ignore_unmovable, timeout_s }
     ClusterVerify {}
     DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy, placement }
+    DisksActivate { instance }
+    DisksDeactivate { instance }
     DisksReplace { instance, new_secondary, on_primary, placement }
     GroupAdd { name, alloc_policy, ipolicy }
     GroupAssignNodes { group, nodes }
@@ -167,7 +169,7 @@ operations! {
     GroupRemove { name }
     GroupRename { name, new_name }
     InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement, recover_generation }
-    InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, placement }
+    InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, copy_disks, pool, placement }
     InstanceReboot { instance, kind, shutdown_timeout_s }
     InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
     InstanceRemove { instance, shutdown_timeout_s }
@@ -183,10 +185,10 @@ operations! {
     NetworkRemove { name }
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
-    NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable, placement }
+    NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable, copy_disks, placement }
     NodeFence { name }
-    NodeMaintenance { name, on, ignore_unmovable, keep_instances }
-    NodeMigrate { name, ignore_unmovable, ignore_cpu_mismatch, placement }
+    NodeMaintenance { name, on, ignore_unmovable, copy_disks, keep_instances }
+    NodeMigrate { name, ignore_unmovable, copy_disks, ignore_cpu_mismatch, placement }
     NodeModify { name, offline, drained, master_candidate, primary_ip, secondary_ip }
     NodeRecover { name }
     NodeRejoin { name, ends_probation }
@@ -194,6 +196,9 @@ operations! {
     NodeRoll { name, chain }
     OsAdd { name, node, upload, content }
     OsRemove { name }
+    StorageAdd { name, kind, params, groups, default_for, no_check }
+    StorageModify { name, params, groups, all_groups, default_for }
+    StorageRemove { name, abandon }
     TagsDel { object, tags }
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,

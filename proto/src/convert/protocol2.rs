@@ -10,9 +10,16 @@ use prost::Message;
 use super::guest::protocol2;
 use crate::v1;
 
+/// The name of a feature that it lacks.
+pub const POOLS: &str = "storage pools";
+
 /// Describes what a node of protocol 2 cannot do of a call, to follow `does not support`; `None` if it can do all of it.
 pub fn unsupported_call(call: &NodeCall) -> Option<String> {
+    if call.volumes().iter().any(|volume| volume.info.is_some()) {
+        return Some(POOLS.to_owned());
+    }
     match call {
+        NodeCall::Volume(_) => Some(POOLS.to_owned()),
         NodeCall::GuestStart { guest, .. } => {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
         }
@@ -59,7 +66,8 @@ pub fn unsupported_image(image: &Image) -> Option<String> {
         Image::Export { name, .. } if ![0, 1].map(Export::image).contains(name) => {
             Some("exports with more than two disks".to_owned())
         }
-        Image::Export { .. } | Image::Disk { .. } => None,
+        Image::Export { .. } => None,
+        Image::Disk { disk } => disk.info.is_some().then(|| POOLS.to_owned()),
     }
 }
 
@@ -68,7 +76,7 @@ pub fn unsupported_image(image: &Image) -> Option<String> {
 pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
     use v1::node_call::Call;
     // The context differs after a restart of the master.
-    let mut request = v1::ExecuteRequest { context: None, ..request.clone() };
+    let mut request = v1::ExecuteRequest { context: None, pools: Vec::new(), ..request.clone() };
     let mut call = request.call.as_mut().and_then(|call| call.call.as_mut());
     if let Some(
         Call::GuestStart(v1::GuestStart { guest, .. })
@@ -124,15 +132,15 @@ new_fields! {
     GroupModify { ipolicy }
     InstanceAdd {
         disks, nics, no_nics, hv_params, be_params, os_params, force_variant, ignore_ipolicy, no_install,
-        os_params_private, os_params_secret, cloud_init
+        os_params_private, os_params_secret, cloud_init, pool
     }
     InstanceFailover { shutdown_timeout_s, recover_generation }
-    InstanceMigrate { ignore_cpu_mismatch, allow_failover }
+    InstanceMigrate { ignore_cpu_mismatch, allow_failover, copy_disks, pool }
     InstanceModify {
         disks, nics, os, hv_params, be_params, os_params, force_variant, ignore_ipolicy, disk_template, secondary,
-        no_wait_for_sync, offline, os_params_private, cloud_init, hotplug
+        no_wait_for_sync, offline, os_params_private, cloud_init, hotplug, pool
     }
-    InstanceMove { shutdown_timeout_s }
+    InstanceMove { shutdown_timeout_s, pool }
     InstanceReboot { shutdown_timeout_s }
     InstanceReinstall { os_params, force_variant, os_params_private, os_params_secret, cloud_init }
     InstanceRemove { shutdown_timeout_s }
@@ -141,5 +149,6 @@ new_fields! {
     NetworkAdd { dns }
     NetworkConnect { vlan }
     NetworkModify { dns }
-    NodeMigrate { ignore_cpu_mismatch }
+    NodeEvacuate { copy_disks }
+    NodeMigrate { ignore_cpu_mismatch, copy_disks }
 }

@@ -3,6 +3,7 @@
 
 use muster_core::{
     devices::Device,
+    disk_template::DiskTemplate,
     model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
     params::{HvParams, Layer, NicParams, Overrides, ParamValue, Params, resolve, settings},
     placement::committed,
@@ -29,6 +30,12 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         os_params_private: own.private.iter().map(|(name, _)| name.to_owned()).collect(),
     });
     v1::ClusterInfo {
+        volume_group: cluster
+            .pools
+            .default_for(DiskTemplate::Plain)
+            .and_then(|pool| pool.param("vg"))
+            .map(str::to_owned),
+        disk_templates: cluster.pools.templates().map(|template| template.ganeti_name().to_owned()).collect(),
         name: cluster.name.to_string(),
         uuid: cluster.uuid.to_string(),
         master: cluster.master.to_string(),
@@ -107,9 +114,10 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
     }
 }
 
-fn disk_info(cluster: &Cluster, index: usize, disk: &Disk) -> v1::DiskInfo {
+fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) -> v1::DiskInfo {
     let mirror = |mirror: &muster_core::model::Mirror| v1::MirrorInfo {
         disk_id: mirror.id,
+        volume: mirror.volume.id().to_string(),
         node: mirror.node.to_string(),
         uuid: mirror.volume.name.to_string(),
         state: mirror.state.as_str().to_owned(),
@@ -126,6 +134,9 @@ fn disk_info(cluster: &Cluster, index: usize, disk: &Disk) -> v1::DiskInfo {
         id: disk.id.to_string(),
         given_name: disk.name.as_ref().map(ToString::to_string),
         pool: disk.volume.pool.to_string(),
+        volume: disk.volume.id().to_string(),
+        template: instance.template_of(disk).as_str().to_owned(),
+        adopted: disk.is_adopted(),
         serial: disk.serial(),
         slot: disk.slot.to_string(),
         params: params::sparse(&[(Layer::Cluster, &cluster.defaults.disk), (Layer::Instance, &disk.params)]),
@@ -163,7 +174,8 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         uuid: instance.uuid.to_string(),
         primary: instance.primary.to_string(),
         secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
-        disk_template: instance.template.as_str().to_owned(),
+        disk_template: instance.template_name(DiskTemplate::as_str).to_owned(),
+        disks_active: instance.disks_active,
         memory_mib: be.memory_mib(),
         vcpus: be.vcpus.0,
         ip: nics.first().and_then(|nic| nic.ip.clone()),
@@ -178,7 +190,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
             .data_disks()
             .iter()
             .enumerate()
-            .map(|(index, disk)| disk_info(cluster, index, disk))
+            .map(|(index, disk)| disk_info(cluster, instance, index, disk))
             .collect(),
         nics,
         hv_params: params::sparse(&defaults.hv_layers(instance)),
@@ -188,7 +200,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         cloud_init: instance.cloud_init.as_deref().map(cloud_init::info),
         firmware_store: instance
             .firmware_store()
-            .map(|disk| disk_info(cluster, instance.data_disks().len(), disk)),
+            .map(|disk| disk_info(cluster, instance, instance.data_disks().len(), disk)),
         hypervisor: cluster.hypervisor.as_str().to_owned(),
         created_ms: instance.created_ms,
         modified_ms: instance.modified_ms,

@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 11] = [
+const GNT_NAMES: [&str; 12] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -20,6 +20,7 @@ const GNT_NAMES: [&str; 11] = [
     "gnt-hooks",
     "gnt-group",
     "gnt-network",
+    "gnt-storage",
     "gnt-web",
 ];
 const OTHER_PROGRAMS: [&str; 5] =

@@ -149,6 +149,11 @@ fn config(layout: &Layout, record: &Record, daemon: Daemon, wanted: UpOptions<'_
     }
     let shared = layout.shared_storage().display().to_string();
     table.insert("shared_storage_dir".to_owned(), shared.into());
+    let providers = layout.shared_storage().with_file_name("extstorage").display().to_string();
+    table.insert(
+        "extstorage_dirs".to_owned(),
+        vec![providers.as_str(), "/srv/ganeti/extstorage", "/usr/share/ganeti/extstorage"].into(),
+    );
     if let Daemon::Master(_) = daemon {
         let source = layout.hooks_source().display().to_string();
         table.insert("hooks_source".to_owned(), source.into());

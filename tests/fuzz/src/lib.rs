@@ -25,6 +25,7 @@ mod records;
 mod replay;
 mod requests;
 mod scripts;
+mod storage;
 mod submit;
 mod upgrade;
 mod user_input;
@@ -51,7 +52,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 22] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
@@ -62,6 +63,7 @@ pub const TARGETS: [Target; 21] = [
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "journal-file", read: journal_file::read, seeds: journal_file::seeds },
     Target { name: "mounts", read: mounts::read, seeds: mounts::seeds },
+    Target { name: "storage", read: storage::read, seeds: storage::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
     Target { name: "placement", read: placement::read, seeds: placement::seeds },

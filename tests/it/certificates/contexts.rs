@@ -24,34 +24,28 @@ fn other_facts() -> v1::Facts {
 /// Makes every call that a master makes to a node, each of which would do something.
 async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'static str, Result<(), Status>)> {
     let context = Some(context.clone());
-    let image = || Some(v1::ImageRef { image: Some(v1::image_ref::Image::DiskUuid(DISK.to_owned())) });
+    let image =
+        || Some(v1::ImageRef { image: Some(v1::image_ref::Image::DiskUuid(DISK.to_owned())), volume: None });
     let mut answers = Vec::new();
     macro_rules! ask {
         ($path:literal, $message:expr) => {
             answers.push(($path, call(channel, concat!("/muster.v1.", $path), $message).await));
         };
     }
-    let node_name = "taken-over".to_owned();
-    ask!(
-        "AgentService/Hello",
-        v1::HelloRequest { context: context.clone(), node_name, ..Default::default() }
-    );
-    ask!(
-        "AgentService/EndJob",
-        v1::EndJobRequest { context: context.clone(), job_id: 1, call_ids: Vec::new() }
-    );
+    let node_name = || "taken-over".to_owned();
+    let hello = v1::HelloRequest { context: context.clone(), node_name: node_name(), ..Default::default() };
+    ask!("AgentService/Hello", hello);
+    ask!("AgentService/EndJob", v1::EndJobRequest { context: context.clone(), job_id: 1, call_ids: vec![] });
     let facts = other_facts();
     ask!("AgentService/PutFacts", v1::PutFactsRequest { context: context.clone(), facts: Some(facts) });
     ask!("AgentService/Watch", v1::WatchRequest { context: context.clone(), ..Default::default() });
     ask!("AgentService/MakeSigningRequest", v1::MakeSigningRequestRequest { context: context.clone() });
-    ask!(
-        "AgentService/InstallCertificate",
-        v1::InstallCertificateRequest {
-            context: context.clone(),
-            node_name: "taken-over".to_owned(),
-            ..Default::default()
-        }
-    );
+    let install = v1::InstallCertificateRequest {
+        context: context.clone(),
+        node_name: node_name(),
+        ..Default::default()
+    };
+    ask!("AgentService/InstallCertificate", install);
     ask!("AgentService/Leave", v1::LeaveRequest { context: context.clone() });
     ask!(
         "HookService/RunHooks",
@@ -65,7 +59,12 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
         }
     );
     ask!("HookService/ListHooks", v1::ListHooksRequest { context: context.clone() });
-    let disk = v1::DiskCreate { disk_uuid: DISK.to_owned(), size_mib: 1, disk_template: "file".to_owned() };
+    let disk = v1::DiskCreate {
+        disk_uuid: DISK.to_owned(),
+        size_mib: 1,
+        disk_template: "file".to_owned(),
+        details: None,
+    };
     ask!(
         "NodeService/Execute",
         v1::ExecuteRequest {
@@ -73,17 +72,17 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
             call_id: "900/0/1".to_owned(),
             job_id: 900,
             call: Some(v1::NodeCall { call: Some(v1::node_call::Call::DiskCreate(disk)) }),
+            pools: vec![]
         }
     );
-    ask!(
-        "NodeService/ReadImage",
-        v1::ReadImageRequest { context: context.clone(), image: image(), job_id: 900 }
-    );
+    let read = v1::ReadImageRequest { context: context.clone(), image: image(), job_id: 900, pools: vec![] };
+    ask!("NodeService/ReadImage", read);
+    ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
     let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };
     ask!("NodeImageService/DeleteImage", delete);
     answers.extend(every_command(channel, &context).await);
-    let start = v1::WriteImageStart { context, image: image(), job_id: 900 };
+    let start = v1::WriteImageStart { context, image: image(), job_id: 900, pools: vec![] };
     ask!(
         "NodeService/WriteImage",
         v1::WriteImageRequest { part: Some(v1::write_image_request::Part::Start(start)) }

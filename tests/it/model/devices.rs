@@ -156,7 +156,7 @@ fn bad_input_is_refused_before_any_hook_runs() {
         (format!("{add} -s 1M -B minmem=1G"), "minmem=1024: expected at most maxmem=128"),
         ("instance modify --net 0:mode=routed web1".to_owned(), "mode=routed: expected ip=ADDRESS"),
         ("instance modify --disk 0:size=2M web1".to_owned(), "grow-disk"),
-        ("instance modify -t sharedfile web1".to_owned(), "from the disk template file to sharedfile"),
+        ("instance modify -t rbd web1".to_owned(), "no storage pool for the disk template rbd"),
         ("instance start -H kernel_path=/boot/vmlinuz web1".to_owned(), "below an allowed directory"),
     ] {
         cluster.gnt(&command).exits(1).says(&[words]);

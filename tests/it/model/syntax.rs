@@ -127,7 +127,8 @@ fn cluster_verbs_of_ganeti() {
     let cluster = Cluster::bare(2);
     let init = "cluster init --enabled-hypervisors=fake --no-ssh-init --no-etc-hosts --vg-name=vg0 \
                 --enabled-disk-templates=drbd,diskless -D drbd:resync-rate=1000 dev";
-    cluster.ok(init).says(&["--no-ssh-init has no effect", "--no-etc-hosts has no effect", "vg is stored"]);
+    cluster.ok(init).says(&["--no-ssh-init has no effect", "--no-etc-hosts has no effect", "rate is stored"]);
+    cluster.ok("storage list --separator=: -o name,kind,default_for").says(&["vg0:lvm:plain"]);
     cluster.join(2);
     cluster.ok("node add --no-ssh-key-check node2");
     cluster.gnt("instance add -t file -n node1 -s 1M -o none a").exits(1).says(&["policy"]);

@@ -6,6 +6,7 @@ use muster_core::{
     calls::{Call, NodeCall},
     model::{Cluster, Instance, Node},
     names::NodeName,
+    storage::VolumeRef,
 };
 use muster_master::store::cluster_from;
 use uuid::Uuid;
@@ -179,11 +180,11 @@ fn subjects(calls: &[Call], name: &NodeName) -> BTreeSet<Uuid> {
 fn subject(call: &NodeCall) -> Uuid {
     match call {
         NodeCall::DiskCreate { disk, .. }
-        | NodeCall::DiskRemove { disk }
-        | NodeCall::DiskAbsent { disk }
-        | NodeCall::DiskPresent { disk }
+        | NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } }
+        | NodeCall::DiskAbsent { disk: VolumeRef { name: disk, .. } }
+        | NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. } }
         | NodeCall::DiskClose { disk, .. }
-        | NodeCall::DiskResize { disk, .. } => *disk,
+        | NodeCall::DiskResize { disk: VolumeRef { name: disk, .. }, .. } => *disk,
         NodeCall::DiskOpen { disk, .. } => disk.volume.name,
         NodeCall::GuestStart { guest, .. }
         | NodeCall::OsCreate { guest, .. }
@@ -195,7 +196,7 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::DisksSnapshot { instance, .. } => *instance,
         NodeCall::Migration(call) => call.instance(),
         // Nothing that the checks count is theirs.
-        NodeCall::Mirror(_) => Uuid::nil(),
+        NodeCall::Volume(_) | NodeCall::Mirror(_) => Uuid::nil(),
         NodeCall::ExportStage { export }
         | NodeCall::ExportPublish { export, .. }
         | NodeCall::ExportRemove { export }

@@ -7,6 +7,7 @@ use muster_core::{
     model::{Cluster, Export},
     names::NodeName,
     spec::{DiskSpec, GuestSpec},
+    storage::VolumeRef,
 };
 use uuid::Uuid;
 
@@ -85,7 +86,7 @@ impl Holdings {
                     return Err(format!("disk {disk} has another size"));
                 }
             }
-            NodeCall::DiskRemove { disk } => drop(self.disks.remove(disk)),
+            NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } } => drop(self.disks.remove(disk)),
             NodeCall::DiskOpen { instance, disk, .. } => self.open(*instance, disk)?,
             NodeCall::DiskClose { instance, disk, .. } => self.close(*instance, *disk)?,
             NodeCall::Hotplug { instance, change, .. } => self.hotplug(*instance, change)?,
@@ -105,15 +106,15 @@ impl Holdings {
                 }
                 self.check_files(guest)?;
             }
-            NodeCall::DiskAbsent { disk } => {
+            NodeCall::DiskAbsent { disk: VolumeRef { name: disk, .. } } => {
                 if self.disks.contains_key(disk) {
                     return Err(format!("disk {disk} is still there"));
                 }
             }
-            NodeCall::DiskPresent { disk } => {
+            NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get(disk).ok_or_else(|| format!("there is no disk {disk}"))?;
             }
-            NodeCall::DiskResize { disk, size_mib } => {
+            NodeCall::DiskResize { disk: VolumeRef { name: disk, .. }, size_mib } => {
                 let file = self.disks.get_mut(disk).ok_or_else(|| format!("there is no disk {disk}"))?;
                 file.size_mib = *size_mib;
             }
@@ -135,10 +136,12 @@ impl Holdings {
             }
             NodeCall::DisksSnapshot { disks, .. } => {
                 for (disk, snapshot) in disks {
-                    let content = self.read(&Image::Disk { disk: *disk })?;
-                    self.write(&Image::Disk { disk: *snapshot }, content)?;
+                    let content = self.read(&Image::Disk { disk: (*disk).into() })?;
+                    self.write(&Image::Disk { disk: (*snapshot).into() }, content)?;
                 }
             }
+            // The built-in pools need no such call.
+            NodeCall::Volume(call) => return Err(format!("unexpected: {call:?}")),
             // Its clusters have fake guests, which write nothing and do not migrate.
             NodeCall::Mirror(call) => return Err(format!("unexpected: {call:?}")),
             NodeCall::Migration(call) => return Err(format!("unexpected: {call:?}")),
@@ -188,7 +191,9 @@ impl Holdings {
 
     pub(crate) fn read(&self, image: &Image) -> Result<String, String> {
         let found = match image {
-            Image::Disk { disk } => self.disks.get(disk).map(|file| file.content.clone()),
+            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
+                self.disks.get(disk).map(|file| file.content.clone())
+            }
             Image::Export { export, name } => {
                 self.exports.get(export).and_then(|directory| directory.images.get(name).cloned())
             }
@@ -198,7 +203,7 @@ impl Holdings {
 
     pub(crate) fn write(&mut self, image: &Image, content: String) -> Result<(), String> {
         match image {
-            Image::Disk { disk } => {
+            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get_mut(disk).ok_or_else(|| format!("there is no {image:?}"))?.content = content;
             }
             Image::Export { export, name } => {

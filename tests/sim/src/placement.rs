@@ -24,7 +24,12 @@ impl Simulation {
             cpus: Some(64),
             ..muster_core::ops::examples::node_facts()
         };
-        let host = Arc::new(Host { facts, disk_mib: Some(1 << 20), lacks_shared_storage: false });
+        let host = Arc::new(Host {
+            facts,
+            disk_mib: Some(1 << 20),
+            lacks_shared_storage: false,
+            pools: Default::default(),
+        });
         let nodes = self.nodes.iter().filter(|_| self.options.placement);
         Hosts { known: nodes.map(|node| (node.name.clone(), host.clone())).collect(), ..Hosts::default() }
     }

@@ -294,6 +294,9 @@ const NEW: &[Action] = &[
                 kind: Kind::Choice(&[
                     ("mirror", "mirrored on two nodes: survives the loss of one"),
                     ("file", "on one node"),
+                    ("plain", "on one node, in the default LVM pool"),
+                    ("rbd", "in the default Ceph pool"),
+                    ("ext", "in the default ExtStorage pool"),
                     ("diskless", "none"),
                 ]),
             },

@@ -73,7 +73,7 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
         "architecture": ["64bits", std::env::consts::ARCH],
         "ipolicy": policy::complete(&cluster.ipolicy, &HashMap::new()),
         "ndparams": node_parameters(),
-        "enabled_disk_templates": policy::templates(),
+        "enabled_disk_templates": BTreeSet::from_iter(&cluster.disk_templates),
         "hvparams": { hypervisor: typed::<HvParams>(&cluster.hv_params) },
         "beparams": { "default": typed::<BeParams>(&cluster.be_params) },
         "nicparams": { "default": typed::<NicParams>(&cluster.nic_params) },
@@ -82,7 +82,8 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
         "osparams": by_os(&cluster, |os| &os.os_params, |set| set),
     });
     let unused = json!({
-        "vg_name": null, "volume_group_name": null, "drbd_helper": null, "drbd_usermode_helper": null, "uid_pool": [], "reserved_lvs": [],
+        "vg_name": cluster.volume_group, "volume_group_name": cluster.volume_group,
+        "drbd_helper": null, "drbd_usermode_helper": null, "uid_pool": [], "reserved_lvs": [],
         "hidden_os": [], "blacklisted_os": [], "compression_tools": [], "default_iallocator": "", "default_iallocator_params": {}, "mac_prefix": null, "candidate_pool_size": null,
         "max_tracked_jobs": null, "maintain_node_health": false, "prealloc_wipe_disks": false, "use_external_mip_script": false,
         "file_storage_dir": null, "shared_file_storage_dir": null, "gluster_storage_dir": null, "install_image": "",

@@ -112,6 +112,10 @@ impl Params {
         }
     }
 
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.given.iter().any(|given| given.key == key)
+    }
+
     fn remove(&mut self, key: &str) -> Vec<Given> {
         self.given.extract_if(.., |given| given.key == key).collect()
     }

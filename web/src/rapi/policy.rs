@@ -16,8 +16,8 @@ use crate::answer::Refusal;
 const VCPU_RATIO: u32 = 64;
 const SPINDLE_RATIO: u32 = 1024;
 
-pub(super) fn templates() -> Value {
-    json!(["diskless", "drbd", "file", "sharedfile"])
+fn templates() -> Value {
+    json!(["diskless", "drbd", "file", "sharedfile", "plain", "rbd", "ext"])
 }
 
 /// Returns the parts that a policy sets.

@@ -1,7 +1,9 @@
 //! `gnt-node list`, `list-fields`, `volumes` and `info`.
 
 use muster_client::{Master, answer};
-use muster_proto::v1::{ListExportsRequest, ListInstancesRequest, ListNodesRequest, NodeInfo};
+use muster_proto::v1::{
+    ListExportsRequest, ListInstancesRequest, ListNodesRequest, ListPoolsRequest, NodeInfo, PoolInfo,
+};
 
 use super::listing::{self, Listing};
 use crate::{
@@ -9,7 +11,10 @@ use crate::{
     commands::texts,
     exit::Failure,
     output::{
-        fields::select, node_info, nodes as render, note, one_or_array, print, print_json, upgrade, volumes,
+        fields::select,
+        node_info, nodes as render, note, one_or_array,
+        pools::{self, NodePool},
+        print, print_json, upgrade, volumes,
         yaml::Yaml,
     },
 };
@@ -38,7 +43,20 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Resul
             let master = Master::connect(connection).await?;
             let nodes = fetch(&master, texts(names), live).await?;
             let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?;
-            let (rows, unreported) = volumes::rows(&nodes, &instances.instances);
+            let (mut rows, unreported) = volumes::rows(&nodes, &instances.instances);
+            let reported = Vec::from_iter(
+                nodes.iter().map(|node| node.name.clone()).filter(|name| !unreported.contains(name)),
+            );
+            if !reported.is_empty() {
+                let request =
+                    ListPoolsRequest { nodes: reported, with_volumes: true, ..ListPoolsRequest::default() };
+                volumes::add_pools(
+                    &mut rows,
+                    &fetch_pools(&master, request).await?,
+                    &nodes,
+                    &instances.instances,
+                );
+            }
             if !unreported.is_empty() {
                 note(&format!(
                     "warning: the volumes of offline or unreachable nodes are missing: {}",
@@ -46,6 +64,16 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Resul
                 ));
             }
             print(&selection.render(&rows)?)
+        }
+        NodeQuery::ListStorage { names, storage_type, list } => {
+            let selection = select(pools::NODE_FIELDS, pools::NODE_DEFAULT, &list)?;
+            let request = ListPoolsRequest { nodes: texts(names), ..ListPoolsRequest::default() };
+            let all = fetch_pools(&Master::connect(connection).await?, request).await?;
+            let rows = all
+                .iter()
+                .flat_map(NodePool::all)
+                .filter(|row| storage_type.is_none_or(|it| it.name == row.pool.kind));
+            print(&selection.render(&listing::ordered(rows.collect(), &[], |row| &row.report.node))?)
         }
         NodeQuery::Info { names, live, json } => {
             let (master, named) = (Master::connect(connection).await?, names.len());
@@ -74,4 +102,10 @@ pub(crate) async fn warn_of_old_hosts(master: &Master, nodes: &[NodeInfo]) {
     if let Some(warning) = upgrade::warning(nodes, &cluster.version) {
         note(&warning);
     }
+}
+
+async fn fetch_pools(master: &Master, request: ListPoolsRequest) -> Result<Vec<PoolInfo>, Failure> {
+    let all = answer(master.queries().list_pools(request)).await?.pools;
+    pools::warn_of_problems(&all);
+    Ok(all)
 }

@@ -146,6 +146,7 @@ struct DiskObject<'a> {
     uuid: Uuid,
     name: Option<&'a DeviceName>,
     size_mib: u64,
+    pool: &'a str,
 }
 
 #[derive(Serialize)]
@@ -189,8 +190,12 @@ fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
 }
 
 fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
-    let disk =
-        |disk: &'a Disk| DiskObject { uuid: disk.id, name: disk.name.as_ref(), size_mib: disk.size_mib };
+    let disk = |disk: &'a Disk| DiskObject {
+        uuid: disk.id,
+        name: disk.name.as_ref(),
+        size_mib: disk.size_mib,
+        pool: disk.volume.pool.as_str(),
+    };
     let nic = |nic: &'a Nic| NicObject {
         uuid: nic.id,
         name: nic.name.as_ref(),

@@ -1,7 +1,6 @@
 //! OP_BACKUP_EXPORT: exports an instance's disks to a node, replacing its previous export there.
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use super::manifest::manifest;
 use crate::{
@@ -15,9 +14,10 @@ use crate::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
-        plan_parts,
+        plan_parts, volumes,
     },
     params::ParamChange,
+    storage::{PoolName, VolumeRef},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,24 +75,30 @@ fn exported_params(cluster: &Cluster, instance: &Instance) -> Result<InstancePar
 }
 
 /// The files that hold an instance's disks on its primary, in the disks' order.
-fn disk_files(instance: &Instance) -> Vec<Uuid> {
-    instance.disks.iter().map(|disk| disk.volume.name).collect()
+fn disk_files(instance: &Instance) -> Vec<VolumeRef> {
+    instance.disks.iter().map(|disk| disk.volume.clone()).collect()
 }
 
 /// The files that get what the disks of a running guest hold at one moment, in the disks' order.
-fn snapshots(given: CheckInput<'_>, instance: &Instance) -> Vec<Uuid> {
+fn snapshots(given: CheckInput<'_>, instance: &Instance) -> Vec<VolumeRef> {
+    let is_shared = instance.disks.iter().all(|disk| disk.volume.pool == PoolName::SHARED_FILE);
+    let pool = if is_shared { PoolName::SHARED_FILE } else { PoolName::FILE };
     (plan_parts::FILES..)
         .take(instance.disks.len())
-        .map(|position| plan_parts::fresh_uuid(given, position))
+        .map(|position| VolumeRef {
+            pool: pool.clone(),
+            name: plan_parts::fresh_uuid(given, position),
+            info: None,
+        })
         .collect()
 }
 
 /// Fills these files; they go when the export has them.
-fn plan_snapshot(mut plan: Plan, instance: &Instance, files: &[Uuid]) -> Plan {
+fn plan_snapshot(mut plan: Plan, instance: &Instance, files: &[VolumeRef]) -> Plan {
     for (disk, file) in instance.disks.iter().zip(files) {
-        plan = plan_parts::plan_disk(plan, instance.template, &instance.primary, *file, disk.size_mib);
+        plan = volumes::plan_create(plan, &instance.primary, file, disk.size_mib);
     }
-    let disks = instance.disks.iter().zip(files).map(|(disk, file)| (disk.volume.name, *file)).collect();
+    let disks = instance.disks.iter().zip(files).map(|(disk, file)| (disk.volume.name, file.name)).collect();
     let call = NodeCall::DisksSnapshot { instance: instance.uuid, name: instance.name.clone(), disks };
     plan.harmless(Call::Node(instance.primary.clone(), call))
 }
@@ -204,10 +210,8 @@ impl Operation for BackupExport {
         }
         for (index, file) in files.iter().enumerate() {
             let to = Image::Export { export: export.uuid, name: Export::image(index) };
-            plan = plan.harmless(plan_parts::copy(
-                (&instance.primary, Image::Disk { disk: *file }),
-                (&self.node, to),
-            ));
+            plan =
+                plan.harmless(plan_parts::copy((&instance.primary, volumes::image(file)), (&self.node, to)));
         }
         if stop {
             // As soon as all is copied. It is the stop's undo too, so there is nothing of its own to undo.
@@ -227,7 +231,7 @@ impl Operation for BackupExport {
         }
         if live {
             for file in &files {
-                plan = plan.cleanup(plan_parts::disk_remove(&instance.primary, *file));
+                plan = plan.cleanup(volumes::remove(&instance.primary, file));
             }
         }
         plan

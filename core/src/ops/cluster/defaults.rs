@@ -1,5 +1,7 @@
 //! Changes of the cluster's parameter defaults and instance policy, at init and later.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -9,10 +11,11 @@ use crate::{
     ops::Refusal,
     params::{
         BeParams, DiskParams, HvParams, Memory, NicParams, OnFailure, Overrides, ParamChange, ParamError,
-        ParamValue, Params, resolve,
+        ParamValue, Params, RESET, resolve,
     },
     recovery,
     spec::GuestSpec,
+    storage::Pools,
 };
 
 /// A change of [`Defaults`].
@@ -44,6 +47,20 @@ impl DefaultsChange {
         self.changed(before).map_err(|why| Refusal(why.0))
     }
 
+    /// Returns the value of Ganeti's `--vg-name`.
+    pub(super) fn volume_group(&self) -> Option<&str> {
+        self.disk.get("vg").filter(|vg| !vg.is_empty() && *vg != RESET)
+    }
+
+    /// Returns the storage pools after the change.
+    pub(super) fn pools(&self, before: &Arc<Pools>) -> Result<Arc<Pools>, Refusal> {
+        let mut pools = Arc::clone(before);
+        if let Some(vg) = self.volume_group() {
+            Arc::make_mut(&mut pools).set_volume_group(vg)?;
+        }
+        Ok(pools)
+    }
+
     fn changed(&self, before: &Defaults) -> Result<Defaults, ParamError> {
         let given = |name| self.be.get(name).and_then(Memory::parse);
         if let (Some(minmem), Some(maxmem)) = (given("minmem"), given("maxmem"))
@@ -58,7 +75,7 @@ impl DefaultsChange {
             hv: before.hv.changed(&self.hv)?,
             be: before.be.changed(&self.be)?,
             nic,
-            disk: before.disk.changed(&self.disk)?,
+            disk: before.disk.changed(&self.disk)?.without(|name| name == "vg"),
             os: before.os.clone(),
             ipolicy: before.ipolicy.changed(&self.ipolicy)?,
             ssh_keys: SshKey::unique(self.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),

@@ -103,6 +103,7 @@ impl Operation for ClusterInit {
             defaults: self.defaults.apply(&initial_defaults(self.hypervisor).apply(&cluster.defaults)?)?,
             ganeti_compat: self.ganeti_compat,
             allowed: allow.apply(&cluster.allowed).map_err(Refusal)?,
+            pools: self.defaults.pools(&cluster.pools)?,
             ..(**cluster).clone()
         };
         defaults::check(cluster, &configured)?;

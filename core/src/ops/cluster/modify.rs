@@ -187,6 +187,7 @@ impl Operation for ClusterModify {
         let after = Cluster {
             hooks,
             defaults: self.defaults.apply(&given.cluster.defaults)?,
+            pools: self.defaults.pools(&given.cluster.pools)?,
             ganeti_compat: self.ganeti_compat.unwrap_or(given.cluster.ganeti_compat),
             fence_command,
             master_address,
@@ -198,8 +199,8 @@ impl Operation for ClusterModify {
     }
 
     fn hooks(&self, given: CheckInput<'_>, _after: &Cluster) -> Hooks {
-        // Ganeti's one variable: there are no volume groups here.
-        Hooks::cluster(given).with(Env::new().set("NEW_VG_NAME", ""))
+        Hooks::cluster(given)
+            .with(Env::new().set("NEW_VG_NAME", self.defaults.volume_group().unwrap_or_default()))
     }
 
     fn plan(&self, given: CheckInput<'_>, after: &Cluster) -> Plan {
@@ -218,6 +219,9 @@ impl Operation for ClusterModify {
         }
         if *defaults != given.cluster.defaults {
             plan = plan.edit(Edit::DefaultsSet { defaults: Box::new(defaults.clone()) });
+        }
+        if after.pools != given.cluster.pools {
+            plan = plan.edit(Edit::PoolsSet { pools: after.pools.clone() });
         }
         if *ganeti_compat != given.cluster.ganeti_compat {
             plan = plan.edit(Edit::GanetiCompatSet { ganeti_compat: *ganeti_compat });

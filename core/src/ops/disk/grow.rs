@@ -90,7 +90,7 @@ impl Operation for DiskGrow {
             lookup::node_with_disks(given.cluster, &node)?;
         }
         let mut after = before.clone();
-        after.disks[index].size_mib = after_mib;
+        after.disks[index].set_size(after_mib);
         let warnings = guest::check_policy(given.cluster, Some(before), &after, self.ignore_ipolicy)?;
         Ok(Checked { before: before.clone(), after, index, warnings })
     }
@@ -121,9 +121,12 @@ impl Operation for DiskGrow {
                 grown.label(*index)
             ));
         }
-        for (node, disk) in plan_parts::files(before, grown) {
+        for (node, disk) in grown.volumes(&before.primary) {
             let resize = |to: &Instance| {
-                Call::Node(node.clone(), NodeCall::DiskResize { disk, size_mib: to.disk_size_mib(*index) })
+                Call::Node(
+                    node.clone(),
+                    NodeCall::DiskResize { disk: disk.clone(), size_mib: to.disk_size_mib(*index) },
+                )
             };
             plan = plan.step(resize(&after), resize(before));
         }

@@ -1,5 +1,7 @@
 //! Operations on an instance's disks.
 
+pub(super) mod activate;
+pub(super) mod deactivate;
 pub(super) mod grow;
 pub(super) mod recreate;
 pub(super) mod replace;

@@ -4,12 +4,10 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use crate::{
     calls::{Call, NodeCall},
     devices::DeviceRef,
-    disk_template::Reach,
     edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
@@ -17,7 +15,9 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
         Refusal, Row, Submitter, examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
+        volumes,
     },
+    storage::VolumeRef,
 };
 
 /// The operation that recreates lost disks.
@@ -36,9 +36,9 @@ pub struct DisksRecreate {
 pub struct Checked {
     after: Instance,
     /// Files that must not be there, with their nodes.
-    lost: Vec<(NodeName, Uuid)>,
+    lost: Vec<(NodeName, VolumeRef)>,
     /// New files with their nodes and sizes in MiB.
-    made: Vec<(NodeName, Uuid, u64)>,
+    made: Vec<(NodeName, VolumeRef, u64)>,
     warning: Option<String>,
 }
 
@@ -78,7 +78,10 @@ fn check_nodes(
 
 /// Returns the indexes of the disks to recreate.
 fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<usize>, Refusal> {
-    let all: BTreeSet<usize> = (0..before.disks.len()).collect();
+    // The loss of a node does not take the shared disks with it.
+    let is_meant =
+        |index: &usize| op.nodes.is_empty() || before.template.is_shared() || before.disks[*index].is_local();
+    let all: BTreeSet<usize> = (0..before.disks.len()).filter(is_meant).collect();
     if all.is_empty() {
         return Err(Refusal(format!("{} has no disks", op.instance)));
     }
@@ -154,21 +157,26 @@ impl Operation for DisksRecreate {
         for index in chosen {
             let disk = &mut disks[index];
             // What all nodes see is asked of the one that makes it anew.
-            let seen_by = |node: &NodeName| match before.template.reach() {
-                Reach::AnyNode => after.primary.clone(),
-                Reach::Primary | Reach::Secondary => node.clone(),
+            let seen_by =
+                |node: &NodeName| if disk.is_local() { node.clone() } else { after.primary.clone() };
+            lost.extend(disk.volumes(&before.primary).map(|(node, volume)| (seen_by(node), volume.clone())));
+            let fresh = |count| {
+                before.disks[index].volume.sibling(
+                    given.cluster.uuid,
+                    plan_parts::fresh_uuid(given, plan_parts::FILES + count),
+                    index,
+                )
             };
-            lost.extend(plan_parts::files(before, disk).map(|(node, uuid)| (seen_by(node), uuid)));
-            disk.volume.name = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-            made.push((after.primary.clone(), disk.volume.name, disk.size_mib));
+            disk.volume = fresh(made.len());
+            made.push((after.primary.clone(), disk.volume.clone(), disk.size_mib));
             // One copy is enough, whatever there was: it is as empty as the disk.
             let before_on = disk.mirrors.first().map(|copy| copy.node.clone());
             let copy_on = if self.nodes.is_empty() { before_on } else { secondary.clone() };
             disk.mirrors.clear();
-            if let Some(node) = copy_on {
-                let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-                made.push((node.clone(), uuid, disk.size_mib));
-                disk.mirrors.push(plan_parts::new_mirror(&mut after, &node, uuid, CopyState::Consistent));
+            if let Some(node) = copy_on.filter(|_| disk.is_local()) {
+                let volume = fresh(made.len());
+                made.push((node.clone(), volume.clone(), disk.size_mib));
+                disk.mirrors.push(plan_parts::new_mirror(&mut after, &node, volume, CopyState::Consistent));
             }
         }
         after.disks = disks;
@@ -183,16 +191,15 @@ impl Operation for DisksRecreate {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { after, lost, made, warning } = checked;
-        let absent = |plan: Plan, (node, disk): &(NodeName, Uuid)| {
-            plan.harmless(Call::Node(node.clone(), NodeCall::DiskAbsent { disk: *disk }))
+        let absent = |plan: Plan, (node, disk): &(NodeName, VolumeRef)| {
+            plan.harmless(Call::Node(node.clone(), NodeCall::DiskAbsent { disk: disk.clone() }))
         };
         let mut plan = lost.iter().fold(Plan::new(), absent);
         plan.warnings.extend(warning.clone());
-        for (node, uuid, size_mib) in made {
-            plan = plan_parts::plan_disk(plan, after.template, node, *uuid, *size_mib);
+        for (node, volume, size_mib) in made {
+            plan = volumes::plan_create(plan, node, volume, *size_mib);
         }
-        let empty =
-            mirroring::copies(after, |copy| made.iter().any(|(_, uuid, _)| *uuid == copy.volume.name));
+        let empty = mirroring::copies(after, |copy| made.iter().any(|(_, volume, _)| *volume == copy.volume));
         mirroring::plan_trust(plan, given.cluster, after, &empty)
             .edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }

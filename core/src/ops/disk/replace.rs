@@ -2,10 +2,9 @@
 //! the disks on the primary. The old files are removed once the new ones are complete.
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use crate::{
-    calls::{Call, Image},
+    calls::Call,
     devices::Device,
     edit::Edit,
     hooks::{Env, HooksVersion},
@@ -17,8 +16,9 @@ use crate::{
         Plan, Refusal, Row, Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, Replica},
         network::allocation,
-        plan_parts,
+        plan_parts, volumes,
     },
+    storage::VolumeRef,
 };
 
 /// What can be done where the copies miss writes.
@@ -49,13 +49,13 @@ pub struct Checked {
 struct Files {
     after: Instance,
     /// New files with their nodes and sizes in MiB.
-    made: Vec<(NodeName, Uuid, u64)>,
+    made: Vec<(NodeName, VolumeRef, u64)>,
     /// The new copies of the instance as it is afterwards.
     new_copies: Vec<Replica>,
     /// Calls that fill new files of the primary.
     from_copies: Vec<Call>,
     /// Old files with their nodes.
-    replaced: Vec<(NodeName, Uuid)>,
+    replaced: Vec<(NodeName, VolumeRef)>,
 }
 
 /// Every copy is made anew on this node.
@@ -63,18 +63,23 @@ fn new_copies(given: CheckInput<'_>, before: &Instance, node: &NodeName) -> File
     let mut after = before.clone();
     let (mut made, mut replaced) = (Vec::new(), Vec::new());
     let mut disks = std::mem::take(&mut after.disks);
-    for disk in &mut disks {
+    for (index, disk) in disks.iter_mut().enumerate() {
         for old in &mut disk.mirrors {
             let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-            let new = plan_parts::new_mirror(&mut after, node, uuid, CopyState::Consistent);
-            made.push((node.clone(), uuid, disk.size_mib));
+            let new = plan_parts::new_mirror(
+                &mut after,
+                node,
+                disk.volume.sibling(given.cluster.uuid, uuid, index),
+                CopyState::Consistent,
+            );
+            made.push((node.clone(), new.volume.clone(), disk.size_mib));
             let old = std::mem::replace(old, new);
-            replaced.push((old.node, old.volume.name));
+            replaced.push((old.node, old.volume));
         }
     }
     after.disks = disks;
     let new_copies =
-        mirroring::copies(&after, |mirror| made.iter().any(|(_, uuid, _)| *uuid == mirror.volume.name));
+        mirroring::copies(&after, |mirror| made.iter().any(|(_, volume, _)| *volume == mirror.volume));
     Files { after, made, new_copies, from_copies: Vec::new(), replaced }
 }
 
@@ -86,17 +91,18 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
     plan_parts::refuse_up(before)?;
     let mut after = before.clone();
     let (mut made, mut replaced, mut from_copies) = (Vec::new(), Vec::new(), Vec::new());
-    for (index, disk) in after.disks.iter_mut().enumerate() {
+    for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
         let from = disk.mirrors.iter().find(|mirror| mirror.state == CopyState::Consistent);
         let from = from.ok_or_else(|| {
             Refusal(format!("disk {} of {} has no consistent replica", disk.label(index), op.instance))
         })?;
         lookup::node_with_disks(given.cluster, &from.node)?;
         let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
-        let (copy, file) = (Image::Disk { disk: from.volume.name }, Image::Disk { disk: uuid });
+        let new = disk.volume.sibling(given.cluster.uuid, uuid, index);
+        let (copy, file) = (volumes::image(&from.volume), volumes::image(&new));
         from_copies.push(plan_parts::copy((&from.node, copy), (&before.primary, file)));
-        made.push((before.primary.clone(), uuid, disk.size_mib));
-        replaced.push((before.primary.clone(), std::mem::replace(&mut disk.volume.name, uuid)));
+        made.push((before.primary.clone(), new.clone(), disk.size_mib));
+        replaced.push((before.primary.clone(), std::mem::replace(&mut disk.volume, new)));
     }
     Ok(Files { after, made, new_copies: Vec::new(), from_copies, replaced })
 }
@@ -228,8 +234,8 @@ impl Operation for DisksReplace {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, files, .. } = checked;
         let mut plan = Plan::new();
-        for (node, uuid, size_mib) in &files.made {
-            plan = plan_parts::plan_disk(plan, before.template, node, *uuid, *size_mib);
+        for (node, volume, size_mib) in &files.made {
+            plan = volumes::plan_create(plan, node, volume, *size_mib);
         }
         plan = match &files.from_copies[..] {
             [] => mirroring::plan_fill(plan, given.cluster, &files.after, &files.new_copies),
@@ -242,11 +248,11 @@ impl Operation for DisksReplace {
         plan = plan.edit(Edit::InstancePut { instance: Box::new(files.after.clone()) });
         // All at once: the mirrors of the old copies end before their files go.
         let old: Vec<Replica> = mirroring::copies(before, |mirror| {
-            files.replaced.iter().any(|(_, uuid)| *uuid == mirror.volume.name)
+            files.replaced.iter().any(|(_, volume)| *volume == mirror.volume)
         });
         plan = mirroring::plan_end(plan, given.cluster, before, &old);
-        for (node, uuid) in &files.replaced {
-            plan = plan.cleanup(plan_parts::disk_remove(node, *uuid));
+        for (node, volume) in &files.replaced {
+            plan = plan.cleanup(volumes::remove(node, volume));
         }
         plan
     }

@@ -18,10 +18,17 @@ pub struct GroupAssignNodes {
     pub nodes: Vec<NodeName>,
 }
 
-/// Refuses a node with an instance whose network the group has not.
-fn check_networks(cluster: &Cluster, group: &Group, node: &NodeName) -> Result<(), Refusal> {
+/// Refuses a node with an instance whose networks or storage pools the group does not reach.
+fn check_reach(cluster: &Cluster, group: &Group, node: &NodeName) -> Result<(), Refusal> {
     let instances = cluster.primaries_on(node).chain(cluster.secondaries_on(node));
     for instance in instances {
+        let mut pools = instance.disks.iter().filter_map(|disk| cluster.pools.get(&disk.volume.pool));
+        if let Some(pool) = pools.find(|pool| !pool.is_reached_by(group.uuid)) {
+            return Err(Refusal(format!(
+                "node {node} has instance {}, whose storage pool {} group {} does not reach",
+                instance.name, pool.name, group.name
+            )));
+        }
         let mut networks = instance.nics.iter().filter_map(|nic| cluster.network_of(nic));
         if let Some(network) = networks.find(|network| !network.groups.contains_key(&group.uuid)) {
             return Err(Refusal(format!(
@@ -69,7 +76,7 @@ impl Operation for GroupAssignNodes {
         }
         for name in &self.nodes {
             lookup::node(given.cluster, name)?;
-            check_networks(given.cluster, group, name)?;
+            check_reach(given.cluster, group, name)?;
         }
         Ok(group.clone())
     }

@@ -59,6 +59,12 @@ impl Operation for GroupRemove {
             let networks = connected.join(", ");
             return Err(Refusal(format!("group {name} is connected to networks: {networks}")));
         }
+        if let Some(pool) = given.cluster.pools.iter().find(|pool| pool.groups.contains(&group.uuid)) {
+            return Err(Refusal(format!(
+                "storage pool {} names group {name}: change that with gnt-storage modify --groups",
+                pool.name
+            )));
+        }
         Ok(group.clone())
     }
 

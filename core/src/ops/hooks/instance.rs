@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::{Plan, network};
 use crate::{
     devices::DeviceName,
-    disk_template::Reach,
+    disk_template::{DiskTemplate, Reach},
     edit::Edit,
     hooks::Env,
     model::{Cluster, Disk, Instance, Nic},
@@ -15,9 +15,6 @@ use crate::{
     params::{Layer, NicMode, Params, Setting, resolve, settings},
     spec::NicSpec,
 };
-
-/// How Ganeti says that a disk is a plain file.
-const FILE_DRIVER: &str = "loop";
 
 pub(super) fn env(cluster: &Cluster, instance: &Instance) -> Env {
     let secondaries = instance.secondaries();
@@ -75,19 +72,24 @@ fn disks_env(cluster: &Cluster, instance: &Instance) -> Env {
     let node_uuid = |name: &NodeName| cluster.nodes.get(name).map(|node| node.uuid);
     let primary: Vec<Uuid> = node_uuid(&instance.primary).into_iter().collect();
     let sizes: Vec<u64> = instance.data_disks().iter().map(|disk| disk.size_mib).collect();
-    let template = instance.template.ganeti_name();
+    let template = instance.template_name(DiskTemplate::ganeti_name);
     let disk_env = |env: Env, (index, disk): (usize, &Disk)| {
         let name = |what: &str| format!("INSTANCE_DISK{index}_{what}");
         let secondaries: Vec<Uuid> = disk.mirrors.iter().filter_map(|copy| node_uuid(&copy.node)).collect();
+        let env = match cluster.pools.get(&disk.volume.pool).and_then(|pool| pool.selector()) {
+            Some((key, value)) => env.set(&name(&key.to_ascii_uppercase()), value),
+            None => env,
+        };
         with_device_params(env, &name(""), &resolve(&[&cluster.defaults.disk, &disk.params]))
             .optional(&name("NAME"), disk.name.as_ref().map(DeviceName::as_str))
             .set(&name("UUID"), disk.id.to_string())
-            .set(&name("DRIVER"), FILE_DRIVER)
-            .set(&name("ID"), format!("{}.raw", disk.volume.name))
+            .optional(&name("DRIVER"), disk.volume.kind().driver)
+            .set(&name("POOL"), disk.volume.pool.as_str())
+            .set(&name("ID"), disk.volume.id().as_str())
             .list(&name("PNODE"), &primary)
             .list(&name("SNODE"), &secondaries)
             .set(&name("SIZE"), disk.size_mib.to_string())
-            .set(&name("DEV_TYPE"), template)
+            .set(&name("DEV_TYPE"), instance.template_of(disk).ganeti_name())
     };
     let env = Env::new()
         .set("INSTANCE_DISK_TEMPLATE", template)

@@ -17,9 +17,10 @@ use crate::{
         CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, OpenRoles, Operation,
         PlacementOptions, Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
-        plan_parts,
+        plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
+    storage::{PoolName, VolumeRequest},
     tags::Tags,
 };
 
@@ -32,6 +33,9 @@ pub struct InstanceAdd {
     /// The node that has the replicas; only for the template `mirror`, and by default placement chooses one.
     pub secondary: Option<NodeName>,
     pub template: DiskTemplate,
+    /// The pool of the disks that name none; by default that of the template.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
     /// In an import, each item overrides the exported disk at its index.
     pub disks: Vec<DiskSettings>,
     /// Empty for one default NIC. In an import, each item overrides the exported NIC at its index.
@@ -87,7 +91,7 @@ fn check_os(op: &InstanceAdd, export: Option<&Export>) -> Result<OsName, Refusal
         return Err(Refusal("an import restores the disks of its export: omit --no-install".to_owned()));
     }
     let os = op.os.clone().or_else(|| export.map(|export| export.os.clone()));
-    os.or_else(|| OsName::parse("none").ok().filter(|_| op.no_install))
+    os.or_else(|| OsName::parse("none").ok().filter(|_| op.no_install || op.adopts_first_disk()))
         .ok_or_else(|| Refusal("an OS definition is required (`none` creates empty disks)".to_owned()))
 }
 
@@ -136,13 +140,23 @@ fn bare_instance(
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
         recovered_ms: Vec::new(),
         generation: 0,
+        disks_active: false,
     })
 }
 
 impl InstanceAdd {
+    /// Whether disk 0 is an existing volume, so that nothing is installed.
+    pub fn adopts_first_disk(&self) -> bool {
+        self.disks.first().is_some_and(|disk| disk.volume.adopt.is_some())
+    }
+
     /// Whether the OS is installed on the instance's disks.
     fn installs(&self, instance: &Instance) -> bool {
-        self.source.is_none() && !self.no_install && instance.template.has_disks() && !instance.os.is_none()
+        self.source.is_none()
+            && !self.no_install
+            && instance.template.has_disks()
+            && !self.adopts_first_disk()
+            && !instance.os.is_none()
     }
 }
 
@@ -179,6 +193,7 @@ fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>)
     }
     let state = if op.no_wait_for_sync { CopyState::Inconsistent } else { CopyState::Consistent };
     draft.reserve_addresses(&op.nics);
+    draft.storage = VolumeRequest::in_pool(op.pool.clone());
     match op.source.as_ref().zip(export) {
         Some((source, export)) => {
             import::restore_disks(op, draft, export, state)?;
@@ -202,7 +217,7 @@ fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>)
     if draft.needs_firmware_store() {
         draft.add_firmware_store(state)?;
     }
-    Ok(())
+    draft.check_mirrorable()
 }
 
 /// Writes the export's images to the files that were made before; removing those undoes it.
@@ -213,16 +228,16 @@ fn plan_copies(mut plan: Plan, export: &Export, instance: &Instance) -> Plan {
             .iter()
             .find(|disk| disk.slot == saved.slot)
             .expect("exported disks keep their slots");
-        for (node, uuid) in plan_parts::files(instance, disk) {
+        for (node, volume) in disk.volumes(&instance.primary) {
             let from = Image::Export { export: export.uuid, name: Export::image(index) };
-            plan = plan.harmless(plan_parts::copy((&export.node, from), (node, Image::Disk { disk: uuid })));
+            plan = plan.harmless(plan_parts::copy((&export.node, from), (node, volumes::image(volume))));
         }
     }
     plan
 }
 
 /// Returns examples with several disks and NICs.
-fn device_examples() -> [(Cluster, InstanceAdd); 4] {
+fn device_examples() -> [(Cluster, InstanceAdd); 5] {
     let many = InstanceAdd {
         disks: examples::devices(&["0:size=64,name=root", "1:size=32", "2:size=16,name=data"]),
         nics: examples::devices(&[
@@ -246,7 +261,16 @@ fn device_examples() -> [(Cluster, InstanceAdd); 4] {
     };
     let cluster = examples::with_image(examples::networked());
     let cluster = Cluster { hypervisor: crate::hypervisor::HypervisorKind::Qemu, ..cluster };
-    [many, empty, import, cloud].map(|op| (cluster.clone(), op))
+    let pooled = InstanceAdd {
+        disks: examples::devices(&[
+            "0:size=64,vg=xenvg",
+            "1:size=32,pool=ceph",
+            "2:size=16,provider=san,tier=1",
+            "3:size=8,vg=xenvg,adopt=old",
+        ]),
+        ..many.clone()
+    };
+    [many, empty, import, cloud, pooled].map(|op| (examples::with_pools(cluster.clone()), op))
 }
 
 impl Operation for InstanceAdd {
@@ -285,7 +309,10 @@ impl Operation for InstanceAdd {
     }
 
     fn locks(&self) -> Locks {
-        let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.name));
+        let locks = volumes::lock(
+            Locks::within_cluster().exclusive(LockName::Instance(&self.name)),
+            self.disks.iter(),
+        );
         let nodes = self.primary.iter().chain(&self.secondary);
         let locks = nodes.fold(locks, |locks, node| locks.shared(LockName::Node(node)));
         match &self.source {
@@ -372,7 +399,7 @@ impl Operation for InstanceAdd {
             plan = install::plan_fetch(plan, given.cluster, instance);
         }
         for disk in &instance.disks {
-            plan = plan_parts::plan_volumes(plan, instance, disk);
+            plan = volumes::plan_disk(plan, instance, disk);
         }
         if let Some(export) = &checked.export {
             let check = NodeCall::ExportCheck { export: export.uuid };
@@ -384,7 +411,7 @@ impl Operation for InstanceAdd {
             plan = plan.harmless(install::create(given.cluster, instance, &self.os_params_secret, false));
         }
         let kept = mirroring::followers(given.cluster, instance);
-        if installed {
+        if installed || instance.disks.iter().any(|disk| disk.is_adopted()) {
             // New files are empty on both sides, and an export's images are written on both sides.
             plan = mirroring::plan_fill(plan, given.cluster, instance, &kept);
         } else {

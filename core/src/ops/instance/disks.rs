@@ -3,19 +3,22 @@
 //! A running guest has the volume of every configured disk open, so that all of them are mirrored, exported and migrated
 //! alike, whether or not it has a device for them: see [`super::hotplug`].
 
+use std::sync::Arc;
+
 use super::draft::{self, Draft};
 use crate::{
     amounts::DISK_MIB_MAX,
     calls::{Call, NodeCall},
-    devices::{DISKS_MAX, DeviceChange, DeviceName, DiskSettings, Slot, VolumeRef},
+    devices::{DISKS_MAX, DeviceChange, DeviceName, DiskSettings, Slot},
     model::{Cluster, CopyState, Disk, Instance},
     ops::{
         Change, Plan, Refusal, lookup,
         mirror::mirroring::{self, Replica},
-        plan_parts,
+        plan_parts, volumes,
     },
     params::{Firmware, Overrides},
     spec::DiskSpec,
+    storage::VolumeRequest,
 };
 
 /// The name of the UEFI variable store, for the commands that act on one replica or volume.
@@ -47,31 +50,51 @@ impl Draft<'_> {
         let (index, slot) = draft::place(self.instance.data_disks(), &self.instance.nics, index, DISKS_MAX)?;
         let label =
             Change::apply(&settings.name, &None).map_or_else(|| index.to_string(), |name| name.to_string());
+        let adopted_mib = || self.context.adopted_mib.get(settings.volume.adopt.as_ref()?).copied();
         let size_mib = settings
             .size_mib
+            .or_else(adopted_mib)
             .ok_or_else(|| Refusal(format!("disk {label} needs a size, such as size=10G")))?;
         check_size(&label, size_mib)?;
-        self.insert_volume(index, slot, size_mib, state);
-        if template.has_copies() && self.secondary.is_none() {
+        self.insert_volume(index, slot, size_mib, &settings.volume.or(&self.storage), state)?;
+        let disk = &mut self.instance.disks[index];
+        if let Some(info) = disk.volume.info.as_mut().map(Arc::make_mut) {
+            info.serial = disk.id;
+            // `-s` gives every instance the same names, and some providers name the volume after the disk.
+            info.label = Change::apply(&settings.name, &None)
+                .map(|name| name.to_string())
+                .filter(|name| !["sda", "sdb"].contains(&name.as_str()));
+        }
+        if template.has_copies() && disk.is_local() && self.secondary.is_none() {
             let name = &self.instance.name;
             self.warn(format!("disk {label} gets no replica, because {name} has no secondary node"));
         }
         self.set_disk(index, settings)
     }
 
-    fn insert_volume(&mut self, index: usize, slot: Slot, size_mib: u64, state: CopyState) {
-        let (id, volume) = (self.fresh_uuid(), VolumeRef::new(self.instance.template, self.fresh_uuid()));
+    fn insert_volume(
+        &mut self,
+        index: usize,
+        slot: Slot,
+        size_mib: u64,
+        request: &VolumeRequest,
+        state: CopyState,
+    ) -> Result<(), Refusal> {
+        let (id, volume) = (self.fresh_uuid(), self.fresh_uuid());
         let disk = Disk {
             id,
             name: None,
             slot,
-            volume,
+            volume: volume.into(),
             size_mib,
             params: Overrides::default(),
             mirrors: Vec::new(),
         };
         self.instance.disks.insert(index, disk);
+        self.instance.disks[index].volume =
+            volumes::allocate(self.cluster, &self.instance, index, request, volume)?;
         self.add_replica(index, state);
+        Ok(())
     }
 
     /// Appends a UEFI variable store, unless the instance has one. The node initialises it at the guest's first start.
@@ -81,7 +104,9 @@ impl Draft<'_> {
         }
         let (index, name) = (self.instance.disks.len(), DeviceName::parse(FIRMWARE_STORE_NAME));
         draft::name_free(&self.instance.disks, index, name.as_ref())?;
-        self.insert_volume(index, Slot::Firmware, FIRMWARE_STORE_MIB, state);
+        let request =
+            self.instance.disks.first().map(|disk| VolumeRequest::beside(&disk.volume)).unwrap_or_default();
+        self.insert_volume(index, Slot::Firmware, FIRMWARE_STORE_MIB, &request, state)?;
         self.instance.disks[index].name = name;
         Ok(())
     }
@@ -91,10 +116,13 @@ impl Draft<'_> {
         self.instance.template.has_disks() && self.cluster.hv_of(&self.instance).firmware == Firmware::Uefi
     }
 
-    /// Gives a disk a replica on the secondary node, if there is one.
+    /// Gives a local disk a replica on the secondary node, if there is one.
     pub(super) fn add_replica(&mut self, index: usize, state: CopyState) {
-        let Some(node) = self.secondary.clone() else { return };
-        let volume = self.fresh_uuid();
+        let Some(node) = self.secondary.clone().filter(|_| self.instance.disks[index].is_local()) else {
+            return;
+        };
+        let name = self.fresh_uuid();
+        let volume = self.instance.disks[index].volume.sibling(self.cluster.uuid, name, index);
         let replica = plan_parts::new_mirror(&mut self.instance, &node, volume, state);
         self.instance.disks[index].mirrors.push(replica);
     }
@@ -119,6 +147,11 @@ impl Draft<'_> {
             DeviceChange::Add { index, settings } => self.add_disk(*index, settings, state),
             DeviceChange::Modify { device, settings } => {
                 let index = lookup::device(name, self.instance.data_disks(), device)?;
+                if settings.volume.adopt.is_some() {
+                    return Err(Refusal(
+                        "only a new disk can adopt a volume: use --disk add:adopt=NAME".to_owned(),
+                    ));
+                }
                 if let Some(size_mib) = settings.size_mib {
                     return Err(Refusal(format!(
                         "only a new disk takes a size: use gnt-instance grow-disk --absolute {name} {index} {size_mib}M"
@@ -187,15 +220,17 @@ pub(super) fn plan_changes(mut plan: Plan, cluster: &Cluster, before: &Instance,
         }
     }
     for disk in &added {
-        plan = plan_parts::plan_volumes(plan, after, disk);
+        plan = volumes::plan_disk(plan, after, disk);
         if after.up {
             plan = plan.step(open(cluster, after, disk), close(after, disk));
         }
     }
     let mut new = replicas_of(after, &added);
     new.retain(|replica| replica.mirror.state == CopyState::Consistent);
-    plan = mirroring::plan_empty(plan, cluster, after, &new);
+    let (adopted, empty): (Vec<_>, Vec<_>) = new.into_iter().partition(|replica| replica.disk.is_adopted());
+    plan =
+        mirroring::plan_empty(mirroring::plan_fill(plan, cluster, after, &adopted), cluster, after, &empty);
     // `DiskClose` has stopped their mirrors, and removing a replica's volume stops serving it.
-    let volumes = removed.iter().flat_map(|disk| plan_parts::files(before, disk));
-    volumes.fold(plan, |plan, (node, volume)| plan.cleanup(plan_parts::disk_remove(node, volume)))
+    let volumes = removed.iter().flat_map(|disk| disk.volumes(&before.primary));
+    volumes.fold(plan, |plan, (node, volume)| plan.cleanup(volumes::remove(node, volume)))
 }

@@ -10,17 +10,20 @@ use crate::{
     model::{Cluster, Instance},
     names::NodeName,
     ops::{CheckInput, Refusal, SubmitContext, plan_parts},
+    storage::VolumeRequest,
 };
 
 /// An instance in the course of one job's changes.
 pub(super) struct Draft<'a> {
     pub(super) cluster: &'a Cluster,
-    context: &'a SubmitContext,
+    pub(super) context: &'a SubmitContext,
     /// The position of the next UUID or MAC address to derive from the seed.
     position: usize,
     pub(super) instance: Instance,
     /// The node that has the replicas after the job.
     pub(super) secondary: Option<NodeName>,
+    /// The storage of new disks that name none.
+    pub(super) storage: VolumeRequest,
     /// Addresses that the job assigns explicitly, so that `ip=pool` must skip them.
     pub(super) reserved: Vec<IpAddr>,
     pub(super) warnings: Vec<String>,
@@ -32,6 +35,11 @@ impl<'a> Draft<'a> {
             cluster: given.cluster,
             context: given.context,
             position: plan_parts::FILES,
+            storage: instance
+                .disks
+                .first()
+                .map(|disk| VolumeRequest::beside(&disk.volume))
+                .unwrap_or_default(),
             instance,
             secondary,
             reserved: Vec::new(),
@@ -60,7 +68,8 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the instance and the warnings. Addresses are compared only now, so that one job can swap those of two NICs.
-    pub(super) fn finish(self) -> Result<(Instance, Vec<String>), Refusal> {
+    pub(super) fn finish(mut self) -> Result<(Instance, Vec<String>), Refusal> {
+        self.instance.derive_template();
         let nics = &self.instance.nics;
         for (second, nic) in nics.iter().enumerate() {
             for (first, other) in nics.iter().enumerate().take(second) {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::recovery;
 use crate::{
+    calls::Call,
     devices::Device,
     edit::Edit,
     hooks::{Env, HooksVersion},
@@ -16,7 +17,7 @@ use crate::{
         Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
-        plan_parts,
+        plan_parts, volumes,
     },
 };
 
@@ -69,6 +70,7 @@ pub struct Checked {
     /// Second copies of a disk on the new primary, which have no use there.
     spare: Vec<Mirror>,
     old_primary: OldPrimary,
+    storage_fence: Option<Call>,
     /// Set for an automatic recovery.
     recovery: Option<Condition>,
     warning: Option<String>,
@@ -197,11 +199,12 @@ impl Operation for InstanceFailover {
         let warning = plan_parts::may_take_over(given.cluster, &before, &new_primary)?;
         let old_primary =
             fencing::check_old_primary(given.cluster, &before, self.fenced || recovery.is_some())?;
+        let storage_fence = fencing::storage_fence(given.cluster, &before, &new_primary)?;
         let generation = before.generation + 1;
         let mut after = Instance { primary: new_primary, generation, ..before.clone() };
         let mut spare = Vec::new();
         if before.template.has_copies() {
-            for (index, disk) in after.disks.iter_mut().enumerate() {
+            for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
                 let (turned, left) = check_disk(self, &before, index)?;
                 *disk = turned;
                 spare.extend(left);
@@ -210,7 +213,7 @@ impl Operation for InstanceFailover {
         if after.up {
             guest::check(given.cluster, &after)?;
         }
-        Ok(Checked { before, after, spare, old_primary, recovery, warning })
+        Ok(Checked { before, after, spare, old_primary, storage_fence, recovery, warning })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -240,15 +243,17 @@ impl Operation for InstanceFailover {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, spare, old_primary, recovery, warning } = checked;
-        let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
+        let Checked { before, after, spare, old_primary, storage_fence, recovery, warning } = checked;
+        let mut plan = volumes::plan_sees(Plan::new(), before, after);
         plan.warnings.extend(warning.clone());
         for copy in spare {
-            plan = plan.cleanup(plan_parts::disk_remove(&copy.node, copy.volume.name));
+            plan = plan.cleanup(volumes::remove(&copy.node, &copy.volume));
         }
         let on = relied_on(self, before, after);
         if recovery.is_some() {
-            return recovery::plan(Plan { condition: recovery.clone(), ..plan }, given, before, after, &on);
+            let plan =
+                recovery::plan(Plan { condition: recovery.clone(), ..plan }, given, before, after, &on);
+            return storage_fence.iter().cloned().fold(plan, Plan::harmless);
         }
         let rely_on_server =
             |plan| mirroring::plan_rely_on_server(plan, given.cluster, before, &on, ADVICE_UNSERVED);
@@ -276,6 +281,7 @@ impl Operation for InstanceFailover {
             }
             OldPrimary::Gone => plan = rely_on_server(plan),
         }
+        plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
         // Nobody can say any more what an offline primary's file holds.
         let mut turned = mirroring::stopped(given.cluster, before, after);
         if after.up {
@@ -311,6 +317,14 @@ impl Operation for InstanceFailover {
                 InstanceFailover { instance: examples::instance_name("web1"), ..anywhere },
             ),
             (lost, examples::context(), recovery),
+            (
+                examples::ceph_on_offline_node(),
+                examples::context(),
+                InstanceFailover {
+                    node: Some(examples::node_name("node3")),
+                    ..InstanceFailover::new(examples::instance_name("web1"))
+                },
+            ),
         ]
     }
 }

@@ -134,6 +134,11 @@ pub(super) fn restore_disks(
             continue;
         }
         let requested = op.disks.get(index).cloned().unwrap_or_default();
+        if let Some(id) = &requested.volume.adopt {
+            return Err(Refusal(format!(
+                "an import would overwrite volume {id}: omit adopt= for disk {index}"
+            )));
+        }
         let size_mib = requested.size_mib.unwrap_or(saved.size_mib);
         if size_mib < saved.size_mib {
             let label = saved.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string);
@@ -146,6 +151,7 @@ pub(super) fn restore_disks(
             size_mib: Some(size_mib),
             name: requested.name.or_else(|| saved.name.clone().map(Change::Set)),
             params: saved.params.changed(&requested.params)?.into(),
+            volume: requested.volume,
         };
         draft.add_disk(None, &settings, state)?;
         draft.instance.disks[index].slot = saved.slot;

@@ -142,14 +142,16 @@ fn context(cluster: &Cluster, instance: &Instance, secret: &SecretOsParams) -> B
     Box::new(OsContext { image, secret: secret.clone(), ..OsContext::of(cluster, instance) })
 }
 
-/// Returns the call that installs the OS.
+/// Returns the call that installs the OS. The installer does not see adopted disks.
 pub(super) fn create(
     cluster: &Cluster,
     instance: &Instance,
     secret: &SecretOsParams,
     reinstall: bool,
 ) -> Call {
-    let (guest, context) = (Box::new(GuestSpec::of(cluster, instance)), context(cluster, instance, secret));
+    let (mut guest, context) =
+        (Box::new(GuestSpec::of(cluster, instance)), context(cluster, instance, secret));
+    guest.disks.retain(|spec| instance.disks.iter().any(|disk| disk.id == spec.id && !disk.is_adopted()));
     Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall, context })
 }
 

@@ -1,27 +1,27 @@
 //! OP_INSTANCE_MIGRATE: live-migrates a running instance to its secondary node, which swaps roles with the primary. An
-//! instance on shared storage can migrate to any node.
+//! instance on shared storage can migrate to any node, and so can one whose local disks are copied along.
 
 use serde::{Deserialize, Serialize};
 
 use super::failover::{self, InstanceFailover};
 use crate::{
-    calls::{Call, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Sync},
     devices::Device,
     disk_template::Reach,
-    edit::Edit,
     hooks::Env,
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter, examples, hooks, mirror::mirroring, plan_parts,
+        Refusal, Row, Submitter, examples, hooks,
+        instance::{
+            live,
+            r#move::{self, InstanceMove},
+        },
+        plan_parts,
     },
-    spec::GuestSpec,
+    storage::PoolName,
 };
-
-/// What can be done where the copies miss writes.
-const ADVICE: &str = "wait until it is in sync again";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceMigrate {
@@ -34,6 +34,12 @@ pub struct InstanceMigrate {
     /// Fails over an instance that cannot be migrated, because it is down or its hypervisor cannot migrate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_failover: bool,
+    /// Copies the local disks of an unmirrored instance to the target. Instead of a failover, it then falls back to a move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy_disks: bool,
+    /// Copies all disks into this pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
 }
@@ -42,11 +48,41 @@ pub struct InstanceMigrate {
 pub struct Checked {
     before: Instance,
     after: Instance,
-    /// The failover that takes the place of the migration, and the reason.
-    failover: Option<(failover::Checked, String)>,
+    method: Method,
+    warnings: Vec<String>,
+}
+
+/// The way in which the instance reaches its new node.
+#[derive(Debug)]
+enum Method {
+    Live,
+    Failover(Box<failover::Checked>),
+    Move(Box<r#move::Checked>),
 }
 
 impl InstanceMigrate {
+    /// Returns a migration without options.
+    pub fn new(instance: InstanceName) -> Self {
+        InstanceMigrate {
+            instance,
+            node: None,
+            ignore_cpu_mismatch: false,
+            allow_failover: false,
+            copy_disks: false,
+            pool: None,
+            placement: PlacementOptions::default(),
+        }
+    }
+
+    fn copies(&self, instance: &Instance) -> bool {
+        self.pool.is_some() || (self.copy_disks && instance.template.reach() == Reach::Primary)
+    }
+
+    fn as_move(&self) -> InstanceMove {
+        let InstanceMigrate { instance, node, pool, placement, .. } = self.clone();
+        InstanceMove { instance, node, pool, shutdown_timeout_s: None, placement }
+    }
+
     fn as_failover(&self) -> InstanceFailover {
         InstanceFailover {
             node: self.node.clone(),
@@ -69,7 +105,10 @@ impl InstanceMigrate {
         if self.allow_failover {
             Ok(Some(obstacle))
         } else {
-            Err(Refusal(format!("{obstacle}: use failover instead")))
+            Err(Refusal(format!(
+                "{obstacle}: use {} instead",
+                if self.copies(instance) { "move" } else { "failover" }
+            )))
         }
     }
 }
@@ -78,7 +117,7 @@ impl InstanceMigrate {
 /// which holds everything.
 fn turned(before: &Instance, target: &NodeName) -> Result<Instance, Refusal> {
     let mut after = Instance { primary: target.clone(), generation: before.generation + 1, ..before.clone() };
-    for (index, disk) in after.disks.iter_mut().enumerate().filter(|_| before.template.has_copies()) {
+    for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
         let label = disk.label(index);
         let [copy] = &mut disk.mirrors[..] else {
             return Err(Refusal(format!(
@@ -128,6 +167,9 @@ impl Operation for InstanceMigrate {
     }
 
     fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        if self.copies(cluster.instances.get(&self.instance)?) {
+            return self.as_move().open_roles(cluster);
+        }
         self.placement.open_target(cluster, &self.instance, self.node.as_ref())
     }
 
@@ -143,95 +185,59 @@ impl Operation for InstanceMigrate {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
         let before = plan_parts::instance_reachable(cluster, &self.instance)?.clone();
-        if let Some(reason) = self.failover_reason(cluster, &before)? {
-            let failover = self.as_failover().check(given)?;
-            return Ok(Checked { before, after: failover.after.clone(), failover: Some((failover, reason)) });
+        let reason = self.failover_reason(cluster, &before)?;
+        let instead = |verb| {
+            reason.as_ref().map(|reason| format!("{} {verb} instead of migrating: {reason}", self.instance))
+        };
+        if self.copies(&before) {
+            let checked = self.as_move().check(given)?;
+            let (after, warnings) = (
+                checked.after.clone(),
+                instead("is moved").map_or_else(|| checked.warnings.clone(), |it| vec![it]),
+            );
+            let method = if reason.is_some() { Method::Move(Box::new(checked)) } else { Method::Live };
+            return Ok(Checked { before, after, method, warnings });
+        }
+        if let Some(warning) = instead("fails over") {
+            let checked = Box::new(self.as_failover().check(given)?);
+            return Ok(Checked {
+                before,
+                after: checked.after.clone(),
+                method: Method::Failover(checked),
+                warnings: vec![warning],
+            });
         }
         let target = plan_parts::next_primary(cluster, &before, self.node.as_ref())?;
         // The primary is online, so there is no warning.
         plan_parts::may_take_over(cluster, &before, &target)?;
         let after = turned(&before, &target)?;
-        Ok(Checked { before, after, failover: None })
+        Ok(Checked { before, after, method: Method::Live, warnings: Vec::new() })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let own = Env::new()
-            .boolean("MIGRATE_LIVE", checked.failover.is_none())
+            .boolean("MIGRATE_LIVE", matches!(checked.method, Method::Live))
             .boolean("MIGRATE_CLEANUP", false)
             .boolean("ALLOW_RUNTIME_CHANGES", false);
         hooks::turned(given, &checked.before, &checked.after.primary).with(own)
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, failover } = checked;
-        if let Some((failover, reason)) = failover {
-            let mut plan = self.as_failover().plan(given, failover);
-            plan.warnings.push(format!("{} fails over instead of migrating: {reason}", self.instance));
-            return plan;
-        }
-        let hv = given.cluster.hv_of(before);
-        let (source, target) = (&before.primary, &after.primary);
-        let (instance, name) = (before.uuid, before.name.clone());
-        let on = |node: &NodeName, call: MigrationCall| Call::Node(node.clone(), NodeCall::Migration(call));
-        let receive = MigrationCall::Receive {
-            guest: Box::new(GuestSpec::of(given.cluster, after)),
-            ignore_cpu_mismatch: self.ignore_cpu_mismatch,
-            peer: source.clone(),
-            listen: mirroring::data_address(given.cluster, target),
+        let mut plan = match &checked.method {
+            Method::Live => {
+                live::plan(given.cluster, &checked.before, &checked.after, self.ignore_cpu_mismatch)
+            }
+            Method::Failover(checked) => self.as_failover().plan(given, checked),
+            Method::Move(checked) => self.as_move().plan(given, checked),
         };
-        let send = MigrationCall::Send {
-            instance,
-            name: name.clone(),
-            peer: target.clone(),
-            address: mirroring::data_address(given.cluster, target),
-            port: None,
-            sees_disks: before.template.reach() == Reach::AnyNode,
-            limits: MigrationLimits {
-                bandwidth_mib_s: hv.migration_bandwidth.0,
-                downtime_ms: hv.migration_downtime.0,
-            },
-        };
-        let old = mirroring::copies(before, |_| true);
-        // The guest takes its machine along: what it is to have from its next start on would not take its state.
-        let machine = MigrationCall::Machine { instance, name: name.clone() };
-        let mut plan = mirroring::plan_rely(Plan::new(), given.cluster, before, &old, ADVICE)
-            .harmless(on(source, machine))
-            .step(on(target, receive), plan_parts::guest_stop(after, 0))
-            .step(on(source, send), on(source, MigrationCall::Cancel { instance, name: name.clone() }));
-        if !old.is_empty() {
-            // The mirrors have ended; the files are the new guest's now.
-            let copies = old.iter().map(|copy| copy.mirror.volume.name).collect();
-            let release = NodeCall::Mirror(MirrorCall::Release { copies });
-            plan = plan.harmless(Call::Node(target.clone(), release));
-        }
-        plan = plan.last(on(source, MigrationCall::Finish { instance, name: name.clone() }));
-        // The guest is paused until its new copies follow, or can't.
-        let new = mirroring::copies(after, |_| true);
-        let stale = mirroring::set_all(after, &new, CopyState::Stale);
-        let serve = mirroring::serve(given.cluster, after, &new);
-        let start = mirroring::start(given.cluster, after, &new, Sync::Unproven, true);
-        if let (Some(serve), Some(start)) = (serve, start) {
-            plan = plan
-                .optional(mirroring::clean(before, &old), stale.clone())
-                .optional(serve, stale.clone())
-                .optional(start, stale);
-        }
-        // There is no way back: a guest that does not go on is where the configuration says, and is started there.
-        let advice = format!("{name} is on {target} now: gnt-instance start {name} resumes or starts it");
-        plan.kept(Call::Node(target.clone(), NodeCall::GuestResume { instance, name }), advice)
-            .edit(Edit::InstancePut { instance: Box::new(after.clone()) })
+        plan.warnings.extend(checked.warnings.clone());
+        plan
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let migrate = |name: &str, node: Option<&str>| {
             let (instance, node) = (examples::instance_name(name), node.map(examples::node_name));
-            let op = InstanceMigrate {
-                instance,
-                node,
-                ignore_cpu_mismatch: false,
-                allow_failover: false,
-                placement: Default::default(),
-            };
+            let op = InstanceMigrate { node, ..InstanceMigrate::new(instance) };
             (examples::in_sync("mail1"), examples::context(), op)
         };
         let (_, context, shared) = migrate("web1", Some("node2"));
@@ -247,9 +253,16 @@ impl Operation for InstanceMigrate {
         vec![
             migrate("mail1", None),
             migrate("null1", Some("node2")),
-            (examples::shared(true), context.clone(), shared),
-            (cluster, context.clone(), down),
-            (always, context, mail),
+            (examples::shared(true), context.clone(), shared.clone()),
+            (cluster.clone(), context.clone(), down),
+            (always, context.clone(), mail),
+            (cluster.clone(), context.clone(), InstanceMigrate { copy_disks: true, ..shared.clone() }),
+            (
+                examples::with_pools(cluster),
+                context.clone(),
+                InstanceMigrate { pool: PoolName::parse("ceph").ok(), ..shared.clone() },
+            ),
+            (examples::in_pool("san"), context, shared),
         ]
     }
 }
@@ -257,6 +270,7 @@ impl Operation for InstanceMigrate {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::edit::Edit;
 
     #[test]
     fn refusals() {

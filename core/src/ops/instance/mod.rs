@@ -8,6 +8,7 @@ pub(super) mod failover;
 pub(super) mod hotplug;
 pub(super) mod import;
 mod install;
+mod live;
 pub(super) mod migrate;
 pub(super) mod modify;
 pub(super) mod r#move;

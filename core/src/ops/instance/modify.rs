@@ -21,9 +21,11 @@ use crate::{
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
         Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
+        volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
+    storage::PoolName,
 };
 
 /// The operation that modifies an instance. Absent fields are left unchanged.
@@ -55,9 +57,12 @@ pub struct InstanceModify {
     /// Turns violations of the instance policy into warnings.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_ipolicy: bool,
-    /// Converts all disks between `file` and `mirror`.
+    /// Converts all disks. Those whose pool does not suit it move to the template's default pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<DiskTemplate>,
+    /// Moves all disks to this pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
     /// The secondary node of a conversion to `mirror`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secondary: Option<NodeName>,
@@ -92,6 +97,7 @@ impl InstanceModify {
             force_variant: false,
             ignore_ipolicy: false,
             template: None,
+            pool: None,
             secondary: None,
             no_wait_for_sync: false,
             offline: None,
@@ -121,7 +127,7 @@ impl InstanceModify {
     }
 
     fn is_empty(&self) -> bool {
-        let no_devices = self.disks.is_empty() && self.nics.is_empty() && self.template.is_none();
+        let no_devices = self.disks.is_empty() && self.nics.is_empty() && !conversion::is_requested(self);
         let no_params = self.hv.is_empty() && self.be.is_empty() && !self.changes_os_params();
         no_devices && no_params && self.os.is_none() && self.offline.is_none() && self.cloud_init.is_empty()
     }
@@ -160,8 +166,10 @@ impl InstanceModify {
         given: CheckInput<'_>,
         before: &Instance,
     ) -> Result<(Instance, Vec<String>), Refusal> {
-        let converts = conversion::check(self, given.cluster, before)?;
-        let secondary = if converts { self.secondary.clone() } else { plan_parts::secondary(before) };
+        conversion::check(self, given.cluster, before)?;
+        let converts = conversion::is_requested(self);
+        let secondary =
+            if self.template.is_some() { self.secondary.clone() } else { plan_parts::secondary(before) };
         let mut draft = Draft::new(given, before.clone(), secondary);
         draft.reserve_addresses(self.nic_settings());
         let locked = self.possible_networks();
@@ -172,17 +180,18 @@ impl InstanceModify {
             true => CopyState::Inconsistent,
             false => CopyState::Consistent,
         };
-        if converts {
-            draft.convert(state(true))?;
-        }
+
         for change in &self.disks {
             draft.change_disk(change, state(mirroring::follows_now(given.cluster, before)))?;
+        }
+        if converts {
+            draft.convert(self, state(true))?;
         }
         if self.hv.get("firmware").is_some()
             && draft.needs_firmware_store()
             && before.firmware_store().is_none()
         {
-            if self.template.is_some() {
+            if converts {
                 return Err(Refusal(
                     "change the disk template and the firmware in separate commands".to_owned(),
                 ));
@@ -237,6 +246,12 @@ fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
     };
     vec![
         (qemu(), cloud),
+        (examples::with_pools(qemu()), disks("mail1", &["0:vg=xenvg", "1:pool=ceph"])),
+        (examples::with_pools(qemu()), InstanceModify { template: Some(DiskTemplate::Rbd), ..new("web1") }),
+        (
+            examples::with_pools(stopped("mail1")),
+            InstanceModify { pool: PoolName::parse("xenvg").ok(), ..new("mail1") },
+        ),
         (qemu(), disks("mail1", &["add:size=16,name=data", "0:add,size=8"])),
         (qemu(), disks("mail1", &["sdb:remove", "add:size=16"])),
         (stopped("mail1"), disks("mail1", &["add:size=16", "sdb:remove"])),
@@ -277,7 +292,10 @@ impl Operation for InstanceModify {
 
     fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
         let converts = self.template == Some(DiskTemplate::Mirror)
-            && cluster.instances.get(&self.instance)?.template == DiskTemplate::File;
+            && !matches!(
+                cluster.instances.get(&self.instance)?.template,
+                DiskTemplate::Mirror | DiskTemplate::Diskless
+            );
         OpenRoles::of(false, converts && self.secondary.is_none())
     }
 
@@ -290,7 +308,17 @@ impl Operation for InstanceModify {
         if let Some(node) = &self.secondary {
             locks = locks.shared(LockName::Node(node)).shared(LockName::InstanceNetworks);
         }
-        nics::lock(locks, self.nic_settings(), &self.possible_networks())
+        if conversion::is_requested(self)
+            || volumes::settings_of(&self.disks).any(|it| it.volume.selects_pool())
+        {
+            // Its nodes must stay in the groups that reach the new pools.
+            locks = locks.shared(LockName::InstanceNetworks);
+        }
+        nics::lock(
+            volumes::lock(locks, volumes::settings_of(&self.disks)),
+            self.nic_settings(),
+            &self.possible_networks(),
+        )
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
@@ -312,6 +340,11 @@ impl Operation for InstanceModify {
         warnings.extend(guest::check_recovery(cluster, Some(before), &after)?);
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
         warnings.extend(pending_warning(cluster, before, &after, &hotplug));
+        if before.up && !self.nics.is_empty() && !volumes::moved(before, &after).is_empty() {
+            return Err(Refusal(
+                "move the disks of a running instance and change its NICs in separate commands".to_owned(),
+            ));
+        }
         Ok(Checked { before: before.clone(), after, hotplug, warnings })
     }
 
@@ -345,9 +378,9 @@ impl Operation for InstanceModify {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
         }
         let plan = hotplug.plan_unplug(plan, before);
-        let plan = match self.template {
-            Some(_) => conversion::plan(plan, given.cluster, before, after),
-            None => disks::plan_changes(plan, given.cluster, before, after),
+        let plan = match conversion::is_requested(self) {
+            true => conversion::plan(plan, given.cluster, before, after),
+            false => disks::plan_changes(plan, given.cluster, before, after),
         };
         hotplug.plan_plug(plan, after).edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }

@@ -2,10 +2,8 @@
 //! shared storage stay where they are.
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use crate::{
-    calls::Image,
     disk_template::Reach,
     edit::Edit,
     hooks::Env,
@@ -14,8 +12,12 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup, network::allocation, plan_parts,
+        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        mirror::mirroring::{self, StartOptions},
+        network::allocation,
+        plan_parts, volumes,
     },
+    storage::PoolName,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +25,9 @@ pub struct InstanceMove {
     pub instance: InstanceName,
     /// By default placement chooses one.
     pub node: Option<NodeName>,
+    /// The pool of all disks afterwards; by default each keeps its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
     /// Seconds to wait for a clean shutdown; 0 forces it at once; default 120.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_timeout_s: Option<u32>,
@@ -33,7 +38,8 @@ pub struct InstanceMove {
 #[derive(Debug)]
 pub struct Checked {
     before: Instance,
-    after: Instance,
+    pub(super) after: Instance,
+    pub(super) warnings: Vec<String>,
 }
 
 /// What has nothing on its node can leave one that is marked offline.
@@ -87,7 +93,7 @@ impl Operation for InstanceMove {
 
     fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
         let is_movable = !cluster.instances.get(&self.instance)?.template.has_copies();
-        OpenRoles::of(is_movable && self.node.is_none(), false)
+        OpenRoles::of(is_movable && (self.node.is_none() || self.placement.is_proposal), false)
     }
 
     fn set_nodes(&mut self, primary: Option<NodeName>, _secondary: Option<NodeName>) {
@@ -124,19 +130,21 @@ impl Operation for InstanceMove {
         allocation::node_for(given.cluster, &before, node)?;
         let generation = before.generation + 1;
         let mut after = Instance { primary: node.clone(), generation, ..before.clone() };
-        if before.template.reach() == Reach::Primary {
-            for (index, disk) in after.disks.iter_mut().enumerate() {
-                disk.volume.name = plan_parts::fresh_uuid(given, plan_parts::FILES + index);
-            }
+        volumes::relocate(given, &mut after, self.pool.as_ref())?;
+        let mut warnings = Vec::new();
+        if self.pool.is_some() {
+            plan_parts::instance_reachable(given.cluster, &self.instance)?;
+            warnings.extend(guest::check_policy(given.cluster, Some(&before), &after, false)?);
+            warnings.extend(guest::check_recovery(given.cluster, Some(&before), &after)?);
         }
         if after.up {
             guest::check(given.cluster, &after)?;
         }
-        Ok(Checked { before, after })
+        Ok(Checked { before, after, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
-        let Checked { before, after } = checked;
+        let Checked { before, after, .. } = checked;
         let nodes = vec![given.cluster.master.clone(), before.primary.clone(), after.primary.clone()];
         let own = Env::new().set("TARGET_NODE", after.primary.as_str()).set(
             "SHUTDOWN_TIMEOUT",
@@ -146,33 +154,39 @@ impl Operation for InstanceMove {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after } = checked;
-        let mut plan = plan_parts::plan_sees_disks(Plan::new(), after);
-        let copied =
-            || before.disks.iter().zip(&after.disks).filter(|(old, new)| old.volume.name != new.volume.name);
-        for (_, disk) in copied() {
-            plan =
-                plan_parts::plan_disk(plan, after.template, &after.primary, disk.volume.name, disk.size_mib);
+        let Checked { before, after, .. } = checked;
+        let mut plan =
+            volumes::plan_sees(Plan { warnings: checked.warnings.clone(), ..Plan::new() }, before, after);
+        let copied = volumes::moved(before, after);
+        for (_, disk) in &copied {
+            plan = volumes::plan_disk(plan, after, disk);
         }
         if lookup::node_online(given.cluster, &before.primary).is_ok() {
             // Also where nobody wants it up: a guest that runs all the same would write to what is copied.
             let timeout_ms = plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s);
             plan = plan_parts::plan_stop(plan, given.cluster, before, timeout_ms);
         }
-        let image = |uuid: Uuid| Image::Disk { disk: uuid };
-        for (old, new) in copied() {
-            let (from, to) =
-                ((&before.primary, image(old.volume.name)), (&after.primary, image(new.volume.name)));
+
+        for (old, new) in &copied {
+            let (from, to) = (
+                (&before.primary, volumes::image(&old.volume)),
+                (&after.primary, volumes::image(&new.volume)),
+            );
             plan = plan.harmless(plan_parts::copy(from, to));
         }
         if after.up {
             plan = plan_parts::plan_elsewhere(plan, given, after);
-            let start = plan_parts::guest_start(given.cluster, after, false);
-            plan = plan.step(start, plan_parts::guest_stop(after, plan_parts::SHUTDOWN_TIMEOUT_MS));
+            plan = mirroring::plan_start(
+                plan,
+                given.cluster,
+                None,
+                after,
+                StartOptions { force: false, undone: true, once: None },
+            );
         }
         plan = plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) });
-        for (old, _) in copied() {
-            plan = plan.cleanup(plan_parts::disk_remove(&before.primary, old.volume.name));
+        for (old, _) in &copied {
+            plan = plan.cleanup(volumes::remove(&before.primary, &old.volume));
         }
         plan
     }
@@ -183,7 +197,13 @@ impl Operation for InstanceMove {
             (
                 cluster,
                 examples::context(),
-                InstanceMove { instance, node, shutdown_timeout_s: None, placement: Default::default() },
+                InstanceMove {
+                    instance,
+                    node,
+                    shutdown_timeout_s: None,
+                    placement: Default::default(),
+                    pool: None,
+                },
             )
         };
         let mut down = examples::cluster();
@@ -213,6 +233,7 @@ mod tests {
                 node: Some(examples::node_name(node)),
                 shutdown_timeout_s: None,
                 placement: Default::default(),
+                pool: None,
             };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };

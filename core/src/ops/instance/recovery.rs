@@ -51,7 +51,7 @@ pub(super) fn check(
         .undone
         .iter()
         .filter(|undo| plan_parts::guest_start(cluster, instance, false).unsafe_after(undo));
-    let hosts = targets.filter_map(Call::node).chain((!instance.template.has_copies()).then_some(primary));
+    let hosts = targets.filter_map(Call::node).chain(instance.needs_node_fence().then_some(primary));
     if let Some(node) =
         hosts.filter_map(|name| cluster.nodes.get(name)).find(|it| it.offline && !it.is_fenced())
     {

@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup, plan_parts,
+        Submitter, examples, hooks, lookup, plan_parts, volumes,
     },
 };
 
@@ -91,19 +91,15 @@ impl Operation for InstanceRemove {
                 plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
             );
         }
-        plan = plan.edit(Edit::InstanceRemove { instance: instance.name.clone() });
+        plan = volumes::plan_deactivate(plan, given.cluster, instance)
+            .edit(Edit::InstanceRemove { instance: instance.name.clone() });
         // Nobody tells a node of the generation of an instance that is gone: guests that may still run are stopped by name.
         for node in left_running(given.cluster, instance) {
             let left = Instance { primary: node.clone(), ..instance.clone() };
             plan = plan.cleanup(plan_parts::guest_stop(&left, 0));
         }
         // Files on a node that is away are removed when it is back.
-        for disk in &instance.disks {
-            for (node, uuid) in plan_parts::files(instance, disk) {
-                plan = plan.cleanup(plan_parts::disk_remove(node, uuid));
-            }
-        }
-        plan
+        instance.volumes().fold(plan, |plan, (node, volume)| plan.cleanup(volumes::remove(node, volume)))
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

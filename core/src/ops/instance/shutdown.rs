@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    calls::Call,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -36,6 +37,7 @@ pub struct InstanceShutdown {
 pub struct Checked {
     instance: Instance,
     primary: OldPrimary,
+    storage_fence: Option<Call>,
 }
 
 impl InstanceShutdown {
@@ -79,7 +81,8 @@ impl Operation for InstanceShutdown {
             )));
         }
         let primary = fencing::check_old_primary(given.cluster, &instance, self.fenced)?;
-        Ok(Checked { instance, primary })
+        let storage_fence = fencing::storage_fence(given.cluster, &instance, &given.cluster.master)?;
+        Ok(Checked { instance, primary, storage_fence })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -93,9 +96,12 @@ impl Operation for InstanceShutdown {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { instance, primary } = checked;
+        let Checked { instance, primary, storage_fence } = checked;
         let after = Instance { up: false, ..instance.clone() };
-        let gone = |plan: Plan| mirroring::plan_gone(plan, given.cluster, instance, after.clone());
+        let gone = |plan: Plan| {
+            let plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
+            mirroring::plan_gone(plan, given.cluster, instance, after.clone())
+        };
         match primary {
             OldPrimary::Stops => {}
             OldPrimary::Fence { address, command } => {

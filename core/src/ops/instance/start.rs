@@ -12,7 +12,7 @@ use crate::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, guest, hooks,
         mirror::mirroring::{self, StartOptions},
-        plan_parts,
+        plan_parts, volumes,
     },
     params::{
         Applies, BeParams, HvParams, OnFailure, Overrides, ParamChange, ParamError, ParamSet, RESET, Support,
@@ -101,7 +101,8 @@ fn layer<T: ParamSet>(change: &ParamChange<T>) -> Result<Overrides<T>, ParamErro
 
 /// Adds the steps and the edit of a start.
 pub(super) fn plan(plan: Plan, given: CheckInput<'_>, instance: &Instance, how: StartOptions<'_>) -> Plan {
-    let plan = plan_parts::plan_elsewhere(plan, given, instance);
+    let plan =
+        plan_parts::plan_elsewhere(volumes::plan_deactivate(plan, given.cluster, instance), given, instance);
     let plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
     let after = mirroring::started(given.cluster, Some(instance), instance);
     plan.edit(Edit::InstancePut { instance: Box::new(after) })

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall},
+    calls::{Call, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall},
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
@@ -12,6 +12,7 @@ use crate::{
         CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts::guest_start,
     },
     spec::{GuestSpec, NicSpec},
+    storage::VolumeRef,
 };
 
 /// The operation that retries the undo calls of a failed job.
@@ -61,6 +62,31 @@ fn is_candidate(cluster: &Cluster, node: &NodeName, uuid: Uuid) -> bool {
     cluster.nodes.get(node).is_some_and(|node| node.uuid == uuid && node.master_candidate)
 }
 
+fn is_configured(cluster: &Cluster, volume: &VolumeRef) -> bool {
+    let mut all = cluster.instances.values().flat_map(|instance| instance.volumes());
+    all.any(|(_, it)| it.name == volume.name || (it.is_adopted() && it.id() == volume.id()))
+}
+
+fn volume_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &VolumeCall) -> bool {
+    let owner = |volumes: &[VolumeRef]| {
+        cluster.primaries_on(node).find(|it| it.volumes().any(|(_, own)| volumes.contains(own)))
+    };
+    match call {
+        VolumeCall::Disown { volumes } => !volumes.iter().any(|volume| is_configured(cluster, volume)),
+        VolumeCall::Unshare { volumes } => owner(volumes).is_some_and(|it| it.up),
+        VolumeCall::Deactivate { volumes } => owner(volumes).is_some_and(|it| !it.up && !it.disks_active),
+        VolumeCall::MoveAbort(_) => true,
+        VolumeCall::CheckPool { .. }
+        | VolumeCall::Adopt { .. }
+        | VolumeCall::Activate { .. }
+        | VolumeCall::Locate { .. }
+        | VolumeCall::Share { .. }
+        | VolumeCall::Fence { .. }
+        | VolumeCall::MoveStart(_)
+        | VolumeCall::MoveCommit(_) => false,
+    }
+}
+
 fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> bool {
     let runs_here = |uuid| {
         cluster
@@ -87,15 +113,15 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
                 | HotplugChange::UnplugNic { .. } => false,
             })
         }
-        NodeCall::DiskRemove { disk } | NodeCall::DiskClose { disk, .. } => {
-            let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);
-            !disks.any(|of| of.has_volume(*disk))
-        }
+        // The leftover of a failed job may have been adopted since.
+        NodeCall::DiskRemove { disk } => !is_configured(cluster, disk),
+        NodeCall::DiskClose { disk, .. } => !is_configured(cluster, &(*disk).into()),
+        NodeCall::Volume(call) => volume_call_is_wanted(cluster, node, call),
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
         NodeCall::ImageRemove { image } => cluster.images.values().all(|known| known.uuid != *image),
         NodeCall::DiskResize { disk, size_mib } => {
             let mut disks = cluster.instances.values().flat_map(|instance| &instance.disks);
-            disks.any(|of| of.has_volume(*disk) && of.size_mib == *size_mib)
+            disks.any(|of| of.has_volume(disk.name) && of.size_mib == *size_mib)
         }
         NodeCall::OsRename { guest, .. } => cluster
             .instances
@@ -185,9 +211,9 @@ impl Operation for JobRepair {
         let remove = |disk| Call::Node(here.clone(), NodeCall::DiskRemove { disk });
         let gone = Call::Node(
             examples::node_name("node9"),
-            NodeCall::DiskRemove { disk: uuid::Uuid::from_u128(77) },
+            NodeCall::DiskRemove { disk: uuid::Uuid::from_u128(77).into() },
         );
-        let calls = vec![stop(&elsewhere), remove(uuid::Uuid::from_u128(78)), gone];
+        let calls = vec![stop(&elsewhere), remove(uuid::Uuid::from_u128(78).into()), gone];
         let repair = Repair {
             locks: Locks::within_cluster().exclusive(LockName::Instance(&instance.name)),
             calls,
@@ -201,7 +227,10 @@ impl Operation for JobRepair {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{model::Instance, ops::plan_parts};
+    use crate::{
+        model::Instance,
+        ops::{plan_parts, volumes},
+    };
 
     fn repaired(cluster: &Cluster, calls: Vec<Call>) -> (Vec<Call>, Vec<Call>) {
         let repair = Repair { locks: Locks::within_cluster(), calls, gave_up: false };
@@ -220,7 +249,7 @@ mod tests {
         let (start, stop) =
             (plan_parts::guest_start(&cluster, instance, false), plan_parts::guest_stop(instance, 1000));
         let own_disk = instance.disks[0].volume.name;
-        let remove = plan_parts::disk_remove(&instance.primary.clone(), own_disk);
+        let remove = volumes::remove(&instance.primary, &own_disk.into());
         let calls = vec![start.clone(), stop.clone(), remove.clone()];
         assert_eq!(
             repaired(&cluster, calls.clone()),

@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::mirroring;
 use crate::{
     devices::{Device, DeviceRef},
-    disk_template::{DiskTemplate, Reach},
+    disk_template::DiskTemplate,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -94,13 +94,14 @@ impl Operation for MirrorAdd {
         let index = lookup::volume(&before, &self.disk)?;
         let volume = plan_parts::fresh_uuid(given, plan_parts::FILES);
         let mut after = Instance { template: DiskTemplate::Mirror, ..before.clone() };
-        let mirror = plan_parts::new_mirror(&mut after, &self.node, volume, CopyState::Consistent);
+        let sibling = before.disks[index].volume.sibling(given.cluster.uuid, volume, index);
+        let mirror = plan_parts::new_mirror(&mut after, &self.node, sibling, CopyState::Consistent);
         let disk = &mut after.disks[index];
         let label = disk.label(index);
-        if before.template.reach() == Reach::AnyNode {
-            let template = before.template.as_str();
+        if !disk.is_local() {
+            let template = before.template_of(disk).as_str();
             return Err(Refusal(format!(
-                "the disks of {} are on shared storage (template {template}), so it needs no replicas",
+                "disk {label} of {} is on shared storage (template {template}), so it needs no replicas",
                 self.instance
             )));
         }
@@ -167,7 +168,7 @@ mod tests {
         check(&cluster, "db1", "sdb", "node3", "db1 has no disk sdb");
         check(&cluster, "web1", "sda", "node1", "node node1 is the primary of web1");
         check(&cluster, "mail1", "sda", "node1", "mail1 already has the secondary node node3");
-        let text = "the disks of web1 are on shared storage (template sharedfile)";
+        let text = "disk sda of web1 is on shared storage (template sharedfile)";
         check(&examples::shared(true), "web1", "sda", "node2", text);
         check(&cluster, "web1", "sda", "node9", "there is no node node9");
         check(&examples::offline("node3"), "web1", "sda", "node3", "node node3 is marked offline");

@@ -10,15 +10,16 @@ use std::{collections::BTreeSet, net::IpAddr};
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, Image, MirrorCall, MirrorLink, NodeCall, Sync},
+    calls::{Call, MirrorCall, MirrorLink, NodeCall, Sync},
     devices::Device,
     edit::Edit,
     model::{Cluster, CopyState, Instance, Mirror},
     names::NodeName,
-    ops::{Plan, ReplicaCheck, ReplicaSource, lookup, plan_parts},
+    ops::{Plan, ReplicaCheck, ReplicaSource, lookup, plan_parts, volumes},
     params::Firmware,
     recovery::Guard,
     spec::{GuestSpec, StartParams},
+    storage::VolumeRef,
 };
 
 /// A disk's replica, with everything that calls need to identify it.
@@ -26,8 +27,8 @@ use crate::{
 pub(crate) struct Replica {
     /// The disk's name or index, for messages.
     pub(crate) label: String,
-    /// Its file on the primary.
-    pub(crate) disk: Uuid,
+    /// Its volume on the primary.
+    pub(crate) disk: VolumeRef,
     /// The disk's size in MiB.
     pub(crate) size_mib: u64,
     pub(crate) mirror: Mirror,
@@ -39,7 +40,7 @@ pub(crate) fn copies(instance: &Instance, wanted: impl Fn(&Mirror) -> bool) -> V
     let all = disks.flat_map(|(index, disk)| disk.mirrors.iter().map(move |mirror| (index, disk, mirror)));
     let copies = all.filter(|(_, _, mirror)| wanted(mirror)).map(|(index, disk, mirror)| Replica {
         label: disk.label(index),
-        disk: disk.volume.name,
+        disk: disk.volume.clone(),
         size_mib: disk.size_mib,
         mirror: mirror.clone(),
     });
@@ -72,6 +73,12 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) 
     let call = MirrorCall::Serve {
         copies: copies.iter().map(|copy| (copy.mirror.volume.name, copy.size_mib)).collect(),
         peer: instance.primary.clone(),
+        volumes: copies
+            .iter()
+            .map(|copy| &copy.mirror.volume)
+            .filter(|it| **it != it.name.into())
+            .cloned()
+            .collect(),
         listen: data_address(cluster, node),
         write_back: uuids(copies).into_iter().filter(is_of_store).collect(),
         guard: Guard::next(cluster, instance),
@@ -99,7 +106,7 @@ pub(crate) fn start(
 ) -> Option<Call> {
     let peer = &copies.first()?.mirror.node;
     let link = |copy: &Replica| MirrorLink {
-        disk: copy.disk,
+        disk: copy.disk.name,
         copy: copy.mirror.volume.name,
         port: None,
         offer: None,
@@ -141,7 +148,7 @@ pub(crate) fn clean(instance: &Instance, copies: &[Replica]) -> Call {
 
 /// Tells the primary of a guest that is down that these copies are the same as its files.
 pub(crate) fn trust(instance: &Instance, copies: &[Replica]) -> Call {
-    let disks = copies.iter().map(|copy| copy.disk).collect();
+    let disks = copies.iter().map(|copy| copy.disk.name).collect();
     let call = MirrorCall::Trust { instance: instance.uuid, copies: uuids(copies), disks };
     Call::Node(instance.primary.clone(), NodeCall::Mirror(call))
 }
@@ -237,14 +244,17 @@ pub(crate) fn plan_start(
         ));
     }
     let lock_wait_ms = before.map_or(0, |before| plan_parts::lock_wait_ms(cluster, before));
-    let call = NodeCall::GuestStart { guest, force: how.force, paused: !followers.is_empty(), lock_wait_ms };
+    // A guest that can be fenced may write only once its node has confirmed that the storage knows its address.
+    let paused = !followers.is_empty() || after.shared_volumes().any(|volume| volume.kind().fences);
+    let call = NodeCall::GuestStart { guest, force: how.force, paused, lock_wait_ms };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);
     let mut sync = Sync::Same;
     if let Some(before) = before.filter(|_| !followers.is_empty()) {
         sync = Sync::Unproven;
-        let is_follower =
-            |file: Uuid| followers.iter().any(|copy| file == copy.mirror.volume.name || file == copy.disk);
+        let is_follower = |file: Uuid| {
+            followers.iter().any(|copy| file == copy.mirror.volume.name || file == copy.disk.name)
+        };
         let pairs = copies(before, |mirror| is_follower(mirror.volume.name));
         plan = plan.optional(clean(before, &pairs), stale.clone());
     }
@@ -257,15 +267,18 @@ pub(crate) fn plan_start(
         plan.harmless(start_guest)
     };
     if let Some(mirror) = start(cluster, after, &followers, sync, true) {
+        plan = plan.optional(mirror, stale);
+    }
+    if paused {
         let resume = NodeCall::GuestResume { instance: after.uuid, name: after.name.clone() };
-        plan = plan.optional(mirror, stale).harmless(Call::Node(after.primary.clone(), resume));
+        plan = plan.harmless(Call::Node(after.primary.clone(), resume));
     }
     plan
 }
 
 /// The instance once its guest was started by [`plan_start`].
 pub(crate) fn started(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Instance {
-    let started = Instance { up: true, ..after.clone() };
+    let started = Instance { up: true, disks_active: false, ..after.clone() };
     if cluster.copies_follow(after) { left_behind(cluster, before, &started) } else { started }
 }
 
@@ -351,7 +364,7 @@ pub(crate) fn plan_end(plan: Plan, cluster: &Cluster, instance: &Instance, copie
 /// Creates the volumes of new replicas of existing disks, and fills those that are to be consistent.
 pub(crate) fn plan_added(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
     for Replica { mirror, size_mib, .. } in new {
-        plan = plan_parts::plan_disk(plan, instance.template, &mirror.node, mirror.volume.name, *size_mib);
+        plan = volumes::plan_create(plan, &mirror.node, &mirror.volume, *size_mib);
     }
     let filled: Vec<Replica> =
         new.iter().filter(|it| it.mirror.state == CopyState::Consistent).cloned().collect();
@@ -360,7 +373,7 @@ pub(crate) fn plan_added(mut plan: Plan, cluster: &Cluster, instance: &Instance,
 
 /// Ends the mirrors of replicas that the commit gives up, and removes their volumes.
 pub(crate) fn plan_removed(plan: Plan, cluster: &Cluster, instance: &Instance, old: &[Replica]) -> Plan {
-    let removals = old.iter().map(|it| plan_parts::disk_remove(&it.mirror.node, it.mirror.volume.name));
+    let removals = old.iter().map(|it| volumes::remove(&it.mirror.node, &it.mirror.volume));
     removals.fold(plan_end(plan, cluster, instance, old), Plan::cleanup)
 }
 
@@ -401,8 +414,8 @@ pub(crate) fn plan_trust(plan: Plan, cluster: &Cluster, instance: &Instance, sam
 
 /// Copies a disk of a guest that is down to its copy.
 pub(crate) fn copied(instance: &Instance, copy: &Replica) -> Call {
-    let from = (&instance.primary, Image::Disk { disk: copy.disk });
-    plan_parts::copy(from, (&copy.mirror.node, Image::Disk { disk: copy.mirror.volume.name }))
+    let from = (&instance.primary, volumes::image(&copy.disk));
+    plan_parts::copy(from, (&copy.mirror.node, volumes::image(&copy.mirror.volume)))
 }
 
 /// Brings copies up to date with what was just written to the disks of a guest that is down; those that can't be reached

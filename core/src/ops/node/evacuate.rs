@@ -57,6 +57,9 @@ pub struct NodeEvacuate {
     pub fenced: bool,
     /// What can't leave stays, and is told; else nothing leaves then.
     pub ignore_unmovable: bool,
+    /// Also moves instances with unmirrored local disks, by copying those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy_disks: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
 }
@@ -110,6 +113,7 @@ impl Operation for NodeEvacuate {
             ignore_consistency: self.ignore_consistency,
             fenced: self.fenced,
             ignore_cpu_mismatch: false,
+            copy_disks: self.copy_disks,
             placement: self.placement.clone(),
         };
         let mut relocation = Relocation::new(given, &self.name, options);
@@ -144,6 +148,7 @@ impl Operation for NodeEvacuate {
                 fenced: false,
                 ignore_unmovable: false,
                 placement: Default::default(),
+                copy_disks: false,
             };
             (cluster, examples::context(), op)
         };
@@ -180,6 +185,7 @@ mod tests {
             fenced: false,
             ignore_unmovable: false,
             placement: Default::default(),
+            copy_disks: false,
         }
     }
 
@@ -243,7 +249,7 @@ mod tests {
         cluster.instances = instances.into_iter().map(|instance| (instance.name.clone(), instance)).collect();
         let op = evacuate("node1", EvacuationScope::Primaries, None);
         let text = "not all instances can leave node1:\n  \
-                    web1, web2: disks are not mirrored (template file): use gnt-instance move -n NODE\n  \
+                    web1, web2: disks are not mirrored (template file): use gnt-instance move -n NODE, or --copy-disks\n  \
                     web3: web3 has no secondary node";
         examples::refused(&op, &cluster, &examples::context(), &cluster.master, text);
     }

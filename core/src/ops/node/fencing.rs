@@ -4,10 +4,10 @@
 use std::net::IpAddr;
 
 use crate::{
-    calls::{Call, MasterCall},
+    calls::{Call, MasterCall, VolumeCall},
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{Plan, Refusal, lookup},
+    ops::{Plan, Refusal, lookup, volumes},
     recovery,
 };
 
@@ -21,7 +21,7 @@ pub(crate) enum OldPrimary {
     Stops,
     /// The site's command is asked.
     Fence { address: IpAddr, command: String },
-    /// Somebody says that it does not.
+    /// The operator says so, or the storage will cut it off.
     Gone,
 }
 
@@ -40,6 +40,7 @@ pub(crate) fn check_old_primary(
     }
     match &cluster.fence_command {
         Some(command) => Ok(OldPrimary::Fence { address: node.primary_ip, command: command.clone() }),
+        None if instance.is_fenced_by_storage() => Ok(OldPrimary::Gone),
         None => Err(Refusal(format!(
             "node {} is marked offline, and its guests may still be running: set a fence command (gnt-cluster modify \
              --fence-command), or make sure that the node is powered off and pass --fenced",
@@ -73,5 +74,29 @@ pub fn steps_for_guests(node: &str, there: &[&str], has_fence_command: bool) -> 
 /// Asks the site's command.
 pub(crate) fn plan_fence(plan: Plan, instance: &Instance, address: IpAddr, command: &str) -> Plan {
     let (node, command) = (instance.primary.clone(), command.to_owned());
-    plan.harmless(Call::Master(MasterCall::Fence { node, address, command }))
+    let call = Call::Master(MasterCall::Fence { node, address, command });
+    // Then the disks are safe without it, and it only frees the guest's addresses.
+    if instance.is_fenced_by_storage() { plan.optional(call, Vec::new()) } else { plan.harmless(call) }
+}
+
+/// Returns the call by which the storage cuts off the guest on an offline primary, if it has volumes that can be fenced.
+/// It goes to the `preferred` node, or to another that reaches their pools.
+pub(crate) fn storage_fence(
+    cluster: &Cluster,
+    instance: &Instance,
+    preferred: &NodeName,
+) -> Result<Option<Call>, Refusal> {
+    let volumes = Vec::from_iter(instance.shared_volumes().filter(|it| it.kind().fences).cloned());
+    if volumes.is_empty() || !lookup::node(cluster, &instance.primary)?.offline {
+        return Ok(None);
+    }
+    let pools = || volumes.iter().filter_map(|volume| cluster.pools.get(&volume.pool));
+    let is_able = |name: &&NodeName| {
+        lookup::node_with_disks(cluster, name)
+            .is_ok_and(|node| pools().all(|pool| pool.is_reached_by(node.group)))
+    };
+    let node = std::iter::once(preferred).chain(cluster.nodes.keys()).find(is_able).ok_or_else(|| {
+        Refusal(format!("no online node reaches the storage of {} to blocklist its old guest", instance.name))
+    })?;
+    Ok(Some(volumes::call(node, VolumeCall::Fence { node: instance.primary.clone(), volumes })))
 }

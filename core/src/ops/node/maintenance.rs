@@ -22,6 +22,9 @@ pub struct NodeMaintenance {
     pub on: bool,
     /// Leaves running instances that cannot be moved.
     pub ignore_unmovable: bool,
+    /// Also moves instances with unmirrored local disks, by copying those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy_disks: bool,
     /// Submits no jobs to move instances.
     pub keep_instances: bool,
 }
@@ -47,8 +50,13 @@ pub(in crate::ops) fn handover(
 }
 
 /// Plans the jobs that move a node's primary instances. A stopped instance that cannot be moved is no obstacle.
-pub(super) fn moves(given: CheckInput<'_>, node: &NodeName, ignore_unmovable: bool) -> Result<Plan, Refusal> {
-    let mut relocation = Relocation::new(given, node, MoveOptions::default());
+pub(super) fn moves(
+    given: CheckInput<'_>,
+    node: &NodeName,
+    options: MoveOptions,
+    ignore_unmovable: bool,
+) -> Result<Plan, Refusal> {
+    let mut relocation = Relocation::new(given, node, options);
     for instance in relocation.primaries() {
         relocation.leave_primary(instance);
     }
@@ -89,8 +97,16 @@ impl Operation for NodeMaintenance {
             }
             return Ok(Plan::new().edit(set(None)));
         }
-        let plan =
-            if self.keep_instances { Plan::new() } else { moves(given, &self.name, self.ignore_unmovable)? };
+        let plan = if self.keep_instances {
+            Plan::new()
+        } else {
+            moves(
+                given,
+                &self.name,
+                MoveOptions { copy_disks: self.copy_disks, ..MoveOptions::default() },
+                self.ignore_unmovable,
+            )?
+        };
         Ok(match handover(given, &self.name)? {
             Some(handover) => Plan::new().then(handover).then(self.clone()),
             None => plan.edit(set(Some(NodeMode::Maintenance))),
@@ -103,7 +119,13 @@ impl Operation for NodeMaintenance {
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let name = examples::node_name("node2");
-        let op = NodeMaintenance { name, on: true, ignore_unmovable: false, keep_instances: false };
+        let op = NodeMaintenance {
+            name,
+            on: true,
+            ignore_unmovable: false,
+            keep_instances: false,
+            copy_disks: false,
+        };
         vec![(examples::in_sync("mail1"), examples::context(), op)]
     }
 }

@@ -20,6 +20,9 @@ pub struct NodeMigrate {
     pub name: NodeName,
     /// What can't leave stays, and is told; else nothing leaves then.
     pub ignore_unmovable: bool,
+    /// Also moves instances with unmirrored local disks, by copying those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy_disks: bool,
     /// Passed on to each migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_cpu_mismatch: bool,
@@ -57,7 +60,12 @@ impl Operation for NodeMigrate {
         let cluster = given.cluster;
         lookup::node_online(cluster, &self.name)?;
         let (ignore_cpu_mismatch, placement) = (self.ignore_cpu_mismatch, self.placement.clone());
-        let options = MoveOptions { ignore_cpu_mismatch, placement, ..MoveOptions::default() };
+        let options = MoveOptions {
+            ignore_cpu_mismatch,
+            copy_disks: self.copy_disks,
+            placement,
+            ..MoveOptions::default()
+        };
         let mut relocation = Relocation::new(given, &self.name, options);
         for instance in relocation.primaries() {
             relocation.leave_primary(instance);
@@ -85,6 +93,7 @@ impl Operation for NodeMigrate {
                     ignore_unmovable: false,
                     ignore_cpu_mismatch: false,
                     placement: Default::default(),
+                    copy_disks: false,
                 },
             )
         };
@@ -106,6 +115,7 @@ mod tests {
             ignore_unmovable: false,
             ignore_cpu_mismatch: false,
             placement: Default::default(),
+            copy_disks: false,
         };
         examples::prepared(&op, cluster, &examples::context(), &cluster.master).plan.follow_ups
     }
@@ -118,6 +128,7 @@ mod tests {
                 ignore_unmovable: false,
                 ignore_cpu_mismatch: false,
                 placement: Default::default(),
+                copy_disks: false,
             };
             examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
         };
@@ -156,6 +167,7 @@ mod tests {
             ignore_unmovable: false,
             ignore_cpu_mismatch: true,
             placement: Default::default(),
+            copy_disks: false,
         };
         let asked = examples::prepared(&op, &cluster, &examples::context(), &cluster.master).plan.follow_ups;
         assert!(matches!(&asked[0].op, Op::InstanceMigrate(op) if op.ignore_cpu_mismatch));

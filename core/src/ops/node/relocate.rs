@@ -8,7 +8,7 @@ use crate::{
     model::Instance,
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, Op, Operation,
+        CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, InstanceMove, Op, Operation,
         PlacementOptions, Plan, Refusal, lookup, network::allocation, placing, plan_parts,
     },
     placement::{Candidates, Guest, Model, Nodes, Request, Severity},
@@ -25,6 +25,8 @@ pub(crate) struct MoveOptions {
     /// The node, which is marked offline, runs nothing any more.
     pub(crate) fenced: bool,
     pub(crate) ignore_cpu_mismatch: bool,
+    /// Also moves instances with unmirrored local disks.
+    pub(crate) copy_disks: bool,
     pub(crate) placement: PlacementOptions,
 }
 
@@ -94,18 +96,22 @@ impl<'a> Relocation<'a> {
                      gnt-instance recreate-disks -n NODE to create new, empty disks on another node"
                 )));
             }
+            Reach::Primary if self.options.copy_disks => Some(self.choose(instance, None, is_live)?),
             Reach::Primary => {
                 return Err(Refusal(format!(
-                    "disks are not mirrored (template {template}): use gnt-instance move -n NODE"
+                    "disks are not mirrored (template {template}): use gnt-instance move -n NODE, or --copy-disks"
                 )));
             }
         };
         let name = instance.name.clone();
         let MoveOptions { ignore_consistency, fenced, ignore_cpu_mismatch, .. } = self.options;
         let placement = self.job_options(node.is_some());
+        let copy_disks = instance.template.reach() == Reach::Primary;
         let op: Op = if is_live {
-            InstanceMigrate { instance: name, node, ignore_cpu_mismatch, allow_failover: false, placement }
+            InstanceMigrate { node, ignore_cpu_mismatch, copy_disks, placement, ..InstanceMigrate::new(name) }
                 .into()
+        } else if copy_disks {
+            InstanceMove { instance: name, node, pool: None, shutdown_timeout_s: None, placement }.into()
         } else {
             InstanceFailover { node, ignore_consistency, fenced, placement, ..InstanceFailover::new(name) }
                 .into()

@@ -207,7 +207,7 @@ mod tests {
     fn what_was_to_be_destroyed_goes_with_the_node() {
         let (mut cluster, context, op) = NodeRemove::examples().remove(0);
         let call = |name: &str| {
-            Call::Node(examples::node_name(name), NodeCall::DiskRemove { disk: uuid::Uuid::nil() })
+            Call::Node(examples::node_name(name), NodeCall::DiskRemove { disk: uuid::Uuid::nil().into() })
         };
         let cleanup = |name: &str| Cleanup {
             call: call(name),

@@ -37,7 +37,13 @@ pub(in crate::ops) fn proceed(plan: Plan, roll: Option<Roll>) -> Plan {
 
 impl NodeRoll {
     fn maintenance(&self, on: bool) -> NodeMaintenance {
-        NodeMaintenance { name: self.name.clone(), on, ignore_unmovable: false, keep_instances: true }
+        NodeMaintenance {
+            name: self.name.clone(),
+            on,
+            ignore_unmovable: false,
+            keep_instances: true,
+            copy_disks: false,
+        }
     }
 
     fn wait(&self, plan: Plan, roll: &Roll) -> Plan {
@@ -49,7 +55,7 @@ impl NodeRoll {
 
     /// Empties the node, or runs its scripts if it is empty.
     fn service(&self, given: CheckInput<'_>, node: &Node, roll: &Roll) -> Result<(Plan, RollStage), Refusal> {
-        let moves = maintenance::moves(given, &self.name, roll.ignore_unmovable)?;
+        let moves = maintenance::moves(given, &self.name, Default::default(), roll.ignore_unmovable)?;
         if let Some(handover) = maintenance::handover(given, &self.name)? {
             return Ok((Plan::new().then(handover), RollStage::Prepare));
         }

@@ -48,7 +48,12 @@ fn room(ledger: &mut Ledger, cluster: &Cluster, claims: &[Instance], node: &str)
 fn a_moving_instance_counts_on_both_nodes_until_its_job_ends() {
     let cluster = examples::cluster();
     let facts = crate::facts::NodeFacts { memory_mib: Some(3000), ..examples::node_facts() };
-    let host = Arc::new(Host { facts, disk_mib: Some(1 << 20), lacks_shared_storage: false });
+    let host = Arc::new(Host {
+        facts,
+        disk_mib: Some(1 << 20),
+        lacks_shared_storage: false,
+        pools: Default::default(),
+    });
     let mut ledger = Ledger::default();
     ledger.set_hosts(Hosts {
         known: cluster.nodes.keys().map(|name| (name.clone(), host.clone())).collect(),

@@ -24,7 +24,7 @@ const INSTANCE: &str = "INSTANCE_NAME INSTANCE_PRIMARY INSTANCE_SECONDARY INSTAN
      INSTANCE_STATUS INSTANCE_MINMEM INSTANCE_MAXMEM INSTANCE_MEMORY INSTANCE_VCPUS INSTANCE_DISK_TEMPLATE \
      INSTANCE_DISK_COUNT INSTANCE_DISK_SIZES INSTANCE_NIC_COUNT INSTANCE_HYPERVISOR INSTANCE_TAGS INSTANCE_BE_memory";
 /// Of every disk, beside its parameters. `NAME` is there because the disks of these examples are named.
-const OF_DISK: &str = "NAME UUID SIZE DEV_TYPE DRIVER ID PNODE SNODE";
+const OF_DISK: &str = "NAME UUID SIZE DEV_TYPE DRIVER POOL ID PNODE SNODE";
 /// Of every NIC, beside its parameters. `BRIDGE` is there for NICs on a bridge only: not in these examples, whose cluster has none.
 const OF_CARD: &str = "UUID IP MAC NETWORK";
 /// Of every node operation: what Ganeti has, and the node's facts.

@@ -33,6 +33,11 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_NODE_MAINTENANCE",
         "OP_NODE_ROLL",
         "OP_CLUSTER_ROLL",
+        "OP_STORAGE_ADD",
+        "OP_STORAGE_MODIFY",
+        "OP_STORAGE_REMOVE",
+        "OP_INSTANCE_ACTIVATE_DISKS",
+        "OP_INSTANCE_DEACTIVATE_DISKS",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

@@ -199,6 +199,7 @@ fn node<'a>(
         is_master: row.text(7) == "M",
         obstacle: None,
         lacks_shared_storage: false,
+        pools: Vec::new(),
         is_measured,
         total,
         limit: Amounts { memory: free(3, "free memory")?, disk: free(5, "free disk space")?, vcpus },
@@ -239,6 +240,8 @@ fn instance<'a>(
     let guest = Guest {
         name,
         size,
+        shares: None,
+        needs_shared_storage: false,
         replica_disk: if reach == Reach::Secondary { size.disk } else { 0 },
         template,
         reach,

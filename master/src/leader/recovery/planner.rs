@@ -190,9 +190,9 @@ impl<'a> Pass<'a> {
         let is_blocked = |job: &&&Job| job.blocked_call().is_some_and(|call| call.node() == Some(name));
         self.actions.extend(jobs.iter().filter(is_blocked).map(|job| Action::GiveUp(job.id())));
         let instances = self.instances(name);
-        let fence = self.fence(node, instances.iter().any(|it| !it.template.has_copies()));
+        let fence = self.fence(node, instances.iter().any(|it| it.needs_node_fence()));
         for instance in instances {
-            let unfenced = fence.as_ref().filter(|_| !instance.template.has_copies());
+            let unfenced = fence.as_ref().filter(|_| instance.needs_node_fence());
             let wait = recovery::check_proof(cluster, instance)
                 .and(recovery::check_rate(instance, wall_ms))
                 .err()

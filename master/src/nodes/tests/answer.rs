@@ -40,7 +40,7 @@ async fn what_a_node_says_beyond_a_bound_is_read_slowly() {
     }
     let execute = async |registry: &NodeRegistry| {
         registry
-            .execute(&name("node1"), "17/2/1", 17, &NodeCall::DiskRemove { disk: Uuid::nil() }, None)
+            .execute(&name("node1"), "17/2/1", 17, &NodeCall::DiskRemove { disk: Uuid::nil().into() }, None)
             .await;
     };
     is_later(execute(&slow), async || execute(&usual).await).await;

@@ -60,6 +60,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         cleanups: BTreeMap::new(),
         images: Default::default(),
         roll: None,
+        pools: Default::default(),
     }
 }
 

@@ -166,7 +166,7 @@ async fn r3_a_node_that_refuses_the_epoch_has_failed_and_is_named() {
     assert!(matches!(greeted, Err(CallError::Refused { newer_epoch: Some(9), .. })), "{greeted:?}");
     assert_eq!(registry.newer_epoch(&name("node1")), Some(9));
     assert!(registry.not_reached(&name("node1")).unwrap().contains("epoch 9"));
-    let call = NodeCall::DiskRemove { disk: Uuid::nil() };
+    let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
     let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
     assert!(matches!(answer, CallAnswer::Failed(_)), "{answer:?}");
 }
@@ -182,7 +182,7 @@ async fn r3_a_node_with_another_protocol_has_failed_and_gets_no_calls() {
     let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
     let failure = answered(&report).failure.as_deref().unwrap();
     assert!(failure.contains("protocol 98") && failure.ends_with("upgrade the master"), "{failure}");
-    let call = NodeCall::DiskRemove { disk: Uuid::nil() };
+    let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
     let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
     assert!(matches!(answer, CallAnswer::Failed(_)), "{answer:?}");
     assert!(node.calls().iter().all(|call| call == "hello"), "{:?}", node.calls());
@@ -411,7 +411,7 @@ async fn an_answer_of_unknown_outcome_is_a_failure() {
     let lost = v1::Answer { answer: Some(v1::answer::Answer::Lost(v1::ExecuteGoing {})) };
     let event = v1::ExecuteEvent { event: Some(execute_event::Event::Answer(lost)) };
     node.execution.send_modify(|events| events.push(event));
-    let call = NodeCall::DiskRemove { disk: Uuid::nil() };
+    let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
     let answer = within(registry.execute(&name("node1"), "17/2/1", 17, &call, None)).await;
     assert!(
         matches!(&answer, CallAnswer::Failed(why) if why.contains("the outcome is unknown")),

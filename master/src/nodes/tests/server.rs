@@ -540,6 +540,10 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("probe_host"))
     }
 
+    async fn query_pool(&self, _: Request<v1::QueryPoolRequest>) -> Result<Response<v1::PoolReport>, Status> {
+        Err(Status::unimplemented("query_pool"))
+    }
+
     async fn ask_agents(
         &self,
         _: Request<v1::AskAgentsRequest>,

@@ -31,7 +31,7 @@ async fn r3_refused() {
     let (reason, scripts) = not_reached(&report);
     assert!(reason.contains("connection refused"), "{reason}");
     assert_eq!(scripts, []);
-    let call = NodeCall::DiskRemove { disk: Uuid::nil() };
+    let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
     let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
     assert!(matches!(&answer, CallAnswer::NotReached(why) if why.contains("refused")), "{answer:?}");
     assert!(registry.not_reached(&name("node1")).unwrap().contains("connection refused"));

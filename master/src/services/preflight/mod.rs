@@ -4,6 +4,7 @@
 mod os;
 mod placement;
 mod protocol;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +73,10 @@ async fn check_new(term: &LeaderState, op: &Op) -> Result<PlacementInput, Status
     for needs in ops.iter().flat_map(|op| needs(op, &cluster)).collect::<BTreeSet<_>>() {
         check_host(handle, host_facts, &cluster, &needs).await?;
     }
-    placement::gather(term, &cluster, op).await
+    storage::check_new_pool(term, &cluster, op).await?;
+    storage::refresh_pools(term, &cluster, op).await;
+    let adopted_mib = storage::adopted_sizes(term, &cluster, op).await?;
+    Ok(PlacementInput { adopted_mib, ..placement::gather(term, &cluster, op).await? })
 }
 
 /// Returns the operations of the jobs that this one would create. They are never submitted, so they are checked with it.
@@ -158,7 +162,8 @@ fn shared_arrivals(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Vec<(N
         let Edit::InstancePut { instance } = edit else { return None };
         let stays =
             cluster.instances.get(&instance.name).is_some_and(|before| before.primary == instance.primary);
-        (!stays && instance.template.is_shared()).then_some((instance.primary, instance.template))
+        let uses_dir = instance.shared_volumes().any(|volume| volume.pool.is_built_in());
+        (!stays && uses_dir).then_some((instance.primary, DiskTemplate::SharedFile))
     };
     edits.unwrap_or_default().into_iter().filter_map(arrival).collect()
 }

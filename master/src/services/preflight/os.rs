@@ -160,7 +160,13 @@ fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd)
         None => OsUse::named(&imported()?, true, &add.os_params),
     };
     let used = used.with_private(&add.os_params_private, &add.os_params_secret).resolved(cluster);
-    Some(OsUse { is_required: add.source.is_none() && add.template.has_disks() && !add.no_install, ..used })
+    Some(OsUse {
+        is_required: add.source.is_none()
+            && add.template.has_disks()
+            && !add.no_install
+            && !add.adopts_first_disk(),
+        ..used
+    })
 }
 
 /// Returns the use that an operation makes of an OS on an instance's primary node.

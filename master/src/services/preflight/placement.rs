@@ -8,6 +8,7 @@ use muster_core::{
     model::{Cluster, Node},
     names::NodeName,
     ops::{Op, PlacementOptions},
+    storage::VolumeId,
 };
 use tokio::time::timeout;
 use tonic::Status;
@@ -23,6 +24,7 @@ const LISTING_LIMIT: Duration = Duration::from_secs(3);
 pub(in crate::services) struct PlacementInput {
     pub(in crate::services) unfit_nodes: BTreeMap<NodeName, String>,
     pub(in crate::services) has_place_hooks: bool,
+    pub(in crate::services) adopted_mib: BTreeMap<VolumeId, u64>,
 }
 
 /// Returns the options of an operation that checks capacity, itself or in the jobs that it submits.
@@ -70,7 +72,7 @@ pub(super) async fn gather(term: &LeaderState, cluster: &Cluster, op: &Op) -> Re
         nodes.iter().partition(|node| outdated(handle, node).is_some());
     let old = old.into_iter().filter(|_| new.len() >= 2);
     unfit_nodes.extend(old.map(|node| (node.clone(), "runs an older version of Muster".to_owned())));
-    Ok(PlacementInput { unfit_nodes, has_place_hooks: false })
+    Ok(PlacementInput { unfit_nodes, ..PlacementInput::default() })
 }
 
 /// Whether `instance-place.d` may have scripts. If the master's node is known to be unreachable, the pre hooks report that.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    disk_template::Reach,
-    model::{Cluster, Instance, Node},
+    model::{Cluster, Node},
     names::InstanceName,
+    storage::VolumeRef,
 };
 use muster_proto::v1;
 
@@ -24,15 +24,23 @@ pub(super) fn file_findings(
     findings: &mut Findings,
 ) {
     let mut wanted: BTreeMap<String, String> = BTreeMap::new();
-    // What all nodes see none reports as its own.
-    let is_kept = |instance: &&Instance| instance.template.reach() != Reach::AnyNode;
-    for instance in cluster.instances.values().filter(is_kept) {
+    // A node's state has the files of the pool `file`. Another pool may share their directory.
+    let (is_listed, mut others) = (|volume: &VolumeRef| *volume == volume.name.into(), BTreeSet::new());
+    for instance in cluster.instances.values() {
+        others.extend(
+            instance
+                .volumes()
+                .filter(|(on, it)| **on == node.name && it.info.is_some())
+                .map(|(_, it)| it.id().to_string()),
+        );
         for (index, disk) in instance.disks.iter().enumerate() {
             let name = || disk_words(index, disk);
-            if instance.primary == node.name {
+            if instance.primary == node.name && is_listed(&disk.volume) {
                 wanted.insert(disk.volume.name.to_string(), format!("{} of {}", name(), instance.name));
             }
-            for mirror in disk.mirrors.iter().filter(|mirror| mirror.node == node.name) {
+            for mirror in
+                disk.mirrors.iter().filter(|mirror| mirror.node == node.name && is_listed(&mirror.volume))
+            {
                 let text = format!("mirror {} of {} of {}", mirror.id, name(), instance.name);
                 wanted.insert(mirror.volume.name.to_string(), text);
             }
@@ -51,7 +59,9 @@ pub(super) fn file_findings(
         findings.error("node", &node.name, "ENODEEXPORT", text);
     }
     // What nobody knows has no other name than its file's.
-    let orphans = there.iter().filter(|uuid| !wanted.contains_key(**uuid) && !busy.has_file(uuid));
+    let orphans = there.iter().filter(|uuid| {
+        !wanted.contains_key(**uuid) && !others.contains(&format!("{uuid}.raw")) && !busy.has_file(uuid)
+    });
     if let Some(text) = listed("disk files that belong to no instance", orphans) {
         findings.error("node", &node.name, "ENODEORPHAN", text);
     }
@@ -59,7 +69,10 @@ pub(super) fn file_findings(
     if let Some(text) = listed("unknown exports", orphans) {
         findings.error("node", &node.name, "ENODEORPHAN", text);
     }
-    if let Some(text) = listed("files that do not belong to this cluster", &state.unknown_files) {
+    if let Some(text) = listed(
+        "files that do not belong to this cluster",
+        state.unknown_files.iter().filter(|name| !others.contains(*name)),
+    ) {
         findings.warning("node", &node.name, "ENODEORPHAN", text);
     }
 }

@@ -27,6 +27,7 @@ mod host_failures;
 mod instances;
 mod mirrors;
 mod nodes;
+mod pools;
 mod recovery;
 mod run;
 mod versions;

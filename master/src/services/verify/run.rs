@@ -18,6 +18,7 @@ use super::{
     host_failures::host_failure_findings,
     instances::instance_findings,
     nodes::node_findings,
+    pools::PoolReports,
     recovery::{restart_advice, watcher_findings},
 };
 use crate::{
@@ -46,6 +47,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let hooks = futures::future::join_all(asked.map(|node| node_hooks(&term.handle, node))).await;
     let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
     let images = image_findings(&term.handle, &reached).await;
+    let pools = PoolReports::collect(term, &before, &reached).await;
     let cluster = term.handle.cluster()?;
     let mut finished = Vec::new();
     for id in busy.finished_since(&term.handle.view) {
@@ -67,6 +69,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     for node in online {
         node_findings(term, &cluster, node, &busy, &mut findings);
     }
+    pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);
     }

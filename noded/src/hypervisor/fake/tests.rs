@@ -1,7 +1,7 @@
 //! The behavior of fake guests.
 
 use super::*;
-use crate::{samples, storage::file_disks};
+use crate::samples;
 
 const DISK: Uuid = Uuid::from_u128(2);
 
@@ -14,9 +14,9 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let disks = DiskStores::new(file_disks(&folder.path().join("storage")).unwrap());
+        let disks = DiskStores::new(&folder.path().join("storage")).unwrap();
         let guest = StartRequest { guest: samples::guest("none"), boot: None, paused: false };
-        disks.own().create(DISK, 1).unwrap();
+        disks.create(DISK, 1).unwrap();
         Self { folder, disks, guest }
     }
 
@@ -107,7 +107,7 @@ fn only_a_disk_without_a_device_can_be_closed() {
     assert_eq!(fake.states().unwrap(), vec![], "a guest that is down stays down");
     fake.start(&bench.guest, &Cancel::default()).unwrap();
     assert!(matches!(fake.open_disk(guest.uuid, &added), Err(HypervisorError::Disk { .. })));
-    bench.disks.own().create(added.volume.name, 2).unwrap();
+    bench.disks.create(added.volume.name, 2).unwrap();
     for disk in [&added, &added, &guest.disks[0]] {
         fake.open_disk(guest.uuid, disk).unwrap();
         assert_eq!(disks(), [guest.disks[0].clone(), DiskSpec { slot: None, ..added.clone() }]);
@@ -156,7 +156,7 @@ fn guests_outlive_the_daemon() {
 #[test]
 fn a_guest_without_its_disk_does_not_start() {
     let bench = Bench::new();
-    bench.disks.remove(DISK).unwrap();
+    bench.disks.of(DISK).unwrap().remove().unwrap();
     let fake = bench.hypervisor();
     assert!(matches!(fake.start(&bench.guest, &Cancel::default()), Err(HypervisorError::Disk { .. })));
     assert_eq!(fake.states().unwrap(), vec![]);

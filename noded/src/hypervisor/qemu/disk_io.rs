@@ -13,7 +13,7 @@ use super::{PROGRAM, Qemu, files::GuestFiles};
 use crate::{
     process,
     serving::io_probe::{self, QemuProgram},
-    storage::DiskAddress,
+    storage::{DiskAddress, MIB},
 };
 
 /// QEMU without a machine, in the sandbox of a guest.
@@ -34,6 +34,8 @@ const PROBE: QemuProgram = QemuProgram {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Volume {
     pub(super) address: DiskAddress,
+    /// The size of the disk in bytes, if the volume is larger.
+    pub(super) limit: Option<u64>,
     auto_direct: bool,
     auto_aio: DiskAio,
 }
@@ -41,7 +43,7 @@ pub(super) struct Volume {
 impl Volume {
     /// Returns a volume for which `auto` is the I/O mode of releases before 0.2.0.
     pub(super) fn buffered(address: DiskAddress) -> Self {
-        Volume { address, auto_direct: false, auto_aio: DiskAio::Threads }
+        Volume { address, limit: None, auto_direct: false, auto_aio: DiskAio::Threads }
     }
 
     /// Tells whether QEMU bypasses the page cache.
@@ -64,8 +66,14 @@ impl Volume {
 
 impl Qemu {
     /// Resolves `auto` for one disk on this node.
-    pub(super) async fn volume(&self, hv: &HvParams, disk: &DiskSpec, address: DiskAddress) -> Volume {
-        let mut volume = Volume::buffered(address);
+    pub(super) async fn volume(
+        &self,
+        hv: &HvParams,
+        disk: &DiskSpec,
+        (address, bytes): (DiskAddress, u64),
+    ) -> Volume {
+        let limit = Some(disk.size_mib * MIB).filter(|size| disk.volume.info.is_some() && *size < bytes);
+        let mut volume = Volume { limit, ..Volume::buffered(address) };
         // The firmware programs its store byte by byte, which only the page cache makes fast.
         let stays_buffered = disk.is_firmware_store() || matches!(disk.slot, Some(Slot::Bus(_)));
         if hv.disk_cache == DiskCache::Auto && !stays_buffered {
@@ -100,7 +108,13 @@ fn describe_arguments(arguments: &[String]) -> Option<String> {
         } else {
             "writeback"
         };
-        Some(format!("{cache}, {}", node["file"]["aio"].as_str().unwrap_or("threads")))
+        Some(format!(
+            "{cache}, {}",
+            node["file"]["aio"]
+                .as_str()
+                .or(node["file"]["driver"].as_str().filter(|it| *it != "file"))
+                .unwrap_or("threads")
+        ))
     };
     let modes: BTreeSet<String> = values("-blockdev").filter_map(mode).collect();
     (!modes.is_empty()).then(|| Vec::from_iter(modes).join("; "))

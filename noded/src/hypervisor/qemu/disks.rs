@@ -4,7 +4,7 @@
 //! a crash between them.
 
 use muster_core::spec::{DiskSpec, GuestSpec};
-use serde_json::json;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
@@ -23,17 +23,23 @@ impl Qemu {
         disk: &DiskSpec,
     ) -> Result<(DiskAddress, u64), HypervisorError> {
         let failed = |source| HypervisorError::Disk { instance, source };
-        let store = self.disks.of_volume(&disk.volume).map_err(failed)?;
-        let bytes = store.size(disk.volume.name).map_err(failed)?;
-        let address = store.address(disk.volume.name).map_err(failed)?;
+        let (address, bytes) =
+            self.disks.of_volume(&disk.volume).and_then(|volume| volume.attach(None)).map_err(failed)?;
         self.users.give(instance, address.path())?;
         Ok((address, bytes))
+    }
+
+    /// Gives a disk's volume to a running guest's user, and describes its block node.
+    pub(super) async fn block_node(&self, guest: &Guest, disk: &DiskSpec) -> Result<Value, HypervisorError> {
+        let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
+        let volume = self.volume(&hv, disk, self.give_disk(guest.instance, disk)?).await;
+        Ok(argv::block::node(&hv, &DiskKey::of(disk.volume.name), &volume))
     }
 
     /// Raises QEMU's file size limit so that it can write a volume to its end. Returns the volume's size in bytes.
     pub(super) async fn allow_writes(&self, guest: &Guest, disk: &DiskSpec) -> Result<u64, HypervisorError> {
         let (instance, volume) = (guest.instance, disk.volume.name);
-        let size = self.disks.of_volume(&disk.volume).and_then(|store| store.size(volume));
+        let size = self.disks.of_volume(&disk.volume).and_then(|store| store.size());
         let bytes = size.map_err(|source| HypervisorError::Disk { instance, source })?;
         let qemu = process::find(&guest.files.pid).ok_or(HypervisorError::NotRunning(instance))?;
         let raised = raise_file_limit(qemu.pid, bytes).await;
@@ -44,25 +50,14 @@ impl Qemu {
     pub(super) async fn open_volume(&self, guest: &Guest, disk: &DiskSpec) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
         if !graph::disks(guest, &client).await?.iter().any(|open| open.is(disk.volume.name)) {
-            let (address, _) = self.give_disk(guest.instance, disk)?;
+            let node = self.block_node(guest, disk).await?;
             // The guest can do without: until it has a device for the disk, the disk holds only zeros, and a snapshot of it
             // writes no data.
             if let Err(error) = self.allow_writes(guest, disk).await {
                 let error = muster_host::error_chain(&error);
                 tracing::debug!(guest = %guest.instance, error, "a guest cannot write to a new disk");
             }
-            let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
-            ask(
-                guest,
-                &client,
-                "blockdev-add",
-                argv::block::node(
-                    &hv,
-                    &DiskKey::of(disk.volume.name),
-                    &self.volume(&hv, disk, address).await,
-                ),
-            )
-            .await?;
+            ask(guest, &client, "blockdev-add", node).await?;
         }
         self.change_spec(guest, |spec| {
             if spec.disks.iter().all(|open| open.volume.name != disk.volume.name) {
@@ -83,7 +78,11 @@ impl Qemu {
         self.change_spec(guest, |spec| spec.disks.retain(|disk| disk.volume.name != volume))
     }
 
-    fn change_spec(&self, guest: &Guest, change: impl FnOnce(&mut GuestSpec)) -> Result<(), HypervisorError> {
+    pub(super) fn change_spec(
+        &self,
+        guest: &Guest,
+        change: impl FnOnce(&mut GuestSpec),
+    ) -> Result<(), HypervisorError> {
         guest.change_spec(change).map_err(|source| file_error("write", &guest.files.record, source))?;
         (self.changed)();
         Ok(())

@@ -18,6 +18,10 @@ pub(crate) struct GuestFiles {
     pub(crate) incoming: PathBuf,
     /// There while the guest is sent to another host.
     pub(crate) sending: PathBuf,
+    /// There while its disks are moved to other volumes.
+    pub(crate) moving: PathBuf,
+    /// The devices of the volumes to which disks were moved.
+    pub(crate) moved: PathBuf,
     /// There once the node has begun to shut the guest down for its host.
     pub(crate) host_shutdown: PathBuf,
     /// The NICs that the guest was asked to release.
@@ -51,6 +55,8 @@ impl GuestFiles {
             rebooting: folder.join("rebooting"),
             incoming: folder.join("incoming.json"),
             sending: folder.join("sending.json"),
+            moving: folder.join("moving.json"),
+            moved: folder.join("moved.json"),
             host_shutdown: folder.join("host_shutdown"),
             nic_requests: folder.join("nic_requests.json"),
             log: folder.join("qemu.log"),

@@ -44,7 +44,8 @@ impl Qemu {
             // The source still owns the volume, and sends the content with the guest's memory.
             (Some(_), StartMode::Incoming) => return Ok(()),
             (Some(store), StartMode::Running | StartMode::Paused) => {
-                self.give_disk(instance, store)?.0.path().to_owned()
+                let address = self.disks.of_volume(&store.volume).and_then(|volume| volume.local_address());
+                address.map_err(|source| HypervisorError::Disk { instance, source })?.path().to_owned()
             }
             (None, StartMode::Running | StartMode::Paused | StartMode::Incoming) => {
                 self.users.write(instance, &files.efivars, &[])?;
@@ -73,7 +74,8 @@ fn template(code: &Path, variables: &Path) -> Result<Vec<u8>, String> {
 fn initialise(path: &Path, template: &[u8]) -> io::Result<()> {
     let store = File::options().read(true).write(true).open(path)?;
     let bytes = store.metadata()?.len();
-    if bytes != STORE_BYTES {
+    // A block device has been checked when it was attached, and may be larger.
+    if bytes != STORE_BYTES && store.metadata()?.is_file() {
         return Err(io::Error::other(format!("it has {bytes} bytes instead of {STORE_BYTES}")));
     }
     let offset = u64::try_from(template.len()).ok().and_then(|length| STORE_BYTES.checked_sub(length));

@@ -1,11 +1,17 @@
 //! A guest's block graph: the node of each disk, and the nodes stacked on top of it.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{super::HypervisorError, ask, guest::Guest};
+use super::{
+    super::HypervisorError,
+    ask, file_error,
+    guest::Guest,
+    record::{read_record, write_record},
+};
 use crate::qmp::Qmp;
 
 /// The QOM path of the devices that have an id.
@@ -63,14 +69,17 @@ pub(super) struct DiskNode {
     /// False for a disk that was added while the guest runs, and for the variable store of a BIOS guest. The guest cannot
     /// write to it.
     pub(super) has_device: bool,
-    /// What QEMU has opened.
+    /// The key of its device. After a move, that is still the one of the disk's first volume.
+    pub(super) device: DiskKey,
+    /// The file that QEMU has opened, or the UUID of the volume in the flash chip.
     address: String,
 }
 
 impl DiskNode {
-    /// Whether it is this disk: an address has the disk's uuid in it.
+    /// Whether it is this volume.
     pub(super) fn is(&self, disk: Uuid) -> bool {
-        self.address.contains(&disk.to_string())
+        self.key.0 == DiskKey::of(disk).0
+            || (self.key.0.len() < KEY_DIGITS && self.address.contains(&disk.to_string()))
     }
 }
 
@@ -97,24 +106,59 @@ pub(super) async fn size(guest: &Guest, client: &Qmp, name: &str) -> Result<u64,
 /// Lists the disks that QEMU has open.
 pub(super) async fn disks(guest: &Guest, client: &Qmp) -> Result<Vec<DiskNode>, HypervisorError> {
     let devices = ask(guest, client, "qom-list", json!({ "path": DEVICES })).await?;
-    Ok(parse_disks(&nodes(guest, client).await?, &devices))
+    let mut disks = parse_disks(
+        &nodes(guest, client).await?,
+        &devices,
+        &read_record(&guest.files.moved)?.unwrap_or_default(),
+    );
+    // The name of a block device need not contain its volume's UUID.
+    if let Some(store) = guest.spec().and_then(|spec| Some(spec.firmware_store()?.volume.name)) {
+        disks.iter_mut().filter(|disk| disk.key.is_flash()).for_each(|disk| disk.address = store.to_string());
+    }
+    Ok(disks)
 }
 
-fn parse_disks(nodes: &Value, devices: &Value) -> Vec<DiskNode> {
+/// The keys of the devices that moved disks have kept, by the keys of their new volumes.
+#[derive(Default, Serialize, Deserialize)]
+struct Moved {
+    devices: BTreeMap<String, String>,
+}
+
+/// Records that a new volume takes over the device of a disk.
+pub(super) fn inherit_device(guest: &Guest, from: &DiskNode, to: Uuid) -> Result<(), HypervisorError> {
+    let mut moved: Moved = read_record(&guest.files.moved)?.unwrap_or_default();
+    moved.devices.insert(DiskKey::of(to).0, from.device.0.clone());
+    write_record(&guest.files.moved, &moved).map_err(|source| file_error("write", &guest.files.moved, source))
+}
+
+fn parse_disks(nodes: &Value, devices: &Value, moved: &Moved) -> Vec<DiskNode> {
     let disk = |node: &Value| {
         let key =
             DiskKey(node["node-name"].as_str()?.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
-        let has_device = key.is_flash() || items(devices).any(|device| device["name"] == key.device());
-        Some(DiskNode { key, has_device, address: node["file"].as_str()?.to_owned() })
+        let exists =
+            |key: &DiskKey| key.is_flash() || items(devices).any(|device| device["name"] == key.device());
+        let device = moved
+            .devices
+            .get(&key.0)
+            .cloned()
+            .map(DiskKey)
+            .filter(exists)
+            .unwrap_or_else(|| DiskKey(key.0.clone()));
+        Some(DiskNode {
+            key,
+            has_device: exists(&device),
+            device,
+            address: node["file"].as_str()?.to_owned(),
+        })
     };
     items(nodes).filter_map(disk).collect()
 }
 
 fn drive(disk: &DiskNode) -> Value {
-    let path = if disk.key.is_flash() {
+    let path = if disk.device.is_flash() {
         FLASH_DEVICE.to_owned()
     } else {
-        format!("{DEVICES}/{}", disk.key.device())
+        format!("{DEVICES}/{}", disk.device.device())
     };
     json!({ "path": path, "property": "drive" })
 }
@@ -132,8 +176,15 @@ pub(super) async fn top(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<
     Ok(top.as_str().unwrap_or_default().to_owned())
 }
 
-async fn set_top(guest: &Guest, client: &Qmp, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
-    if !disk.has_device {
+/// Connects a disk's device, if it has one, to a node.
+pub(super) async fn set_top(
+    guest: &Guest,
+    client: &Qmp,
+    disk: &DiskNode,
+    node: &str,
+) -> Result<(), HypervisorError> {
+    // QEMU aborts if a device is given the node that it has.
+    if !disk.has_device || top(guest, client, disk).await? == node {
         return Ok(());
     }
     let mut arguments = drive(disk);
@@ -207,7 +258,8 @@ mod tests {
             { "node-name": DiskKey::of(other).file_node(), "file": format!("/s/{other}.raw") },
             { "node-name": "disk1-file", "file": format!("/s/{one}.raw") },
         ]);
-        let disks = parse_disks(&nodes, &json!([{ "name": "vd-disk1" }, { "name": "rp0" }]));
+        let disks =
+            parse_disks(&nodes, &json!([{ "name": "vd-disk1" }, { "name": "rp0" }]), &Moved::default());
         let found: Vec<_> = disks.iter().map(|disk| (disk.key.node(), disk.has_device)).collect();
         assert_eq!(found, [("disk00000000000000000002".to_owned(), false), ("disk1".to_owned(), true)]);
         assert!(disks[0].is(other) && disks[1].is(one) && !disks[1].is(other));
@@ -217,7 +269,7 @@ mod tests {
     fn the_variable_store_is_a_disk_and_media_are_not() {
         let nodes = ["seed", "cdrom0", "ovmf-code", "ovmf-vars", "#block123", "diskefivars-file"]
             .map(|name| json!({ "node-name": name, "file": "/s/x" }));
-        let disks = parse_disks(&json!(nodes), &json!([]));
+        let disks = parse_disks(&json!(nodes), &json!([]), &Moved::default());
         assert_eq!((disks.len(), disks[0].has_device), (1, true));
         assert_eq!(drive(&disks[0])["path"], FLASH_DEVICE);
     }

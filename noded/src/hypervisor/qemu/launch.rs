@@ -84,7 +84,7 @@ impl Qemu {
         let (mut disks, mut sizes) = (Vec::new(), Vec::new());
         for disk in &guest.disks {
             let (address, bytes) = self.give_disk(instance, disk)?;
-            disks.push(self.volume(&guest.hv, disk, address).await);
+            disks.push(self.volume(&guest.hv, disk, (address, bytes)).await);
             sizes.push(bytes);
         }
         for path in [&files.pid, &files.console_log] {

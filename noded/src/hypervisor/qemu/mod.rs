@@ -3,7 +3,9 @@
 
 mod agent;
 mod argv;
+mod block_jobs;
 mod disk_io;
+mod disk_move;
 mod disks;
 mod files;
 mod firmware;
@@ -59,8 +61,8 @@ use self::{
     record::{Ended, Record},
 };
 use super::{
-    Consoles, GuestAgents, GuestLog, GuestReport, Hypervisor, HypervisorError, HypervisorKind, LiveMigration,
-    Logs, Mirrors, RunState, Screens, StartRequest, all::HypervisorPaths,
+    Consoles, DiskMoves, GuestAgents, GuestLog, GuestReport, Hypervisor, HypervisorError, HypervisorKind,
+    LiveMigration, Logs, Mirrors, RunState, Screens, StartRequest, all::HypervisorPaths,
 };
 use crate::{
     cancel::Cancel,
@@ -456,6 +458,10 @@ impl Hypervisor for Qemu {
 
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Ok(self)
+    }
+
+    fn disk_moves(&self) -> &dyn DiskMoves {
+        self
     }
 
     fn mirrors(&self) -> Option<&dyn Mirrors> {

@@ -73,3 +73,12 @@ impl Record {
         Record { instance, generation: fields["generation"].as_u64().unwrap_or(0), spec: None, ended: None }
     }
 }
+
+/// A move of a guest's disks that has not ended.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Moving {
+    /// The new volumes.
+    pub(crate) targets: Vec<Uuid>,
+    /// Set before the guest is paused. From then on, only the end of the move may resume it.
+    pub(crate) paused: bool,
+}

@@ -7,7 +7,7 @@
 use std::{fs, path::Path, sync::Arc};
 
 use muster_core::{
-    devices::{BUS_SLOT_FIRST, DeviceName, Mac, PoolName, Slot, VolumeRef},
+    devices::{BUS_SLOT_FIRST, DeviceName, Mac, Slot, VolumeRef},
     hypervisor::HypervisorKind,
     names::{InstanceName, OsName},
     params::{Accel, BeParams, Count, HvParams, Link, Memory, NicMode, NicParams, ParamValue, Params},
@@ -86,10 +86,9 @@ impl Qemu {
 
     /// Returns a volume with its pool, and its size in MiB.
     fn find_volume(&self, name: Uuid) -> (VolumeRef, u64) {
-        let size = self.disks.of(name).size(name);
-        let is_shared = size.is_ok() && self.disks.own().size(name).is_err();
-        let pool = if is_shared { PoolName::SHARED_FILE } else { PoolName::FILE };
-        (VolumeRef { pool, name }, size.unwrap_or_default().div_ceil(MIB))
+        let found = self.disks.of(name).ok();
+        let size = found.as_ref().and_then(|volume| volume.size().ok());
+        (found.map_or(name.into(), |volume| volume.reference), size.unwrap_or_default().div_ceil(MIB))
     }
 }
 
@@ -204,7 +203,7 @@ mod tests {
             "accel": "kvm", "nic": nic, "ended": null,
         });
         let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let find_volume = |name| (VolumeRef { pool: PoolName::FILE, name }, 16);
+        let find_volume = |name| (VolumeRef::from(name), 16);
         reconstruct(&serde_json::from_value(old).unwrap(), &arguments, find_volume).unwrap()
     }
 

@@ -11,13 +11,7 @@ use tokio::runtime::Runtime;
 use uuid::Uuid;
 
 use super::Oses;
-use crate::{
-    cancel::Cancel,
-    guest_users::GuestUsers,
-    images::Sandbox,
-    samples,
-    storage::{DiskStores, file_disks},
-};
+use crate::{cancel::Cancel, guest_users::GuestUsers, images::Sandbox, samples, storage::DiskStores};
 
 const DISK: Uuid = Uuid::from_u128(2);
 
@@ -39,8 +33,8 @@ impl Bench {
         let file = folder.path().join("noded.toml");
         fs::write(&file, text.replace('@', folder.path().to_str().unwrap())).unwrap();
         let config = Config::load(Daemon::Node, Some(&file)).unwrap();
-        let disks = DiskStores::new(file_disks(&config.storage_dir).unwrap());
-        disks.own().create(DISK, 2).unwrap();
+        let disks = DiskStores::new(&config.storage_dir).unwrap();
+        disks.create(DISK, 2).unwrap();
         let runtime = Runtime::new().unwrap();
         let sandbox =
             Sandbox { users: GuestUsers::open(&config).unwrap(), directory: folder.path().join("images") };
@@ -85,7 +79,7 @@ impl Bench {
 
     /// Returns the text at the start of the guest's disk.
     fn disk(&self) -> String {
-        let content = fs::read(self.disks.own().address(DISK).unwrap().path()).unwrap();
+        let content = fs::read(self.disks.of(DISK).unwrap().address().unwrap().path()).unwrap();
         String::from_utf8_lossy(content.split(|byte| *byte == 0).next().unwrap()).into_owned()
     }
 }

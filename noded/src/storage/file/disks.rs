@@ -8,25 +8,31 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use muster_core::storage::VolumeRef;
+use muster_proto::v1;
 use uuid::Uuid;
 
 use super::super::{
-    DiskAddress, DiskReport, DiskStore, Listing, Space, StorageError, file_uuid, names, sync_dir,
+    DiskAddress, Listing, MIB, Space, StorageError, device,
+    driver::{PoolDriver, Task},
+    file_uuid, names, sync_dir,
 };
-use crate::image;
+use crate::{image, storage::failed};
 
-/// Bytes in a MiB.
-const MIB: u64 = 1024 * 1024;
 /// The unit of `st_blocks`, whatever the filesystem's block size.
 const STAT_BLOCK_BYTES: u64 = 512;
 
-pub(in crate::storage) struct FileDisks {
+pub(crate) struct FileDisks {
     folder: PathBuf,
 }
 
-fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
-    let path = path.to_owned();
-    move |source| StorageError::File { doing, path, source }
+/// The sizes of a disk's file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DiskReport {
+    pub(crate) disk: Uuid,
+    pub(crate) bytes: u64,
+    /// Without holes.
+    pub(crate) used_bytes: u64,
 }
 
 /// A disk's size in bytes.
@@ -56,78 +62,16 @@ impl FileDisks {
         Self { folder: folder.to_owned() }
     }
 
-    fn file(&self, disk: Uuid) -> PathBuf {
-        self.folder.join(format!("{disk}.raw"))
+    pub(in crate::storage) fn file(&self, volume: &VolumeRef) -> PathBuf {
+        self.folder.join(volume.id().as_str())
     }
 
     fn path_new(&self, disk: Uuid) -> PathBuf {
         self.folder.join(format!("{disk}.raw.new"))
     }
 
-    fn open_with(&self, disk: Uuid, options: &OpenOptions) -> Result<File, StorageError> {
-        let path = self.file(disk);
-        match options.open(&path) {
-            Ok(file) => Ok(file),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(StorageError::NoDisk(disk)),
-            Err(source) => Err(failed("open", &path)(source)),
-        }
-    }
-}
-
-impl DiskStore for FileDisks {
-    fn create(&self, disk: Uuid, size_mib: u64) -> Result<(), StorageError> {
-        let bytes = file_bytes(size_mib)?;
-        let path = self.file(disk);
-        match fs::metadata(&path) {
-            Ok(metadata) if metadata.len() == bytes => return Ok(()),
-            Ok(metadata) => return Err(StorageError::OtherSize { disk, bytes: metadata.len(), size_mib }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(failed("inspect", &path)(source)),
-        }
-        // Under the final name a file always has its size: a crash in between leaves none that a repeat would refuse.
-        let new = self.path_new(disk);
-        let file = File::create(&new).map_err(failed("create", &new))?;
-        file.set_len(bytes).map_err(failed("resize", &new))?;
-        file.sync_all().map_err(failed("sync", &new))?;
-        fs::rename(&new, &path).map_err(failed("rename", &new))?;
-        sync_dir(&self.folder).map_err(failed("sync", &self.folder))
-    }
-
-    fn resize(&self, disk: Uuid, size_mib: u64) -> Result<(), StorageError> {
-        let bytes = file_bytes(size_mib)?;
-        let path = self.file(disk);
-        let file = self.open_write(disk)?;
-        let is = file.metadata().map_err(failed("inspect", &path))?.len();
-        if bytes < is && !is_empty_from(&file, bytes, is).map_err(failed("read", &path))? {
-            return Err(StorageError::HoldsData { disk, size_mib });
-        }
-        file.set_len(bytes).map_err(failed("resize", &path))?;
-        file.sync_all().map_err(failed("sync", &path))
-    }
-
-    fn remove(&self, disk: Uuid) -> Result<(), StorageError> {
-        for path in [self.file(disk), self.path_new(disk)] {
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(failed("remove", &path)(error));
-                }
-                Ok(()) | Err(_) => {}
-            }
-        }
-        // Also after "not found": the removal that this call repeats may not be durable yet.
-        sync_dir(&self.folder).map_err(failed("sync", &self.folder))
-    }
-
-    fn absent(&self, disk: Uuid) -> Result<(), StorageError> {
-        let path = self.file(disk);
-        match fs::symlink_metadata(&path) {
-            Ok(_) => Err(StorageError::FileExists(path)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(source) => Err(failed("inspect", &path)(source)),
-        }
-    }
-
-    fn list(&self) -> Result<Listing<DiskReport>, StorageError> {
+    /// Lists the directory. Called often.
+    pub(crate) fn list(&self) -> Result<Listing<DiskReport>, StorageError> {
         let mut listing = Listing { own: Vec::new(), unknown: Vec::new() };
         for name in names(&self.folder).map_err(failed("list", &self.folder))? {
             let stem = name.strip_suffix(".new").unwrap_or(&name).strip_suffix(".raw");
@@ -149,28 +93,7 @@ impl DiskStore for FileDisks {
         Ok(listing)
     }
 
-    fn open_read(&self, disk: Uuid) -> Result<File, StorageError> {
-        self.open_with(disk, OpenOptions::new().read(true))
-    }
-
-    fn open_write(&self, disk: Uuid) -> Result<File, StorageError> {
-        self.open_with(disk, OpenOptions::new().read(true).write(true))
-    }
-
-    fn size(&self, disk: Uuid) -> Result<u64, StorageError> {
-        let path = self.file(disk);
-        match fs::metadata(&path) {
-            Ok(metadata) => Ok(metadata.len()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(StorageError::NoDisk(disk)),
-            Err(source) => Err(failed("inspect", &path)(source)),
-        }
-    }
-
-    fn address(&self, disk: Uuid) -> Result<DiskAddress, StorageError> {
-        self.size(disk).map(|_| DiskAddress::File(self.file(disk)))
-    }
-
-    fn space(&self) -> Result<Space, StorageError> {
+    pub(crate) fn space(&self) -> Result<Space, StorageError> {
         let space = rustix::fs::statvfs(&self.folder)
             .map_err(|errno| failed("query the free space in", &self.folder)(errno.into()))?;
         let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
@@ -178,16 +101,126 @@ impl DiskStore for FileDisks {
     }
 }
 
+impl PoolDriver for FileDisks {
+    fn create(
+        &self,
+        volume: &VolumeRef,
+        size_mib: u64,
+        _task: Task<'_>,
+    ) -> Result<Vec<String>, StorageError> {
+        let disk = volume.name;
+        let bytes = file_bytes(size_mib)?;
+        let path = self.file(volume);
+        match fs::metadata(&path) {
+            Ok(metadata) if metadata.len() == bytes => return Ok(Vec::new()),
+            Ok(metadata) => return Err(StorageError::OtherSize { disk, bytes: metadata.len(), size_mib }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(source) => return Err(failed("inspect", &path)(source)),
+        }
+        // Under the final name a file always has its size: a crash in between leaves none that a repeat would refuse.
+        let new = self.path_new(disk);
+        let file = File::create(&new).map_err(failed("create", &new))?;
+        file.set_len(bytes).map_err(failed("resize", &new))?;
+        file.sync_all().map_err(failed("sync", &new))?;
+        fs::rename(&new, &path).map_err(failed("rename", &new))?;
+        sync_dir(&self.folder).map(|()| Vec::new()).map_err(failed("sync", &self.folder))
+    }
+
+    fn resize(&self, volume: &VolumeRef, size_mib: u64, _task: Task<'_>) -> Result<(), StorageError> {
+        let bytes = file_bytes(size_mib)?;
+        let path = self.file(volume);
+        let (_, is) = self.attach(volume)?;
+        // An adopted file may be larger than its disk.
+        if bytes < is && volume.info.is_some() {
+            return Ok(());
+        }
+        let file = OpenOptions::new().read(true).write(true).open(&path).map_err(failed("open", &path))?;
+        if bytes < is && !is_empty_from(&file, bytes, is).map_err(failed("read", &path))? {
+            return Err(StorageError::HoldsData { disk: volume.name, size_mib });
+        }
+        file.set_len(bytes).map_err(failed("resize", &path))?;
+        file.sync_all().map_err(failed("sync", &path))
+    }
+
+    fn remove(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError> {
+        let disk = volume.name;
+        for path in [self.file(volume), self.path_new(disk)] {
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(failed("remove", &path)(error));
+                }
+                Ok(()) | Err(_) => {}
+            }
+        }
+        // Also after "not found": the removal that this call repeats may not be durable yet.
+        sync_dir(&self.folder).map(|()| Vec::new()).map_err(failed("sync", &self.folder))
+    }
+
+    fn size(&self, volume: &VolumeRef) -> Result<Option<u64>, StorageError> {
+        let path = self.file(volume);
+        match fs::symlink_metadata(&path) {
+            // The guest's user would be given the file behind a link.
+            Ok(found) if volume.is_adopted() && !found.is_file() => {
+                Err(StorageError::Refused(format!("{} is not a regular file", path.display())))
+            }
+            Ok(_) => Ok(Some(fs::metadata(&path).map_err(failed("inspect", &path))?.len())),
+            // A share that is not mounted says nothing about its files.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                fs::metadata(&self.folder).map(|_| None).map_err(failed("inspect", &self.folder))
+            }
+            Err(source) => Err(failed("inspect", &path)(source)),
+        }
+    }
+
+    fn attach(&self, volume: &VolumeRef) -> Result<(DiskAddress, u64), StorageError> {
+        Ok((
+            DiskAddress::File(self.file(volume)),
+            self.size(volume)?.ok_or_else(|| StorageError::missing(volume))?,
+        ))
+    }
+
+    fn adopt(&self, volume: &VolumeRef) -> Result<(), StorageError> {
+        device::check_unused(&self.file(volume))
+    }
+
+    fn report(&self, list: bool) -> Result<v1::PoolReport, StorageError> {
+        fs::read_dir(&self.folder).map_err(failed("list", &self.folder))?;
+        let mut report = v1::PoolReport {
+            space: Some(self.space()?).filter(|space| space.total > 0).map(Space::thin),
+            ..v1::PoolReport::default()
+        };
+        let all = if list { names(&self.folder).map_err(failed("list", &self.folder))? } else { Vec::new() };
+        for id in all.into_iter().filter(|name| !name.starts_with('.')) {
+            let size_bytes = match fs::metadata(self.folder.join(&id)) {
+                Ok(found) if found.is_dir() => continue,
+                found => found.ok().map(|it| it.len()),
+            };
+            let marked = id.strip_suffix(".raw").and_then(file_uuid).is_some();
+            report.volumes.push(v1::VolumeReport { id, size_bytes, marked, ..v1::VolumeReport::default() });
+        }
+        Ok(report)
+    }
+
+    fn directory(&self) -> Option<&FileDisks> {
+        Some(self)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Cancel, storage::DiskStores};
 
     const DISK: Uuid = Uuid::from_u128(7);
 
-    fn store() -> (tempfile::TempDir, FileDisks) {
+    fn store() -> (tempfile::TempDir, DiskStores) {
         let folder = tempfile::tempdir().unwrap();
-        let disks = FileDisks::open(&folder.path().join("storage")).unwrap();
+        let disks = DiskStores::new(&folder.path().join("storage")).unwrap();
         (folder, disks)
+    }
+
+    fn resize(disks: &DiskStores, disk: Uuid, size_mib: u64) -> Result<(), StorageError> {
+        disks.resize(&disk.into(), size_mib, Task { tell: &drop, cancel: &Cancel::default() })
     }
 
     #[test]
@@ -195,10 +228,10 @@ mod tests {
         use std::os::unix::fs::FileExt;
         let (_folder, disks) = store();
         disks.create(DISK, 64).unwrap();
-        disks.open_write(DISK).unwrap().write_all_at(b"kept", 0).unwrap();
+        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(b"kept", 0).unwrap();
         disks.create(DISK, 64).unwrap();
         let mut content = [0; 4];
-        disks.open_read(DISK).unwrap().read_exact_at(&mut content, 0).unwrap();
+        disks.of(DISK).unwrap().open_read().unwrap().read_exact_at(&mut content, 0).unwrap();
         assert_eq!(&content, b"kept");
         assert!(matches!(disks.create(DISK, 65), Err(StorageError::OtherSize { .. })));
     }
@@ -208,24 +241,24 @@ mod tests {
         use std::os::unix::fs::FileExt;
         let (_folder, disks) = store();
         disks.create(DISK, 1).unwrap();
-        disks.open_write(DISK).unwrap().write_all_at(b"kept", MIB - 4).unwrap();
+        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(b"kept", MIB - 4).unwrap();
         for size_mib in [3, 3, 1, 2] {
-            disks.resize(DISK, size_mib).unwrap();
-            assert_eq!(disks.list().unwrap().own[0].bytes, size_mib * MIB);
+            resize(&disks, DISK, size_mib).unwrap();
+            assert_eq!(disks.own().list().unwrap().own[0].bytes, size_mib * MIB);
         }
-        disks.open_write(DISK).unwrap().write_all_at(&[0; 9], 2 * MIB - 9).unwrap();
-        disks.resize(DISK, 1).unwrap();
-        let refused = disks.resize(DISK, 0);
+        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(&[0; 9], 2 * MIB - 9).unwrap();
+        resize(&disks, DISK, 1).unwrap();
+        let refused = resize(&disks, DISK, 0);
         assert!(matches!(refused, Err(StorageError::HoldsData { disk: DISK, size_mib: 0 })));
-        assert!(matches!(disks.resize(Uuid::from_u128(8), 1), Err(StorageError::NoDisk(_))));
-        assert!(matches!(disks.resize(DISK, u64::MAX), Err(StorageError::TooLarge { .. })));
+        assert!(matches!(resize(&disks, Uuid::from_u128(8), 1), Err(StorageError::NoDisk(_))));
+        assert!(matches!(resize(&disks, DISK, u64::MAX), Err(StorageError::TooLarge { .. })));
     }
 
     #[test]
     fn disks_are_sparse() {
         let (_folder, disks) = store();
         disks.create(DISK, 1024).unwrap();
-        let listing = disks.list().unwrap();
+        let listing = disks.own().list().unwrap();
         let expected = DiskReport { disk: DISK, bytes: 1024 * MIB, used_bytes: 0 };
         assert_eq!(listing, Listing { own: vec![expected], unknown: vec![] });
     }
@@ -234,43 +267,43 @@ mod tests {
     fn remove_may_come_twice_and_takes_what_a_crash_left() {
         let (_folder, disks) = store();
         disks.create(DISK, 1).unwrap();
-        fs::write(disks.path_new(DISK), b"half").unwrap();
+        fs::write(disks.own().path_new(DISK), b"half").unwrap();
         for _ in 0..2 {
-            disks.remove(DISK).unwrap();
-            assert_eq!(fs::read_dir(&disks.folder).unwrap().count(), 0);
+            disks.of(DISK).unwrap().remove().unwrap();
+            assert_eq!(fs::read_dir(&disks.own().folder).unwrap().count(), 0);
         }
-        assert!(matches!(disks.open_read(DISK), Err(StorageError::NoDisk(DISK))));
+        assert!(matches!(disks.of(DISK).unwrap().open_read(), Err(StorageError::NoDisk(DISK))));
     }
 
     #[test]
     fn a_crash_in_create_does_not_hinder_its_repeat() {
         let (_folder, disks) = store();
-        fs::write(disks.path_new(DISK), b"half").unwrap();
-        assert_eq!(disks.list().unwrap(), Listing { own: vec![], unknown: vec![] });
+        fs::write(disks.own().path_new(DISK), b"half").unwrap();
+        assert_eq!(disks.own().list().unwrap(), Listing { own: vec![], unknown: vec![] });
         disks.create(DISK, 1).unwrap();
-        assert_eq!(disks.list().unwrap().own[0].bytes, MIB);
+        assert_eq!(disks.own().list().unwrap().own[0].bytes, MIB);
     }
 
     #[test]
     fn a_disk_that_is_there_is_not_absent_whatever_it_is() {
         let (_folder, disks) = store();
-        disks.absent(DISK).unwrap();
+        disks.of(DISK).unwrap().check_absent().unwrap();
         disks.create(DISK, 1).unwrap();
         assert!(
-            matches!(disks.absent(DISK), Err(StorageError::FileExists(path)) if path == disks.file(DISK))
+            matches!(disks.of(DISK).unwrap().check_absent(), Err(StorageError::Exists { place, .. }) if place.ends_with("7.raw"))
         );
-        disks.remove(DISK).unwrap();
-        std::os::unix::fs::symlink("/nowhere", disks.file(DISK)).unwrap();
-        assert!(matches!(disks.absent(DISK), Err(StorageError::FileExists(_))));
+        disks.of(DISK).unwrap().remove().unwrap();
+        std::os::unix::fs::symlink("/nowhere", disks.own().file(&DISK.into())).unwrap();
+        assert!(matches!(disks.of(DISK).unwrap().check_absent(), Err(StorageError::File { .. })));
     }
 
     #[test]
     fn files_of_others_are_named() {
         let (_folder, disks) = store();
         for name in ["notes.txt", "x.raw", "00000000-0000-0000-0000-000000000007"] {
-            fs::write(disks.folder.join(name), b"").unwrap();
+            fs::write(disks.own().folder.join(name), b"").unwrap();
         }
-        let unknown = disks.list().unwrap().unknown;
+        let unknown = disks.own().list().unwrap().unknown;
         assert_eq!(unknown, ["00000000-0000-0000-0000-000000000007", "notes.txt", "x.raw"]);
     }
 

@@ -14,7 +14,7 @@ use super::{
     super::{ExportStore, ImageName, Listing, StorageError, file_uuid, names, sync_dir},
     checksums::{self, CHECKSUMS, DigestError},
 };
-use crate::cancel::Cancel;
+use crate::{cancel::Cancel, storage::failed};
 
 /// The file that describes an export.
 const MANIFEST: &str = "manifest.json";
@@ -25,11 +25,6 @@ const STAGING: &str = ".staging";
 
 pub(in crate::storage) struct FileExports {
     folder: PathBuf,
-}
-
-fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
-    let path = path.to_owned();
-    move |source| StorageError::File { doing, path, source }
 }
 
 /// Removes a directory and all in it; one that is gone is fine.

@@ -4,5 +4,5 @@ mod checksums;
 mod disks;
 mod exports;
 
-pub(super) use disks::FileDisks;
+pub(crate) use disks::FileDisks;
 pub(super) use exports::FileExports;

@@ -6,6 +6,7 @@ use muster_core::{
     names::OsName,
     ops::examples,
     params::{NicMode, ParamChange, resolve},
+    storage::PoolName,
 };
 use uuid::Uuid;
 
@@ -178,12 +179,16 @@ fn a_journaled_answer_of_protocol_2_is_readable() {
 fn a_master_of_protocol_2_names_a_pool_by_its_template() {
     for (template, expected) in [("mirror", PoolName::FILE), ("sharedfile", PoolName::SHARED_FILE)] {
         let create = v1::DiskCreate {
+            details: None,
             disk_uuid: INSTANCE.to_string(),
             size_mib: 1,
             disk_template: template.to_owned(),
         };
         let call = NodeCall::try_from(v1::NodeCall { call: Some(v1::node_call::Call::DiskCreate(create)) });
-        assert_eq!(call, Ok(NodeCall::DiskCreate { disk: INSTANCE, size_mib: 1, pool: expected }));
+        assert_eq!(
+            call,
+            Ok(NodeCall::DiskCreate { disk: INSTANCE, size_mib: 1, pool: expected, info: None })
+        );
     }
 }
 

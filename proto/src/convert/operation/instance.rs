@@ -91,6 +91,7 @@ impl Message for InstanceAdd {
             primary: Field::read("primary", Some(wire.primary).filter(|node| !node.is_empty()))?,
             secondary: Field::read("secondary", wire.secondary)?,
             template,
+            pool: Field::read("pool", wire.pool)?,
             disks: read_devices("disks", wire.disks, (disk_field, DiskSettings::from_short_form(sda, sdb)))?,
             nics: read_devices("nics", wire.nics, (nic_field, Vec::from_iter(nic)))?,
             no_nics: wire.no_nics,
@@ -126,6 +127,7 @@ impl Message for InstanceAdd {
             placement: op.placement.write(),
             secondary: op.secondary.write(),
             disk_template: op.template.write(),
+            pool: op.pool.write(),
             disk_size_mib,
             swap_size_mib,
             disks: if sizes.is_some() { Vec::new() } else { write_devices(&op.disks) },
@@ -193,6 +195,7 @@ impl Message for InstanceModify {
             force_variant: wire.force_variant,
             ignore_ipolicy: wire.ignore_ipolicy,
             template: Field::read("disk_template", wire.disk_template)?,
+            pool: Field::read("pool", wire.pool)?,
             secondary: Field::read("secondary", wire.secondary)?,
             no_wait_for_sync: wire.no_wait_for_sync,
             offline: wire.offline,
@@ -222,6 +225,7 @@ impl Message for InstanceModify {
             force_variant: op.force_variant,
             ignore_ipolicy: op.ignore_ipolicy,
             disk_template: op.template.write(),
+            pool: op.pool.write(),
             secondary: op.secondary.write(),
             no_wait_for_sync: op.no_wait_for_sync,
             offline: op.offline,
@@ -234,9 +238,10 @@ impl Message for InstanceModify {
 impl Message for InstanceMove {
     type Wire = v1::InstanceMove;
     fn read(
-        v1::InstanceMove { instance, node, shutdown_timeout_s, placement }: Self::Wire,
+        v1::InstanceMove { instance, node, pool, shutdown_timeout_s, placement }: Self::Wire,
     ) -> Result<Self, WireError> {
         Ok(InstanceMove {
+            pool: Field::read("pool", pool)?,
             instance: Field::read("instance", instance)?,
             node: Field::read("node", Some(node).filter(|node| !node.is_empty()))?,
             shutdown_timeout_s,
@@ -244,11 +249,12 @@ impl Message for InstanceMove {
         })
     }
     fn write(self) -> v1::InstanceMove {
-        let InstanceMove { instance, node, shutdown_timeout_s, placement } = self;
+        let InstanceMove { instance, node, pool, shutdown_timeout_s, placement } = self;
         let node = node.write().unwrap_or_default();
         v1::InstanceMove {
             instance: instance.write(),
             node,
+            pool: pool.write(),
             shutdown_timeout_s,
             placement: placement.write(),
         }

@@ -312,6 +312,7 @@ impl SimNode {
             | NodeCall::ImageRemove { .. }
             | NodeCall::GuestResume { .. }
             | NodeCall::DisksSnapshot { .. }
+            | NodeCall::Volume(_)
             | NodeCall::Mirror(_)
             | NodeCall::Migration(_) => false,
         };

@@ -92,6 +92,7 @@ impl SimNode {
                 | NodeCall::OsVerify { .. }
                 | NodeCall::ImagePublish { .. }
                 | NodeCall::ImageRemove { .. }
+                | NodeCall::Volume(_)
                 | NodeCall::Mirror(_)
                 | NodeCall::Migration(_),
                 fate,

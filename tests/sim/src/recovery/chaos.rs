@@ -16,6 +16,8 @@ impl World {
             ignore_cpu_mismatch: false,
             allow_failover: false,
             placement: Default::default(),
+            copy_disks: false,
+            pool: None,
         })
     }
 

@@ -133,6 +133,7 @@ impl Simulation {
                 node: Some(self.any_node(cluster)),
                 shutdown_timeout_s: None,
                 placement: Default::default(),
+                pool: None,
             }),
             _ => self.on_export(cluster, instance, draw),
         }
@@ -233,6 +234,7 @@ impl Simulation {
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
             placement: Default::default(),
+            pool: None,
         }
     }
 
@@ -303,6 +305,7 @@ impl Simulation {
             fenced: false,
             ignore_unmovable: random.permille(500),
             placement: Default::default(),
+            copy_disks: false,
         }
     }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use muster_core::{devices::DeviceRef, ops::DISK_MIB_MAX};
 use muster_proto::v1::{
-    BackupExport, DiskGrow, DisksRecreate, DisksReplace, InstanceInfo, MirrorStatus, operation::Operation,
+    BackupExport, DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceInfo,
+    MirrorStatus, operation::Operation,
 };
 use serde_json::Value;
 
@@ -46,6 +47,17 @@ pub(super) fn grow(name: &str, index: &str, params: &mut Params) -> Result<Opera
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         placement: None,
     }))
+}
+
+pub(super) fn activate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    params.without_effect(&["ignore_size"])?;
+    params.only_flag("wait_for_sync", false, "replicas are synchronized when the instance starts")?;
+    Ok(Operation::DisksActivate(DisksActivate { instance: name.to_owned() }))
+}
+
+pub(super) fn deactivate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
+    params.without_effect(&["force"])?;
+    Ok(Operation::DisksDeactivate(DisksDeactivate { instance: name.to_owned() }))
 }
 
 pub(super) fn recreate(name: &str, params: &mut Params) -> Result<Operation, Refusal> {

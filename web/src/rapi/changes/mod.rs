@@ -49,6 +49,8 @@ async fn parse(
         ("PUT", ["instances", name, "export"]) => disks::export(name, params),
         ("POST", ["instances", name, "disk", index, "grow"]) => disks::grow(name, index, params),
         ("POST", ["instances", name, "recreate-disks"]) => disks::recreate(name, params),
+        ("PUT", ["instances", name, "activate-disks"]) => disks::activate(name, params),
+        ("PUT", ["instances", name, "deactivate-disks"]) => disks::deactivate(name, params),
         ("POST", ["instances", name, "replace-disks"]) => return disks::replace(ask, name, params).await,
         ("POST", ["nodes", name, "migrate"]) => nodes::migrate(name, params),
         ("POST", ["nodes", name, "evacuate"]) => nodes::evacuate(name, params),

@@ -37,10 +37,14 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
     params.parsed("pnode", "migrate or fail over the instance to change its node", |wanted| {
         NodeName::parse(wanted.as_str()?).ok().filter(|wanted| wanted.as_str() == present.primary)
     })?;
-    let convertible = "only file and drbd can be converted into each other";
-    let template = params.parsed("disk_template", convertible, |name| DiskTemplate::parse(name.as_str()?))?;
-    // Clients send back values that they have read.
-    let template = template.filter(|template| template.as_str() != present.disk_template);
+    let convertible = "it must be one of drbd, ext, file, plain, rbd, sharedfile";
+    let template = params
+        .parsed("disk_template", convertible, |name| match name.as_str()? {
+            // Clients send back values that they have read, also `mixed`.
+            name if name == present.disk_template => Some(None),
+            name => DiskTemplate::parse(name).map(Some),
+        })?
+        .flatten();
     let mut change = InstanceModify {
         instance: name.to_owned(),
         disks: settings::take_changes(params, "disks", settings::disk)?,

@@ -56,7 +56,7 @@ fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Refu
     params.alias("name", "instance_name");
     params.alias("os", "os_type");
     let name = params.required_text("name")?;
-    let templates = "it must be one of diskless, drbd, file, sharedfile";
+    let templates = "it must be one of diskless, drbd, ext, file, plain, rbd, sharedfile";
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
     let template = template.unwrap_or(DiskTemplate::File);
     // Clients send disks with the template diskless too, and Ganeti creates none.
@@ -118,12 +118,18 @@ fn disks(params: &mut Params) -> Result<Vec<DiskSettings>, Refusal> {
     let mut disks = Vec::new();
     for members in devices(params, "disks", DISKS_MAX)?.unwrap_or_default() {
         let missing = members.missing("size");
-        disks.push(Some(settings::disk(members)?).filter(|disk| disk.size_mib.is_some()).ok_or(missing)?);
+        disks.push(
+            Some(settings::disk(members)?)
+                .filter(|disk| disk.size_mib.is_some() || disk.volume.adopt.is_some())
+                .ok_or(missing)?,
+        );
     }
     // Earlier releases named the two disks that they allowed, and hook scripts see the names.
     if disks.len() <= 2 && disks.iter().all(|disk| disk.name.is_none()) {
         let size = |index: usize| disks.get(index).and_then(|disk| disk.size_mib);
-        return Ok(DiskSettings::from_short_form(size(0), size(1)));
+        for (short, disk) in DiskSettings::from_short_form(size(0), size(1)).into_iter().zip(&mut disks) {
+            *disk = DiskSettings { volume: disk.volume.clone(), ..short };
+        }
     }
     Ok(disks)
 }

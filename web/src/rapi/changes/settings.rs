@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings},
-    params::{ParamChange, ParamError, ParamSet, RESET, ValueKind},
+    params::{DiskParams, ParamChange, ParamError, ParamSet, RESET, ValueKind},
 };
 use muster_proto::v1::{self, ClusterInfo};
 use serde_json::Value;
@@ -51,7 +51,12 @@ fn invalid(why: ParamError) -> Refusal {
 }
 
 pub(super) fn disk(members: Params) -> Result<DiskSettings, Refusal> {
-    DiskSettings::from_pairs(device::<DiskSettings>(members)?).map_err(invalid)
+    // A provider's parameters are valid only together with the key that selects it.
+    let pairs = match members.has("provider") || members.has("pool") {
+        true => members.into_texts(is_flag::<DiskParams>, |_, _| Ok::<_, ParamError>(()))?,
+        false => device::<DiskSettings>(members)?,
+    };
+    DiskSettings::from_pairs(pairs).map_err(invalid)
 }
 
 pub(super) fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSettings, Refusal> {
@@ -157,6 +162,14 @@ mod tests {
             let settings = nic(Params::nested("nics[0]", &given).unwrap(), &cluster).unwrap();
             assert_eq!(json!(settings.to_pairs()), expected, "{given}");
         }
+    }
+
+    #[test]
+    fn a_disk_takes_the_parameters_of_its_provider() {
+        let read = |given| disk(Params::nested("disks[0]", &given).unwrap());
+        let settings = read(json!({ "size": 16, "provider": "san", "tier": 2 })).unwrap();
+        assert_eq!(json!(settings.to_pairs()), json!({ "size": "16", "provider": "san", "tier": "2" }));
+        assert!(read(json!({ "size": 16, "tier": 2 })).is_err());
     }
 
     #[test]

@@ -94,10 +94,10 @@ fn a_removed_disk_is_unplugged_and_closed_first_and_deleted_after_the_commit() {
 
 #[test]
 fn refusals_of_conversions() {
-    use DiskTemplate::{File, Mirror, SharedFile};
+    use DiskTemplate::{File, Mirror, Rbd};
     let check = |op: InstanceModify, text| refused(&op, &examples::cluster(), text);
     check(convert("web1", File, None), "already has the disk template file");
-    check(convert("web1", SharedFile, None), "from the disk template file to sharedfile is not supported");
+    check(convert("web1", Rbd, None), "there is no storage pool for the disk template rbd");
     check(convert("null1", File, None), "from the disk template diskless to file is not supported");
     check(convert("web1", Mirror, None), "needs a secondary node");
     check(convert("web1", Mirror, Some("node1")), "node node1 is the primary of web1");

@@ -101,7 +101,7 @@ fn an_import_with_a_further_disk_restores_the_store_from_its_own_image() {
     };
     let imported = after(&op, &cluster);
     assert_eq!(imported.data_disks().len(), 3);
-    let store = Image::Disk { disk: imported.firmware_store().unwrap().volume.name };
+    let store = Image::Disk { disk: imported.firmware_store().unwrap().volume.name.into() };
     let from = plan(&op, &cluster).steps.into_iter().find_map(|step| {
         let Call::Master(MasterCall::CopyImage { from: Image::Export { name, .. }, to, .. }) = step.call
         else {

@@ -10,9 +10,12 @@ use crate::qmp::objects;
 pub(in super::super) fn node(hv: &HvParams, key: &DiskKey, volume: &Volume) -> Value {
     let discard = hv.disk_discard.as_str();
     let mut file = objects::disk(&key.file_node(), &volume.address);
-    file["aio"] = json!(volume.aio(hv).as_str());
+    objects::set_aio(&mut file, volume.aio(hv));
     file["discard"] = json!(discard);
     let mut node = json!({ "driver": "raw", "node-name": key.node(), "file": file, "discard": discard });
+    if let Some(bytes) = volume.limit {
+        node["size"] = json!(bytes);
+    }
     if volume.is_direct(hv) {
         // The file node inherits it.
         node["cache"] = json!({ "direct": true });

@@ -1,7 +1,7 @@
 //! Plugs, unplugs and grows disks whose volumes QEMU has open.
 
 use muster_core::{calls::HotplugChange, spec::DiskSpec};
-use serde_json::json;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
@@ -44,6 +44,31 @@ impl Qemu {
         devices.ask("device_add", device).await.map(drop)
     }
 
+    /// Grows a disk whose volume may be larger than the disk. QEMU notifies the guest only of a resize, and cannot resize a
+    /// node with a size limit. The limit is therefore lifted for a moment, in which the guest must not read the size.
+    async fn grow_within_volume(
+        &self,
+        devices: &Devices<'_>,
+        disk: &DiskSpec,
+        top: &str,
+    ) -> Result<(), HypervisorError> {
+        let (_, whole) = self.give_disk(devices.guest.instance, disk)?;
+        let mut limited = self.block_node(devices.guest, disk).await?;
+        limited["file"] = limited["file"]["node-name"].clone();
+        let mut unlimited = limited.clone();
+        let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
+        let resize = async {
+            devices.ask("blockdev-reopen", json!({ "options": [unlimited] })).await?;
+            devices.ask("block_resize", json!({ "node-name": top, "size": whole })).await.map(drop)
+        };
+        if !has_limit {
+            return resize.await;
+        }
+        devices.ask("stop", Value::Null).await?;
+        let resized = resize.await.and(devices.ask("blockdev-reopen", json!({ "options": [limited] })).await);
+        resized.and(devices.ask("cont", Value::Null).await).map(drop)
+    }
+
     pub(super) async fn grow_disk(
         &self,
         devices: &Devices<'_>,
@@ -52,11 +77,15 @@ impl Qemu {
     ) -> Result<(), HypervisorError> {
         let (spec, node) = (devices.spec()?, node(devices, volume).await?);
         let disk = spec.disks.iter().find(|disk| disk.volume.name == volume);
-        let bytes = self.allow_writes(devices.guest, disk.ok_or(HotplugError::NotOpen(volume))?).await?;
+        let disk = disk.ok_or(HotplugError::NotOpen(volume))?;
+        let bytes = self.allow_writes(devices.guest, disk).await?;
         if bytes / MIB < size_mib {
             return Err(HotplugError::NotGrown { volume, bytes, size_mib }.into());
         }
         let top = graph::top(devices.guest, devices.client, &node).await?;
+        if disk.volume.info.is_some() {
+            return self.grow_within_volume(devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
+        }
         // QEMU truncates the file to the size that it is given, so that is the file's own.
         devices.ask("block_resize", json!({ "node-name": top, "size": bytes })).await.map(drop)
     }
@@ -67,7 +96,7 @@ pub(super) async fn unplug(
     disk: &DiskSpec,
     cancel: &Cancel,
 ) -> Result<(), HypervisorError> {
-    let id = node(devices, disk.volume.name).await?.key.device();
+    let id = node(devices, disk.volume.name).await?.device.device();
     release(devices, &id, disk_label(disk), cancel).await?;
     forget_missing(devices).await
 }

@@ -16,6 +16,8 @@ use super::{
 };
 use crate::storage::{DiskStores, Space};
 
+/// The C library's text for ESHUTDOWN, Ceph's error for a blocklisted client. No retry of that process can succeed.
+const BLOCKLISTED: &str = "transport endpoint shutdown";
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The intervals start anew for a guest that has run for this long.
@@ -41,6 +43,12 @@ async fn keep_retrying(guest: &Guest, mut space: SpaceWatch) {
     loop {
         let running_since = Instant::now();
         let Some(cause) = guest.io_errors.wait_until(Option::is_some).await else { return };
+        if cause.reason.contains(BLOCKLISTED) {
+            tracing::warn!(guest = %guest.instance, "killing a guest that its storage has blocklisted");
+            if crate::process::kill(&guest.files.pid).is_ok() {
+                return;
+            }
+        }
         if running_since.elapsed() >= STABLE_AFTER {
             interval = INTERVAL_MIN;
         }
@@ -84,6 +92,10 @@ impl SpaceWatch {
 }
 
 fn has_room(disks: &DiskStores, volume: Option<Uuid>) -> bool {
-    let store = volume.map_or(disks.own(), |volume| disks.of(volume));
-    store.space().is_ok_and(|space| space.free >= reserve_bytes(space))
+    let volume = volume.and_then(|volume| disks.of(volume).ok());
+    // Asking another kind of pool each second would cost too much.
+    let Some(files) = volume.as_ref().map_or(Some(disks.own()), |volume| volume.directory()) else {
+        return false;
+    };
+    files.space().is_ok_and(|space| space.free >= reserve_bytes(space))
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::super::{super::IoError, graph::items};
-use crate::qmp::Event;
+use crate::{hypervisor::qemu::graph::DiskKey, qmp::Event};
 
 /// The C library's texts for ENOSPC and EDQUOT. QEMU counts only the first as a lack of space.
 const NO_SPACE: &str = "No space left on device";
@@ -82,7 +82,13 @@ pub(super) fn from_io_status(devices: &Value, volumes: &[Uuid]) -> IoError {
 fn volume_of(device: &Value, volumes: &[Uuid]) -> Option<Uuid> {
     // With filters on the disk, this is a description of the graph that contains the path.
     let file = device["inserted"]["file"].as_str()?;
-    volumes.iter().copied().find(|volume| file.contains(&volume.to_string()))
+    volumes.iter().copied().find(|volume| {
+        let key = DiskKey::of(*volume).node();
+        file.contains(&volume.to_string())
+            || [&device["qdev"], &device["inserted"]["node-name"]]
+                .iter()
+                .any(|name| name.as_str().is_some_and(|it| it.contains(&key)))
+    })
 }
 
 #[cfg(test)]

@@ -35,6 +35,7 @@ use super::{
     graph::items,
     guest::Guest,
     migration::{Migration, Stage},
+    record::{Moving, read_record},
     status,
 };
 use crate::qmp::{Event, Qmp, QmpError};
@@ -201,7 +202,8 @@ pub(super) async fn retry(guest: &Guest, client: &Qmp) -> Result<(), HypervisorE
         return Ok(());
     }
     let resume = async {
-        if is_only_reason(guest, client).await? {
+        let is_held = read_record::<Moving>(&guest.files.moving)?.is_some_and(|it| it.paused);
+        if !is_held && is_only_reason(guest, client).await? {
             ask(guest, client, "cont", Value::Null).await?;
         }
         Ok(())

@@ -112,7 +112,9 @@ impl Qemu {
 async fn mirrored(guest: &Guest, client: &Qmp, to: &Destination) -> Result<usize, HypervisorError> {
     match to.sees_disks {
         true => Ok(0),
-        false => graph::disks(guest, client).await.map(|disks| disks.len()),
+        false => graph::disks(guest, client)
+            .await
+            .map(|disks| disks.iter().filter(|disk| !to.shared.iter().any(|it| disk.is(*it))).count()),
     }
 }
 

@@ -38,7 +38,7 @@ impl Qemu {
         let size_mib = replica_bytes / MIB;
         let (own, replica) = (text::size(bytes / MIB), text::size(size_mib));
         let sizes = format!("disk {volume} has {own} in the running guest, but its replica has {replica}");
-        let file_bytes = self.disks.of(volume).size(volume);
+        let file_bytes = self.disks.of(volume).and_then(|it| it.size());
         let file_bytes = file_bytes.map_err(|source| HypervisorError::Disk { instance, source })?;
         if bytes > replica_bytes || file_bytes != replica_bytes {
             return Err(refused(instance, format!("{sizes} and its file {}", text::size(file_bytes / MIB))));

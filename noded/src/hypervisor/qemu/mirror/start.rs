@@ -149,7 +149,7 @@ impl Qemu {
         let file = self
             .disks
             .of(disk)
-            .open_read(disk)
+            .and_then(|it| it.open_read())
             .map_err(|source| HypervisorError::Disk { instance, source })?;
         let peer = DataPeer::new(&self.certificates, peer);
         let peer =

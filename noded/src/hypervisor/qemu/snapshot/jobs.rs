@@ -1,7 +1,5 @@
 //! Starts, follows and ends the block jobs that copy a snapshot.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -13,15 +11,14 @@ use super::{
         guest::Guest,
     },
     failed,
-    nodes::{self, name, named},
+    nodes::{self, name},
 };
-use crate::qmp::Qmp;
+use crate::{
+    hypervisor::qemu::block_jobs::{self, LOOK_PERIOD, REQUEST_LIMIT},
+    qmp::Qmp,
+};
 
 const JOB: &str = "snap-job";
-/// Between two looks at jobs.
-const LOOK_PERIOD: Duration = Duration::from_millis(100);
-/// How long a job may take to end after it was canceled, or to read one sector: a request to a busy disk.
-const REQUEST_LIMIT: Duration = Duration::from_secs(30);
 /// QEMU fails the reads from a snapshot that it has given up with EACCES, whatever the original error was.
 const BROKEN: &str = "Permission denied";
 
@@ -79,27 +76,7 @@ pub(super) async fn check_intact(
 
 /// Cancels and dismisses all jobs of a snapshot.
 pub(super) async fn end(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let deadline = Instant::now() + REQUEST_LIMIT;
-    loop {
-        let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
-        let own = named(&jobs, "id", JOB);
-        if own.is_empty() {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            return Err(failed(guest, format!("the copy did not stop within {} s", REQUEST_LIMIT.as_secs())));
-        }
-        let mut is_ending = false;
-        for id in own {
-            let is_over = items(&jobs).any(|job| job["id"] == id && job["status"] == "concluded");
-            let command = if is_over { "job-dismiss" } else { "job-cancel" };
-            // One that ends at this moment is seen in the next round.
-            is_ending |= client.execute(command, json!({ "id": id })).await.is_err() || !is_over;
-        }
-        if is_ending {
-            sleep(LOOK_PERIOD).await;
-        }
-    }
+    block_jobs::end(guest, client, JOB).await
 }
 
 /// The progress of all jobs together.

@@ -18,6 +18,7 @@ mod nodes;
 
 use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
+use muster_core::storage::VolumeRef;
 use muster_host::error_chain;
 use tokio::{task::spawn_blocking, time::Instant};
 use uuid::Uuid;
@@ -30,9 +31,10 @@ use super::{
     io_errors,
 };
 use crate::{
+    cancel::Cancel,
     progress::{ProgressFn, copied},
     qmp::Qmp,
-    storage::{DiskStore, DiskStores, StorageError},
+    storage::{DiskAddress, DiskStores, FileDisks, StorageError, Task, Volume},
 };
 
 const MIB: u64 = 1024 * 1024;
@@ -68,8 +70,16 @@ impl Qemu {
             let node = open.iter().find(|node| node.is(*disk));
             sources.push(node.ok_or_else(|| failed(guest, format!("it is running without disk {disk}")))?);
         }
-        // All disks of an instance are in one pool.
-        let Some(store) = disks.first().map(|(_, snapshot)| self.disks.of(*snapshot)) else { return Ok(()) };
+        // All copies are files in one pool.
+        let first = disks
+            .first()
+            .map(|(_, snapshot)| self.disks.of(*snapshot))
+            .transpose()
+            .map_err(disk_error(guest))?;
+        let store = first.as_ref().and_then(Volume::directory).unwrap_or(self.disks.own());
+        if disks.is_empty() {
+            return Ok(());
+        }
         check_space(guest, store, self.needed_bytes(guest, disks)?)?;
         for (node, (disk, snapshot)) in sources.iter().zip(disks) {
             self.prepare_disk(guest, &client, node, (*disk, *snapshot)).await?;
@@ -92,7 +102,9 @@ impl Qemu {
     /// Returns the space that the copies need, besides what an interrupted attempt has already written to them.
     fn needed_bytes(&self, guest: &Guest, disks: &[(Uuid, Uuid)]) -> Result<u64, HypervisorError> {
         let used = |volume: Uuid| {
-            let address = self.disks.of(volume).address(volume).map_err(disk_error(guest))?;
+            let address = self.disks.of(volume).and_then(|it| it.address()).map_err(disk_error(guest))?;
+            // Other volumes do not tell, so only the check during the copy applies to them.
+            let DiskAddress::File(_) = address else { return Ok(0) };
             let metadata = address.path().metadata();
             let metadata = metadata.map_err(|error| file_error("inspect", address.path(), error))?;
             Ok::<_, HypervisorError>(metadata.blocks() * STAT_BLOCK_BYTES)
@@ -108,27 +120,34 @@ impl Qemu {
         node: &DiskNode,
         (disk, snapshot): (Uuid, Uuid),
     ) -> Result<(), HypervisorError> {
-        let (store, scratch) = (self.disks.of(snapshot), scratch_of(disk));
-        let give = |volume: Uuid| {
-            let address = store.address(volume).map_err(disk_error(guest))?;
+        let target = self.disks.of(snapshot).map_err(disk_error(guest))?;
+        let scratch = self
+            .disks
+            .exactly(&VolumeRef { name: scratch_of(disk), ..target.reference.clone() })
+            .map_err(disk_error(guest))?;
+        let give = |volume: &Volume| {
+            let address = volume.address().map_err(disk_error(guest))?;
             self.users.give(guest.instance, address.path())?;
             Ok::<_, HypervisorError>(address)
         };
         // First, because a later daemon looks for a scratch volume only if it finds nodes.
-        nodes::add_target(guest, client, node, &give(snapshot)?).await?;
-        let _scratch = ScratchVolume { store, name: scratch };
-        let size_mib = store.size(snapshot).map_err(disk_error(guest))?.div_ceil(MIB);
-        store.remove(scratch).and_then(|()| store.create(scratch, size_mib)).map_err(disk_error(guest))?;
-        nodes::add_filter(guest, client, node, &give(scratch)?).await
+        nodes::add_target(guest, client, node, &give(&target)?).await?;
+        let _scratch = ScratchVolume(scratch.clone());
+        let size_mib = target.size().map_err(disk_error(guest))?.div_ceil(MIB);
+        scratch
+            .remove()
+            .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }))
+            .map_err(disk_error(guest))?;
+        nodes::add_filter(guest, client, node, &give(&scratch)?).await
     }
 
     /// Makes durable what was filled.
     pub(super) fn sync_filled(&self, instance: Uuid, disks: &[(Uuid, Uuid)]) -> Result<(), HypervisorError> {
         for (_, snapshot) in disks {
             let failed = |source| HypervisorError::Disk { instance, source };
-            let store = self.disks.of(*snapshot);
-            let address = store.address(*snapshot).map_err(failed)?;
-            let file = store.open_write(*snapshot).map_err(failed)?;
+            let store = self.disks.of(*snapshot).map_err(failed)?;
+            let address = store.address().map_err(failed)?;
+            let file = store.open_write().map_err(failed)?;
             file.sync_all().map_err(|source| file_error("sync", address.path(), source))?;
         }
         Ok(())
@@ -136,15 +155,12 @@ impl Qemu {
 }
 
 /// A scratch volume, which is removed on drop. QEMU has it open by then, and its space is freed when QEMU closes it.
-struct ScratchVolume<'a> {
-    store: &'a dyn DiskStore,
-    name: Uuid,
-}
+struct ScratchVolume(Volume);
 
-impl Drop for ScratchVolume<'_> {
+impl Drop for ScratchVolume {
     fn drop(&mut self) {
-        if let Err(error) = self.store.remove(self.name) {
-            tracing::warn!(volume = %self.name, error = error_chain(&error), "cannot remove a scratch volume");
+        if let Err(error) = self.0.remove() {
+            tracing::warn!(volume = %self.0.reference.name, error = error_chain(&error), "cannot remove a scratch volume");
         }
     }
 }
@@ -156,7 +172,7 @@ fn disk_error(guest: &Guest) -> impl Fn(StorageError) -> HypervisorError {
 
 /// Fails unless `needed` more bytes leave a reserve. The copy shares its storage with the disks of running guests, which
 /// would pause if it took the last space.
-fn check_space(guest: &Guest, store: &dyn DiskStore, needed: u64) -> Result<(), HypervisorError> {
+fn check_space(guest: &Guest, store: &FileDisks, needed: u64) -> Result<(), HypervisorError> {
     let space = store.space().map_err(disk_error(guest))?;
     let reserve = io_errors::reserve_bytes(space);
     if space.free >= needed.saturating_add(reserve) {
@@ -202,7 +218,7 @@ async fn clear_if_left(guest: &Guest, client: &Qmp, disks: DiskStores) -> Result
     let spec = guest.spec();
     let remove = move || {
         for disk in spec.iter().flat_map(|spec| &spec.disks).map(|disk| disk.volume.name) {
-            drop(ScratchVolume { store: disks.of(disk), name: scratch_of(disk) });
+            drop(disks.of(scratch_of(disk)).map(ScratchVolume));
         }
     };
     let _failures_are_logged = spawn_blocking(remove).await;

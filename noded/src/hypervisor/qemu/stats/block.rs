@@ -64,7 +64,15 @@ async fn wait_for_life(client: &Qmp, limit: Duration) {
 /// Finds the counters of a disk in QEMU's answer; `None` if it has no device.
 fn disk_stats(disk: &DiskSpec, devices: &Value) -> Option<DiskStats> {
     let find = |id: String| items(devices).find(|device| device_id(device) == Some(&id));
-    let device = find(DiskKey::of(disk.volume.name).device()).or_else(|| find(released_id(disk)?))?;
+    let key = DiskKey::of(disk.volume.name);
+    // A disk that was moved has kept the device of its first volume.
+    let uses_volume = |device: &&Value| {
+        std::iter::successors(Some(*device), |it| it.get("parent").or(it.get("backing")))
+            .any(|it| it["node-name"] == key.node())
+    };
+    let device = find(key.device())
+        .or_else(|| find(released_id(disk)?))
+        .or_else(|| items(devices).find(uses_volume))?;
     let counter = |name: &str| device["stats"][name].as_u64();
     Some(DiskStats {
         volume: disk.volume.name,

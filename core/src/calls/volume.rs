@@ -1,0 +1,104 @@
+//! Node calls that adopt, attach, fence and move volumes.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    names::NodeName,
+    spec::GuestSpec,
+    storage::{PoolName, VolumeRef},
+};
+
+/// Returns the key of a disk's path in the result of an activation.
+pub fn disk_path_key(index: usize) -> String {
+    format!("disk/{index}")
+}
+
+/// The move of a running guest's disks to other volumes on its node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskMove {
+    pub instance: Uuid,
+    /// Each old volume with the new one.
+    pub volumes: Vec<(Uuid, VolumeRef)>,
+}
+
+impl DiskMove {
+    /// Records the completed move in the specification of the guest.
+    pub fn apply(&self, guest: &mut GuestSpec) {
+        for (old, new) in &self.volumes {
+            guest
+                .disks
+                .iter_mut()
+                .filter(|disk| disk.volume.name == *old)
+                .for_each(|disk| disk.volume = new.clone());
+        }
+    }
+}
+
+/// A call about volumes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "action")]
+pub enum VolumeCall {
+    /// Fails unless the pool responds and takes new volumes, so that a job which cannot use it has nothing to undo.
+    CheckPool { pool: PoolName },
+    /// Marks existing volumes as the cluster's. Their content is not touched.
+    Adopt { volumes: Vec<VolumeRef> },
+    /// Removes those marks.
+    Disown { volumes: Vec<VolumeRef> },
+    /// Attaches volumes for use on the host, until they are deactivated. The result has the paths.
+    Activate { volumes: Vec<VolumeRef> },
+    /// Reports in the same way where a running guest has its volumes.
+    Locate { volumes: Vec<VolumeRef> },
+    /// Detaches volumes that no guest uses.
+    Deactivate { volumes: Vec<VolumeRef> },
+    /// Lets a second node open volumes, for a migration.
+    Share { volumes: Vec<VolumeRef> },
+    /// Makes this node their only user again.
+    Unshare { volumes: Vec<VolumeRef> },
+    /// Has the storage reject all further writes by a lost node's guest.
+    Fence { node: NodeName, volumes: Vec<VolumeRef> },
+    /// Copies the disks. The guest then stays paused, with identical old and new volumes, until one of the next two calls.
+    MoveStart(DiskMove),
+    /// Resumes the guest on the new volumes. Does nothing if it has no such move.
+    MoveCommit(DiskMove),
+    /// Resumes the guest on the old volumes. Does nothing if it has no such move.
+    MoveAbort(DiskMove),
+}
+
+impl VolumeCall {
+    pub(super) fn text(&self) -> String {
+        let ids =
+            || Vec::from_iter(self.volumes().iter().map(|it| format!("{}/{}", it.pool, it.id()))).join(", ");
+        match self {
+            VolumeCall::CheckPool { pool } => format!("check storage pool {pool}"),
+            VolumeCall::Adopt { .. } => format!("adopt volume {}", ids()),
+            VolumeCall::Disown { .. } => format!("release volume {}", ids()),
+            VolumeCall::Activate { .. } => "activate the disks".to_owned(),
+            VolumeCall::Locate { .. } => "locate the disks".to_owned(),
+            VolumeCall::Deactivate { .. } => "deactivate the disks".to_owned(),
+            VolumeCall::Share { .. } => "open the disks for shared access".to_owned(),
+            VolumeCall::Unshare { .. } => "open the disks for exclusive access".to_owned(),
+            VolumeCall::Fence { node, .. } => format!("blocklist the storage clients of {node}"),
+            VolumeCall::MoveStart(it) => format!("copy the disks of {} to their new volumes", it.instance),
+            VolumeCall::MoveCommit(it) => format!("resume {} with its new volumes", it.instance),
+            VolumeCall::MoveAbort(it) => format!("cancel the disk move of {}", it.instance),
+        }
+    }
+
+    pub(super) fn volumes(&self) -> Vec<VolumeRef> {
+        match self {
+            VolumeCall::CheckPool { .. } => Vec::new(),
+            VolumeCall::Adopt { volumes }
+            | VolumeCall::Disown { volumes }
+            | VolumeCall::Activate { volumes }
+            | VolumeCall::Locate { volumes }
+            | VolumeCall::Deactivate { volumes }
+            | VolumeCall::Share { volumes }
+            | VolumeCall::Unshare { volumes }
+            | VolumeCall::Fence { volumes, .. } => volumes.clone(),
+            VolumeCall::MoveStart(it) | VolumeCall::MoveCommit(it) | VolumeCall::MoveAbort(it) => {
+                it.volumes.iter().map(|(_, new)| new.clone()).collect()
+            }
+        }
+    }
+}

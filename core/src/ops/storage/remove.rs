@@ -1,0 +1,85 @@
+//! OP_STORAGE_REMOVE: forgets a storage pool that no disk uses. The storage itself is not touched.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    edit::Edit,
+    locks::Locks,
+    model::Cluster,
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    storage::{PoolName, Pools},
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageRemove {
+    pub name: PoolName,
+    /// Gives up the deletions that are still pending in the pool, and leaves their volumes.
+    pub abandon: bool,
+}
+
+impl Operation for StorageRemove {
+    const ROW: Row = Row {
+        op_id: "OP_STORAGE_REMOVE",
+        title: "removal of storage pool",
+        action: "remove storage pool",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-storage remove",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = ();
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn locks(&self) -> Locks {
+        // Jobs use pools without naming them.
+        Locks::cluster()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
+        let (cluster, name) = (given.cluster, &self.name);
+        if cluster.pools.named(name)?.name.is_built_in() {
+            return Err(Refusal(format!("pool {name} is built in")));
+        }
+        let mut users = cluster.instances_in_pool(name);
+        if let Some(first) = users.next() {
+            let more = Some(users.count())
+                .filter(|count| *count > 0)
+                .map(|count| format!(" and {count} more"))
+                .unwrap_or_default();
+            return Err(Refusal(format!(
+                "pool {name} has the disks of {}{more}: move them with gnt-instance modify --pool",
+                first.name
+            )));
+        }
+        let mut pending = cluster.cleanups.values().map(|cleanup| &cleanup.call).chain(given.undone);
+        if !self.abandon && pending.any(|call| call.uses_pool(name)) {
+            return Err(Refusal(format!(
+                "volumes in pool {name} are still to be deleted: see gnt-cluster verify, or leave them with --abandon"
+            )));
+        }
+        Ok(())
+    }
+
+    fn plan(&self, given: CheckInput<'_>, (): &()) -> Plan {
+        let mut pools = Pools::clone(&given.cluster.pools);
+        pools.remove(&self.name);
+        let settled = given.undone.iter().filter(|call| call.uses_pool(&self.name)).cloned().collect();
+        let plan = Plan { settled, ..Plan::new() }.edit(Edit::PoolsSet { pools: Arc::new(pools) });
+        let pending = given.cluster.cleanups.iter().filter(|(_, cleanup)| cleanup.call.uses_pool(&self.name));
+        pending.fold(plan, |plan, (id, _)| plan.edit(Edit::CleanupRemove { id: *id }))
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        vec![(
+            examples::in_pool("san"),
+            examples::context(),
+            StorageRemove { name: examples::pool("ceph").name, abandon: false },
+        )]
+    }
+}

@@ -1,0 +1,181 @@
+//! The rules and plan steps for volumes that operations share.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use uuid::Uuid;
+
+use super::{CheckInput, Op, Plan, Refusal, lookup, plan_parts};
+use crate::{
+    calls::{Call, Image, NodeCall, VolumeCall},
+    devices::{DeviceChange, DiskSettings},
+    locks::{LockName, Locks},
+    model::{Cluster, Disk, Instance},
+    names::NodeName,
+    storage::{PoolName, VolumeId, VolumeInfo, VolumeRef, VolumeRequest},
+};
+
+impl Op {
+    fn disk_settings(&self) -> Vec<&DiskSettings> {
+        if let Op::InstanceAdd(add) = self {
+            add.disks.iter().collect()
+        } else if let Op::InstanceModify(modify) = self {
+            settings_of(&modify.disks).collect()
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Lists the existing volumes that it adopts.
+    pub fn adopted(&self) -> Vec<&VolumeId> {
+        self.disk_settings().into_iter().filter_map(|disk| disk.volume.adopt.as_ref()).collect()
+    }
+}
+
+pub(super) fn settings_of(changes: &[DeviceChange<DiskSettings>]) -> impl Iterator<Item = &DiskSettings> {
+    changes.iter().filter_map(|change| change.parts().2)
+}
+
+/// Adds the locks that keep two jobs from adopting one volume.
+pub(super) fn lock<'a>(locks: Locks, disks: impl Iterator<Item = &'a DiskSettings>) -> Locks {
+    disks
+        .filter_map(|disk| disk.volume.adopt.as_ref())
+        .fold(locks, |locks, id| locks.exclusive(LockName::Volume(id.as_str())))
+}
+
+/// Names a new or adopted volume for the disk at an index. The instance's template selects the pool if the request does not.
+pub(super) fn allocate(
+    cluster: &Cluster,
+    instance: &Instance,
+    index: usize,
+    request: &VolumeRequest,
+    name: Uuid,
+) -> Result<VolumeRef, Refusal> {
+    let pool =
+        cluster.pools.choose(request, instance.template, lookup::node(cluster, &instance.primary)?.group)?;
+    let info = (!pool.name.is_built_in() || request.adopt.is_some()).then(|| VolumeInfo {
+        kind: pool.kind,
+        id: request.adopt.clone().unwrap_or_else(|| VolumeId::generate(pool.kind, cluster.uuid, name, index)),
+        size_mib: instance.disks[index].size_mib,
+        adopted: request.adopt.is_some(),
+        origin: instance.name.clone(),
+        serial: name,
+        label: None,
+        params: request.params.clone(),
+    });
+    let volume = VolumeRef { pool: pool.name.clone(), name, info: info.map(Arc::new) };
+    if volume.is_adopted() {
+        check_unused(cluster, instance, &volume)?;
+    }
+    Ok(volume)
+}
+
+/// Refuses to adopt a volume that has a disk, or is about to be removed. Two pools of a kind may be on the same storage, so
+/// only their selectors tell them apart.
+fn check_unused(cluster: &Cluster, instance: &Instance, volume: &VolumeRef) -> Result<(), Refusal> {
+    let id = volume.id();
+    let place =
+        |it: &VolumeRef| (it.kind().driver, cluster.pools.get(&it.pool).and_then(|pool| pool.selector()));
+    let is_same = |(node, other): (&NodeName, &VolumeRef)| {
+        other.id() == id
+            && place(other) == place(volume)
+            && (volume.is_shared() || other.is_shared() || *node == instance.primary)
+    };
+    if let Some(owner) = cluster.instances.values().chain([instance]).find(|it| it.volumes().any(is_same)) {
+        return Err(Refusal(format!("volume {id} already belongs to instance {}", owner.name)));
+    }
+    let removes = |call: &Call| matches!(call, Call::Node(node, NodeCall::DiskRemove { disk }) if is_same((node, disk)));
+    if cluster.cleanups.values().any(|cleanup| removes(&cleanup.call)) {
+        return Err(Refusal(format!("volume {id} belonged to a removed disk, and is about to be deleted")));
+    }
+    Ok(())
+}
+
+/// Gives new volumes to the disks that cannot stay where they are: the local ones of an instance that has a new primary
+/// node, and those outside `pool`.
+pub(super) fn relocate(
+    given: CheckInput<'_>,
+    after: &mut Instance,
+    pool: Option<&PoolName>,
+) -> Result<(), Refusal> {
+    for index in 0..after.disks.len() {
+        let (disk, name) = (&after.disks[index], plan_parts::fresh_uuid(given, plan_parts::FILES + index));
+        after.disks[index].volume = match pool.filter(|pool| **pool != disk.volume.pool) {
+            Some(pool) => {
+                allocate(given.cluster, after, index, &VolumeRequest::in_pool(Some(pool.clone())), name)?
+            }
+            None if disk.is_local() => disk.volume.sibling(given.cluster.uuid, name, index),
+            None => continue,
+        };
+    }
+    after.derive_template();
+    Ok(())
+}
+
+/// Pairs the disks that get a new volume with what they become.
+pub(super) fn moved<'a>(before: &'a Instance, after: &'a Instance) -> Vec<(&'a Disk, &'a Disk)> {
+    let pairs =
+        before.disks.iter().filter_map(|old| Some((old, after.disks.iter().find(|new| new.id == old.id)?)));
+    pairs.filter(|(old, new)| !old.has_volume(new.volume.name)).collect()
+}
+
+pub(super) fn call(node: &NodeName, call: VolumeCall) -> Call {
+    Call::Node(node.clone(), NodeCall::Volume(call))
+}
+
+pub(super) fn remove(node: &NodeName, volume: &VolumeRef) -> Call {
+    Call::Node(node.clone(), NodeCall::DiskRemove { disk: volume.clone() })
+}
+
+pub(super) fn image(volume: &VolumeRef) -> Image {
+    Image::Disk { disk: volume.clone() }
+}
+
+/// Creates a volume, with its removal as the undo. An adopted volume is only marked, and no undo removes it.
+pub(super) fn plan_create(mut plan: Plan, node: &NodeName, volume: &VolumeRef, size_mib: u64) -> Plan {
+    if volume.is_adopted() {
+        let volumes = vec![volume.clone()];
+        return plan.step(
+            call(node, VolumeCall::Adopt { volumes: volumes.clone() }),
+            call(node, VolumeCall::Disown { volumes }),
+        );
+    }
+    let check = call(node, VolumeCall::CheckPool { pool: volume.pool.clone() });
+    if !volume.pool.is_built_in() && plan.steps.iter().all(|step| step.call != check) {
+        plan = plan.harmless(check);
+    }
+    let VolumeRef { pool, name, info } = volume.clone();
+    plan.step(
+        Call::Node(node.clone(), NodeCall::DiskCreate { disk: name, size_mib, pool, info }),
+        remove(node, volume),
+    )
+}
+
+/// Creates the volume of a new disk and those of its replicas.
+pub(super) fn plan_disk(plan: Plan, instance: &Instance, disk: &Disk) -> Plan {
+    disk.volumes(&instance.primary)
+        .fold(plan, |plan, (node, volume)| plan_create(plan, node, volume, disk.size_mib))
+}
+
+/// Lists the shared volumes that an instance keeps when it changes its primary.
+pub(super) fn kept(before: &Instance, after: &Instance) -> Vec<VolumeRef> {
+    let old = BTreeSet::from_iter(before.shared_volumes().map(|volume| volume.name));
+    after.shared_volumes().filter(|volume| old.contains(&volume.name)).cloned().collect()
+}
+
+/// Checks that the new primary sees those volumes, so that no guest is stopped in vain.
+pub(super) fn plan_sees(plan: Plan, before: &Instance, after: &Instance) -> Plan {
+    let present = |disk| Call::Node(after.primary.clone(), NodeCall::DiskPresent { disk });
+    kept(before, after).into_iter().map(present).fold(plan, Plan::harmless)
+}
+
+/// Detaches disks that were activated for the host. The node refuses while they are mounted.
+pub(super) fn plan_deactivate(plan: Plan, cluster: &Cluster, instance: &Instance) -> Plan {
+    if !instance.disks_active || lookup::node_online(cluster, &instance.primary).is_err() {
+        return plan;
+    }
+    plan.harmless(call(&instance.primary, VolumeCall::Deactivate { volumes: of_data_disks(instance) }))
+}
+
+pub(super) fn of_data_disks(instance: &Instance) -> Vec<VolumeRef> {
+    instance.data_disks().iter().map(|disk| disk.volume.clone()).collect()
+}

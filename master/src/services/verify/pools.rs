@@ -1,0 +1,203 @@
+//! Checks the storage pools: their health and space, and missing and orphaned volumes. It never changes a volume.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use muster_core::{
+    model::Cluster,
+    names::NodeName,
+    storage::{Pool, PoolName, VolumeRef},
+};
+use muster_proto::v1;
+use uuid::Uuid;
+
+use super::{
+    busy::Busy,
+    findings::{Findings, listed},
+};
+use crate::leader::{
+    pools::{self, Detail},
+    state::LeaderState,
+};
+
+const MIB: u64 = 1024 * 1024;
+/// A thinly provisioned pool with less free space is reported.
+const FREE_PERCENT_MIN: u64 = 5;
+
+/// A volume that must exist.
+struct Expected<'a> {
+    volume: &'a VolumeRef,
+    size_mib: u64,
+    disk: String,
+}
+
+/// One node's answer about a pool.
+struct Answer<'a> {
+    pool: &'a Pool,
+    /// The volumes about which it was asked.
+    expected: Vec<Expected<'a>>,
+    /// Whether an instance on that node depends on the pool.
+    is_needed: bool,
+    report: v1::PoolReport,
+}
+
+pub(super) struct PoolReports<'a>(Vec<Answer<'a>>);
+
+/// Lists a pool's volumes by node, without those that the nodes' states cover.
+fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, Vec<Expected<'a>>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for instance in cluster.instances_in_pool(&pool.name) {
+        for (index, disk) in
+            instance.disks.iter().enumerate().filter(|(_, disk)| disk.volume.pool == pool.name)
+        {
+            for (node, volume) in disk.volumes(&instance.primary).filter(|(_, it)| **it != it.name.into()) {
+                let role = if *volume == disk.volume { "disk" } else { "replica of disk" };
+                all.entry(node).or_default().push(Expected {
+                    volume,
+                    size_mib: disk.size_mib,
+                    disk: format!("{role} {index} of {}", instance.name),
+                });
+            }
+        }
+    }
+    all
+}
+
+impl<'a> PoolReports<'a> {
+    pub(super) async fn collect(
+        term: &LeaderState,
+        cluster: &'a Cluster,
+        reached: &BTreeSet<NodeName>,
+    ) -> Self {
+        let (mut questions, nodes) = (Vec::new(), &term.handle.nodes);
+        for pool in cluster.pools.iter() {
+            let mut by_node = expected(cluster, pool);
+            let users = BTreeSet::from_iter(by_node.keys().copied());
+            let is_healthy = |node: &&NodeName| match pool.name.is_built_in() {
+                true => nodes.state(node).is_some_and(|(it, _)| {
+                    it.problems.is_empty() && it.disk_templates.contains(&pool.name.to_string())
+                }),
+                false => term
+                    .host_facts
+                    .host(node)
+                    .is_some_and(|it| it.pools.get(&pool.name).is_none_or(|it| it.problem.is_none())),
+            };
+            let is_current = |node: &&NodeName| nodes.info(node).is_some_and(|info| !info.is_protocol_2());
+            let asked = Vec::from_iter(
+                cluster.nodes_of(pool).filter(|node| reached.contains(*node)).filter(is_current),
+            );
+            // One listing of a shared pool is enough.
+            let lister = asked
+                .iter()
+                .copied()
+                .find(is_healthy)
+                .or(asked.first().copied().filter(|_| !pool.name.is_built_in()));
+            for node in asked {
+                let (expected, detail) = if !pool.kind.lists || pool.name == PoolName::FILE {
+                    let own = by_node.remove(node).unwrap_or_default();
+                    let volumes = Vec::from_iter(own.iter().map(|it| it.volume.clone()));
+                    (own, if volumes.is_empty() { Detail::Space } else { Detail::Volumes(volumes) })
+                } else if !pool.kind.is_shared() {
+                    (by_node.remove(node).unwrap_or_default(), Detail::Listing)
+                } else if lister == Some(node) {
+                    (std::mem::take(&mut by_node).into_values().flatten().collect(), Detail::Listing)
+                } else {
+                    (Vec::new(), Detail::Space)
+                };
+                // A node's state has the health of the built-in pools.
+                if !(pool.name.is_built_in() && matches!(detail, Detail::Space)) {
+                    let is_needed = users.contains(node);
+                    questions.push(async move {
+                        Answer {
+                            pool,
+                            expected,
+                            is_needed,
+                            report: pools::query(term, pool, node, detail).await,
+                        }
+                    });
+                }
+            }
+        }
+        PoolReports(join_all(questions).await)
+    }
+
+    pub(super) fn findings(&self, cluster: &Cluster, busy: &Busy, findings: &mut Findings) {
+        let volumes =
+            cluster.instances.values().filter(|_| !self.0.is_empty()).flat_map(|instance| instance.volumes());
+        let known = BTreeSet::from_iter(volumes.map(|(_, volume)| volume.id().to_string()));
+        for answer in &self.0 {
+            answer.health(findings);
+            if answer.report.problem.is_none() {
+                answer.missing(busy, findings);
+                answer.orphans(&known, busy, findings);
+            }
+        }
+    }
+}
+
+impl Answer<'_> {
+    fn health(&self, findings: &mut Findings) {
+        let (name, report) = (&self.pool.name, &self.report);
+        if let Some(problem) = &report.problem {
+            let add = if self.is_needed { Findings::error } else { Findings::warning };
+            add(findings, "node", &report.node, "ENODESTORAGE", format!("cannot use pool {name}: {problem}"));
+        }
+        let space = report.space.as_ref().filter(|_| !name.is_built_in()).and_then(|space| {
+            let is_low = space.thin && space.free_mib < space.total_mib / 100 * FREE_PERCENT_MIN;
+            let full = space.full.as_ref().map(|why| format!("it takes no new volumes: {why}"));
+            full.or_else(|| is_low.then(|| format!("less than {FREE_PERCENT_MIN} % of its space is free")))
+        });
+        for warning in report.warnings.iter().chain(&space) {
+            findings.warning("node", &report.node, "ENODESTORAGE", format!("pool {name}: {warning}"));
+        }
+    }
+
+    fn missing(&self, busy: &Busy, findings: &mut Findings) {
+        let (name, node) = (&self.pool.name, &self.report.node);
+        let found =
+            BTreeMap::from_iter(self.report.volumes.iter().map(|volume| (volume.id.as_str(), volume)));
+        let mut unchecked = Vec::new();
+        for Expected { volume, size_mib, disk } in
+            self.expected.iter().filter(|it| !busy.has_file(&it.volume.name.to_string()))
+        {
+            let id = volume.id();
+            let defect = match found.get(id.as_str()) {
+                None => "is missing".to_owned(),
+                Some(v1::VolumeReport { problem: Some(problem), .. }) => {
+                    format!("is missing or unusable: {problem}")
+                }
+                Some(v1::VolumeReport { size_bytes: Some(bytes), .. }) if bytes / MIB < *size_mib => {
+                    format!("has {} MiB instead of {size_mib}", bytes / MIB)
+                }
+                Some(found) => {
+                    unchecked.extend((found.size_bytes.is_none() && !self.pool.kind.lists).then_some(disk));
+                    continue;
+                }
+            };
+            findings.error(
+                "node",
+                node,
+                "ENODEDISK",
+                format!("volume {id} in pool {name} ({disk}) {defect}"),
+            );
+        }
+        if let Some(text) = listed(&format!("no time was left to check in pool {name}"), unchecked) {
+            findings.warning("node", node, "ENODEDISK", text);
+        }
+    }
+
+    fn orphans(&self, known: &BTreeSet<String>, busy: &Busy, findings: &mut Findings) {
+        let is_busy =
+            |id: &str| id.split('.').any(|part| Uuid::try_parse(part).is_ok() && busy.has_file(part));
+        let orphans =
+            self.report.volumes.iter().filter(|it| it.marked && !known.contains(&it.id) && !is_busy(&it.id));
+        if let Some(text) = listed(
+            &format!("volumes in pool {} that belong to no instance", self.pool.name),
+            orphans.map(|it| &it.id),
+        ) {
+            // Several clusters may use one `shared_storage_dir`, and the names of files do not tell them apart.
+            let add = if self.pool.name.is_built_in() { Findings::warning } else { Findings::error };
+            add(findings, "node", &self.report.node, "ENODEORPHAN", text);
+        }
+    }
+}

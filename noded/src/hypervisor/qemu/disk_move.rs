@@ -1,0 +1,235 @@
+//! Moves a running guest's disks to other volumes on its node.
+//!
+//! ```text
+//! runs --mirror jobs ready--> paused, devices on the new volumes --commit: close the old ones--> runs
+//!   ^            |                         |
+//!   +------------+-------------------------+ abort: devices on the old volumes, close the new ones
+//! ```
+//!
+//! QEMU could switch by itself without a pause. But if its answer were lost, the master could not tell which volumes hold
+//! the guest's writes.
+
+use std::time::{Duration, Instant};
+
+use muster_core::{calls::DiskMove, spec::DiskSpec, storage::VolumeRef};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::{
+    Qemu, ask,
+    block_jobs::{self, LOOK_PERIOD, REQUEST_LIMIT},
+    file_error, gone,
+    graph::{self, DiskKey, DiskNode},
+    guest::Guest,
+    record::{Moving, read_record, write_record},
+};
+use crate::{
+    cancel::Cancel,
+    hypervisor::{DiskMoves, HotplugError, HypervisorError, MoveEnd},
+    progress::{ProgressFn, copied},
+    qmp::Qmp,
+    storage::StorageError,
+};
+
+const JOB: &str = "move-job";
+const REPORT_PERIOD: Duration = Duration::from_millis(500);
+/// Between two looks while the guest is paused.
+const PAUSED_PERIOD: Duration = Duration::from_millis(2);
+/// A copy that does not advance for so long is given up. QEMU reports no progress while it zeroes the target.
+const STALL_LIMIT: Duration = Duration::from_secs(3600);
+
+fn failed(guest: &Guest, words: String) -> HypervisorError {
+    HypervisorError::Control { instance: guest.instance, words }
+}
+
+fn targets(disks: &DiskMove) -> Vec<Uuid> {
+    disks.volumes.iter().map(|(_, new)| new.name).collect()
+}
+
+fn save(guest: &Guest, moving: &Moving) -> Result<(), HypervisorError> {
+    write_record(&guest.files.moving, moving)
+        .map_err(|source| file_error("write", &guest.files.moving, source))
+}
+
+fn node_of(open: &[DiskNode], volume: Uuid) -> Result<&DiskNode, HypervisorError> {
+    Ok(open.iter().find(|node| node.is(volume)).ok_or(HotplugError::NotOpen(volume))?)
+}
+
+/// Lists the jobs, and fails if one has.
+async fn jobs(guest: &Guest, client: &Qmp, count: usize) -> Result<Vec<Value>, HypervisorError> {
+    let jobs = block_jobs::list(guest, client, JOB).await?;
+    match jobs
+        .iter()
+        .find_map(|job| job["error"].as_str())
+        .or((jobs.len() != count).then_some("a block job is gone"))
+    {
+        Some(error) => Err(failed(guest, format!("the copy failed: {error}"))),
+        None => Ok(jobs),
+    }
+}
+
+async fn wait_until_ready(
+    guest: &Guest,
+    client: &Qmp,
+    count: usize,
+    tell: ProgressFn<'_>,
+) -> Result<(), HypervisorError> {
+    let begun = Instant::now();
+    let (mut reported, mut advanced) = (begun, (begun, 0));
+    loop {
+        let jobs = jobs(guest, client, count).await?;
+        if jobs.iter().all(|job| job["status"] == "ready") {
+            return Ok(());
+        }
+        let [done, total] = ["current-progress", "total-progress"]
+            .map(|key| jobs.iter().filter_map(|job| job[key].as_u64()).fold(0, u64::saturating_add));
+        if done != advanced.1 {
+            advanced = (Instant::now(), done);
+        } else if advanced.0.elapsed() > STALL_LIMIT {
+            return Err(failed(guest, format!("the copy made no progress for {} s", STALL_LIMIT.as_secs())));
+        }
+        if reported.elapsed() > REPORT_PERIOD {
+            reported = Instant::now();
+            tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
+        }
+        sleep(LOOK_PERIOD).await;
+    }
+}
+
+/// Pauses the guest, completes the copies, and connects its devices to them.
+async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), HypervisorError> {
+    save(guest, &Moving { targets: targets(disks), paused: true })?;
+    // This waits for a retry that began before the record.
+    guest.io_errors.suspend_retries().await;
+    ask(guest, client, "stop", Value::Null).await?;
+    let (count, begun) = (disks.volumes.len(), Instant::now());
+    for job in jobs(guest, client, count).await? {
+        // A job that is ready then completes its copy, and ends without an error.
+        ask(guest, client, "block-job-cancel", json!({ "device": job["id"] })).await?;
+    }
+    while jobs(guest, client, count).await?.iter().any(|job| job["status"] != "concluded") {
+        if begun.elapsed() > REQUEST_LIMIT {
+            return Err(failed(
+                guest,
+                format!("the copy did not complete within {} s", REQUEST_LIMIT.as_secs()),
+            ));
+        }
+        sleep(PAUSED_PERIOD).await;
+    }
+    let open = graph::disks(guest, client).await?;
+    for (old, new) in &disks.volumes {
+        graph::set_top(guest, client, node_of(&open, *old)?, &DiskKey::of(new.name).node()).await?;
+    }
+    // It flushes all volumes, also in a paused guest.
+    ask(guest, client, "stop", Value::Null).await.map(drop)
+}
+
+impl Qemu {
+    /// Opens a disk's new volume and starts the copy, as far as an interrupted call has not.
+    async fn begin_copy(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        old: Uuid,
+        new: &VolumeRef,
+    ) -> Result<(), HypervisorError> {
+        let (open, key) = (graph::disks(guest, client).await?, DiskKey::of(new.name));
+        let (source, job) = (node_of(&open, old)?, format!("{JOB}{key}"));
+        if node_of(&open, new.name).is_err() {
+            let spec = guest.spec().ok_or(HotplugError::NoRecord)?;
+            let disk =
+                spec.disks.iter().find(|disk| disk.volume.name == old).ok_or(HotplugError::NotOpen(old))?;
+            let disk = DiskSpec { volume: new.clone(), ..disk.clone() };
+            self.remove_mirrors_of(guest, old).await?;
+            self.allow_writes(guest, &disk).await?;
+            graph::inherit_device(guest, source, new.name)?;
+            ask(guest, client, "blockdev-add", self.block_node(guest, &disk).await?).await?;
+        }
+        if block_jobs::list(guest, client, &job).await?.is_empty() {
+            let arguments = json!({
+                "job-id": job, "device": source.key.node(), "target": key.node(), "sync": "full", "copy-mode": "write-blocking",
+                "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false,
+            });
+            ask(guest, client, "blockdev-mirror", arguments).await?;
+        }
+        Ok(())
+    }
+
+    async fn settle(&self, guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
+        let Some(moving) =
+            read_record::<Moving>(&guest.files.moving)?.filter(|it| it.targets == targets(disks))
+        else {
+            return Ok(());
+        };
+        let client = Self::control(guest).await?;
+        block_jobs::end(guest, &client, JOB).await?;
+        let open = graph::disks(guest, &client).await?;
+        for (old, new) in &disks.volumes {
+            let (kept, closed) = match end {
+                MoveEnd::Commit => (new.name, *old),
+                MoveEnd::Abort => (*old, new.name),
+            };
+            let Ok(closed) = node_of(&open, closed) else { continue };
+            let kept = node_of(&open, kept)?;
+            graph::set_top(guest, &client, kept, &kept.key.node()).await?;
+            ask(guest, &client, "blockdev-del", json!({ "node-name": closed.key.node() })).await?;
+            let _separate_before_0_2_0 =
+                client.execute("blockdev-del", json!({ "node-name": closed.key.file_node() })).await;
+        }
+        if end == MoveEnd::Commit {
+            self.change_spec(guest, |spec| disks.apply(spec))?;
+        }
+        if moving.paused {
+            guest.io_errors.allow_retries();
+            ask(guest, &client, "cont", Value::Null).await?;
+        }
+        gone(std::fs::remove_file(&guest.files.moving))
+            .map_err(|source| file_error("remove", &guest.files.moving, source))
+    }
+}
+
+impl DiskMoves for Qemu {
+    fn start_move(
+        &self,
+        disks: &DiskMove,
+        opened: &dyn Fn() -> Result<(), StorageError>,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        let instance = disks.instance;
+        let guest = self.guest(instance).ok_or(HypervisorError::NotRunning(instance))?;
+        self.runtime.block_on(async {
+            let client = Self::control(&guest).await?;
+            match read_record::<Moving>(&guest.files.moving)? {
+                Some(other) if other.targets != targets(disks) => {
+                    return Err(failed(&guest, "an earlier move of its disks has not ended".to_owned()));
+                }
+                Some(Moving { paused: true, .. }) => self.settle(&guest, disks, MoveEnd::Abort).await?,
+                Some(_) | None => {}
+            }
+            save(&guest, &Moving { targets: targets(disks), paused: false })?;
+            for (old, new) in &disks.volumes {
+                self.begin_copy(&guest, &client, *old, new).await?;
+            }
+            opened().map_err(|source| HypervisorError::Disk { instance, source })?;
+            tokio::select! {
+                ready = wait_until_ready(&guest, &client, disks.volumes.len(), tell) => ready?,
+                () = cancel.told() => return Err(HypervisorError::Cancelled(instance)),
+            }
+            switch(&guest, &client, disks).await
+        })
+    }
+
+    fn end_move(&self, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
+        self.if_up(disks.instance, async |guest| self.settle(guest, disks, end).await)
+    }
+
+    fn targets(&self, instance: Uuid) -> Vec<Uuid> {
+        let guest = self.guest(instance).filter(|guest| !guest.has_ended());
+        guest
+            .and_then(|guest| read_record::<Moving>(&guest.files.moving).ok()?)
+            .map(|it| it.targets)
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,181 @@
+//! The interface that every kind of pool implements.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use muster_core::storage::{Pool, VolumeRef};
+use muster_proto::v1;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::{FileDisks, MIB, StorageError};
+use crate::{cancel::Cancel, progress::ProgressFn};
+
+/// The location of a volume's content, for programs that use it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DiskAddress {
+    /// A raw file.
+    File(PathBuf),
+    /// A block device.
+    Device(PathBuf),
+    /// Storage that QEMU connects to itself.
+    Network {
+        uri: String,
+        /// The block node's options for a guest.
+        options: Value,
+        /// The file with the guest's credentials, which those options name.
+        credentials: PathBuf,
+        /// The options for this daemon's own programs. They name no file that a guest can write.
+        host_options: Value,
+    },
+}
+
+impl DiskAddress {
+    /// Returns the file that a guest's user must own to open the volume.
+    pub(crate) fn path(&self) -> &Path {
+        match self {
+            DiskAddress::File(path)
+            | DiskAddress::Device(path)
+            | DiskAddress::Network { credentials: path, .. } => path,
+        }
+    }
+
+    /// Describes it for people.
+    pub(crate) fn text(&self) -> String {
+        if let DiskAddress::Network { uri, .. } = self {
+            uri.clone()
+        } else {
+            self.path().display().to_string()
+        }
+    }
+}
+
+/// The size of a file system, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Space {
+    pub(crate) total: u64,
+    /// Left for a user without privileges, as `df` counts.
+    pub(crate) free: u64,
+}
+
+impl Space {
+    /// Reports the space of a pool whose volumes take it only as they are written.
+    pub(super) fn thin(self) -> v1::PoolSpace {
+        let (total_mib, free_mib) = (self.total / MIB, self.free / MIB);
+        let full = (free_mib == 0).then(|| "it has no free space".to_owned());
+        v1::PoolSpace {
+            total_mib,
+            free_mib,
+            capacity_mib: total_mib,
+            thin: true,
+            full,
+            metadata_percent: None,
+        }
+    }
+}
+
+/// A node's use of an attached volume.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Access {
+    #[default]
+    Closed,
+    /// Together with another node, during a migration.
+    Shared,
+    Exclusive,
+}
+
+/// The inputs from which a driver is built.
+#[derive(Debug, Clone)]
+pub(super) struct Context {
+    pub(super) pool: Pool,
+    pub(super) cluster: Uuid,
+    /// The directory for files that need not survive a reboot.
+    pub(super) run: PathBuf,
+    pub(super) provider_dirs: Vec<PathBuf>,
+    /// The time limit of each call to a tool.
+    pub(super) limit: Duration,
+}
+
+impl Context {
+    /// Returns a parameter that is required or has a default.
+    pub(super) fn param(&self, name: &str) -> &str {
+        self.pool.param(name).unwrap_or_default()
+    }
+
+    /// Returns the path of a volume's runtime file.
+    pub(super) fn file(&self, volume: &VolumeRef, extension: &str) -> PathBuf {
+        self.run.join(format!("{}.{extension}", volume.name))
+    }
+}
+
+/// The progress callback and the cancellation of a long call.
+#[derive(Clone, Copy)]
+pub(crate) struct Task<'a> {
+    pub(crate) tell: ProgressFn<'a>,
+    pub(crate) cancel: &'a Cancel,
+}
+
+/// The driver of one pool. Calls block, and never two run at once for one volume. Each may be repeated after it has
+/// succeeded, failed, or been interrupted by the death of the daemon. Those that return texts return warnings.
+pub(super) trait PoolDriver: Send + Sync {
+    /// Reports the pool's space, and all its volumes if `list` is set. Fails if the pool cannot be used.
+    fn report(&self, list: bool) -> Result<v1::PoolReport, StorageError>;
+
+    /// Returns a volume's size in bytes. `None` means that the pool has confirmed its absence, and is never a guess.
+    fn size(&self, volume: &VolumeRef) -> Result<Option<u64>, StorageError>;
+
+    /// Creates a volume of at least this size. A repeat keeps its data. A failure leaves only what `remove` removes.
+    fn create(&self, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Result<Vec<String>, StorageError>;
+
+    /// Gives a volume at least this size, also while a guest uses it.
+    fn resize(&self, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Result<(), StorageError>;
+
+    /// Removes a volume, which may be attached, half created or gone.
+    fn remove(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError>;
+
+    /// Makes a volume usable on this node, and returns its address and its size in bytes.
+    fn attach(&self, volume: &VolumeRef) -> Result<(DiskAddress, u64), StorageError>;
+
+    /// Undoes `attach`, and keeps the data.
+    fn detach(&self, _volume: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Announces how an attached volume is used.
+    fn set_access(&self, _volume: &VolumeRef, _access: Access) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Marks an existing volume as the cluster's without writing to it. Refuses one that is known to be in use.
+    fn adopt(&self, _volume: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Undoes `adopt`, if that has marked the volume.
+    fn disown(&self, _volume: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Returns the directory of a pool whose volumes are files.
+    fn directory(&self) -> Option<&FileDisks> {
+        None
+    }
+
+    /// Returns the capability of the kinds whose row says that they fence.
+    fn fencing(&self) -> Option<&dyn Fencing> {
+        None
+    }
+}
+
+/// The capability to cut a node's programs off from a volume, without that node's help.
+pub(super) trait Fencing {
+    /// Records in the storage which clients have the volume open, before any of them writes.
+    fn record_clients(&self, volume: &VolumeRef, node: &str) -> Result<(), StorageError>;
+
+    /// Has the storage reject the clients that a node has recorded, and all others that have the volume open.
+    fn fence(&self, volume: &VolumeRef, node: &str) -> Result<(), StorageError>;
+}

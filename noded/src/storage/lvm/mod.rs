@@ -1,0 +1,8 @@
+//! Pools of LVM logical volumes, thick or thin. Only a volume with the cluster's tag is ever changed.
+
+mod driver;
+mod report;
+mod space;
+
+pub(super) use driver::Lvm;
+pub use report::parse_lvm_report;

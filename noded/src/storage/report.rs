@@ -1,0 +1,85 @@
+//! Queries a pool within a deadline, even if a system call hangs.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use muster_core::storage::{PoolName, VolumeRef};
+use muster_host::{error_chain, lock};
+use muster_proto::v1;
+use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
+use uuid::Uuid;
+
+use super::{
+    StorageError,
+    stores::{DiskStores, PoolSet},
+};
+
+/// A pool that hangs blocks at most this many threads.
+const QUERIES_MAX: usize = 4;
+/// The time beyond a tool's limit in which its own error can still arrive.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// A question about one pool.
+pub(crate) struct PoolQuery {
+    pub(crate) set: PoolSet,
+    pub(crate) pool: PoolName,
+    pub(crate) list: bool,
+    /// Volumes to look up one by one.
+    pub(crate) inspect: Vec<VolumeRef>,
+    /// Shortens the pool's own time limit.
+    pub(crate) limit: Duration,
+}
+
+impl DiskStores {
+    /// Reports on a pool. `is_used` tells which of the inspected volumes must stay attached.
+    pub(crate) async fn query(
+        &self,
+        query: PoolQuery,
+        is_used: impl Fn(Uuid) -> bool + Send + 'static,
+    ) -> Result<v1::PoolReport, StorageError> {
+        let mut context = self.context(&query.set, &query.pool)?;
+        context.limit = context.limit.min(query.limit);
+        let (driver, stores, deadline) =
+            (self.driver(&context)?, self.clone(), Instant::now() + context.limit / 2);
+        let permits = Arc::clone(
+            lock(&self.queries)
+                .entry(query.pool.clone())
+                .or_insert_with(|| Arc::new(Semaphore::new(QUERIES_MAX))),
+        );
+        let answer = async move {
+            let permit = permits.acquire_owned().await;
+            spawn_blocking(move || {
+                let (_permit, mut report) = (permit, driver.report(query.list)?);
+                for (index, volume) in query.inspect.iter().enumerate() {
+                    let mut found =
+                        v1::VolumeReport { id: volume.id().to_string(), ..v1::VolumeReport::default() };
+                    // Those for which no time is left are reported without a size.
+                    if index == 0 || Instant::now() < deadline {
+                        let size = stores
+                            .lease(&query.set, std::slice::from_ref(volume))
+                            .and_then(|_lease| stores.exactly(volume)?.inspect());
+                        report.warnings.extend(stores.release(&[volume.name], &is_used));
+                        match size {
+                            Ok(None) => continue,
+                            Ok(bytes) => found.size_bytes = bytes,
+                            Err(error) => found.problem = Some(error_chain(&error)),
+                        }
+                    }
+                    report.volumes.push(found);
+                }
+                Ok(report)
+            })
+            .await
+        };
+        match timeout(context.limit + GRACE, answer).await {
+            Ok(Ok(report)) => report,
+            Ok(Err(error)) => Err(StorageError::Refused(format!("the query failed: {error}"))),
+            Err(_) => Err(StorageError::Refused(format!(
+                "it did not respond within {} s",
+                (context.limit + GRACE).as_secs()
+            ))),
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Attaches the volumes of every node call and detaches them afterwards, and carries out the calls about volumes.
+
+use std::{error::Error, sync::Weak, time::Duration};
+
+use muster_core::{
+    calls::{MigrationCall, MirrorCall, NodeCall, Output, VolumeCall, disk_path_key},
+    storage::VolumeRef,
+};
+use muster_host::error_chain;
+use tokio::{runtime::Handle, task::spawn_blocking, time::sleep};
+use uuid::Uuid;
+
+use crate::{
+    hypervisor::MoveEnd,
+    node::Node,
+    storage::{Access, DiskAddress, PoolQuery, PoolSet, StorageError, Task, Volume},
+};
+
+/// The longest that the volumes of a crashed guest stay attached.
+const SWEEP_PERIOD: Duration = Duration::from_secs(10);
+
+/// Detaches unused volumes for as long as the node exists.
+pub(crate) async fn sweep(node: Weak<Node>) {
+    loop {
+        sleep(SWEEP_PERIOD).await;
+        let Some(node) = node.upgrade() else { return };
+        let _failures_are_logged =
+            spawn_blocking(move || node.disks.sweep(&|volume| node.uses(volume))).await;
+    }
+}
+
+/// Runs a call with a lease on its volumes. Only these are detached afterwards, so no other pool can delay it.
+pub(crate) fn with_volumes(
+    call: &NodeCall,
+    on: &Node,
+    pools: &PoolSet,
+    run: impl FnOnce() -> Result<Output, String>,
+) -> Result<Output, String> {
+    refuse_during_move(call, on)?;
+    let lease = on.disks.lease(pools, &call.volumes()).map_err(|error| error_chain(&error))?;
+    let mut used = Vec::from_iter(lease.volumes().iter().map(|volume| volume.reference.name));
+    if let NodeCall::GuestStop { instance, .. } = call
+        && on.disks.has_attachments()
+    {
+        let guest = on.hypervisors.states().0.into_iter().find(|guest| guest.instance == *instance);
+        used.extend(
+            guest
+                .iter()
+                .flat_map(|guest| &guest.spec)
+                .flat_map(|spec| &spec.disks)
+                .map(|disk| disk.volume.name),
+        );
+    }
+    let attached = lease.volumes().iter().try_for_each(|volume| attach_early(call, on, volume));
+    let mut result = attached.map_err(|error| error_chain(&error)).and_then(|()| run());
+    drop(lease);
+    let warnings = on.disks.release(&used, &|volume| on.uses(volume));
+    if let Ok(output) = &mut result {
+        output.warnings.extend(warnings);
+    }
+    result
+}
+
+/// Attaches a volume of the calls that must not do so on demand.
+fn attach_early(call: &NodeCall, on: &Node, volume: &Volume) -> Result<(), StorageError> {
+    if let NodeCall::Mirror(MirrorCall::Serve { .. }) = call {
+        // All replicas of the node would wait for a pool that hangs.
+        volume.attach(None)?;
+    } else if matches!(call, NodeCall::Migration(MigrationCall::Receive { .. }))
+        && !on.serving.is_served(volume.reference.name)
+    {
+        volume.attach(Some(Access::Shared))?;
+    }
+    Ok(())
+}
+
+/// Refuses to resume or change a guest until the master has said which volumes are its disks.
+fn refuse_during_move(call: &NodeCall, on: &Node) -> Result<(), String> {
+    let is_safe = matches!(
+        call,
+        NodeCall::GuestStop { .. } | NodeCall::Mirror(MirrorCall::Stop { .. } | MirrorCall::Check { .. })
+    );
+    match call.object().filter(|_| !is_safe) {
+        Some(guest) if !on.hypervisors.of_guest(guest).disk_moves().targets(guest).is_empty() => {
+            Err("a move of its disks has not ended: gnt-cluster verify names the pending step or the job to repair".to_owned())
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Records the clients through which a guest has just opened volumes, in the pools that fence.
+pub(crate) fn record_clients<'a>(
+    on: &Node,
+    guest: Uuid,
+    volumes: impl IntoIterator<Item = &'a VolumeRef>,
+) -> Result<(), StorageError> {
+    let has_clients =
+        || on.hypervisors.of_guest(guest).kind().writes_to_disks() && on.hypervisors.is_up(guest);
+    volumes
+        .into_iter()
+        .filter(|it| it.kind().fences && has_clients())
+        .try_for_each(|it| on.disks.exactly(it)?.record_clients(&on.name))
+}
+
+pub(crate) fn perform(
+    call: &VolumeCall,
+    on: &Node,
+    pools: &PoolSet,
+    task: Task<'_>,
+) -> Result<Output, Box<dyn Error>> {
+    let each = |volumes: &[VolumeRef], action: &dyn Fn(&Volume) -> Result<(), StorageError>| {
+        volumes.iter().try_for_each(|volume| action(&on.disks.exactly(volume)?))
+    };
+    let moves = |guest| on.hypervisors.of_guest(guest).disk_moves();
+    match call {
+        VolumeCall::CheckPool { pool } => {
+            let query = PoolQuery {
+                set: pools.clone(),
+                pool: pool.clone(),
+                list: false,
+                inspect: Vec::new(),
+                limit: Duration::MAX,
+            };
+            let report = Handle::current().block_on(on.disks.query(query, |_| true))?;
+            report.space.and_then(|space| space.full).map_or(Ok(()), Err)?;
+        }
+        VolumeCall::Adopt { volumes } => each(volumes, &Volume::adopt)?,
+        VolumeCall::Disown { volumes } => each(volumes, &Volume::disown)?,
+        VolumeCall::Activate { volumes } => {
+            refuse_open(on, volumes)?;
+            on.hypervisors.mirrors()?.forget_copies_of(&Vec::from_iter(volumes.iter().map(|it| it.name)))?;
+            volumes.iter().try_for_each(|volume| on.serving.discard(volume.name))?;
+            let output = paths(on, volumes, Volume::activate)?;
+            each(volumes, &|volume| volume.record_clients(&on.name))?;
+            return Ok(output);
+        }
+        VolumeCall::Locate { volumes } => return Ok(paths(on, volumes, Volume::address)?),
+        VolumeCall::Deactivate { volumes } => {
+            refuse_open(on, volumes)?;
+            each(volumes, &Volume::deactivate)?;
+        }
+        VolumeCall::Share { volumes } => each(volumes, &|it| it.attach(Some(Access::Shared)).map(drop))?,
+        VolumeCall::Unshare { volumes } => each(volumes, &|it| it.attach(Some(Access::Exclusive)).map(drop))?,
+        VolumeCall::Fence { node, volumes } => each(volumes, &|it| it.fence(node.as_str()))?,
+        VolumeCall::MoveStart(disks) => {
+            let opened = || record_clients(on, disks.instance, disks.volumes.iter().map(|(_, new)| new));
+            moves(disks.instance).start_move(disks, &opened, task.tell, task.cancel)?;
+        }
+        VolumeCall::MoveCommit(disks) => moves(disks.instance).end_move(disks, MoveEnd::Commit)?,
+        VolumeCall::MoveAbort(disks) => moves(disks.instance).end_move(disks, MoveEnd::Abort)?,
+    }
+    Ok(Output::default())
+}
+
+fn refuse_open(on: &Node, volumes: &[VolumeRef]) -> Result<(), String> {
+    let open = volumes.iter().find(|volume| on.hypervisors.has_open(volume.name) == Some(true));
+    open.map_or(Ok(()), |volume| {
+        Err(format!("a guest has volume {} open: shut the instance down", volume.id()))
+    })
+}
+
+fn paths(
+    on: &Node,
+    volumes: &[VolumeRef],
+    address: fn(&Volume) -> Result<DiskAddress, StorageError>,
+) -> Result<Output, StorageError> {
+    let path = |(index, volume)| Ok((disk_path_key(index), address(&on.disks.exactly(volume)?)?.text()));
+    Ok(Output {
+        result: volumes.iter().enumerate().map(path).collect::<Result<_, StorageError>>()?,
+        ..Output::default()
+    })
+}

@@ -1,0 +1,315 @@
+//! The contract that every kind of pool fulfils, on the real storage: create, attach, write, grow, detach, remove and adopt.
+//! Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
+#![expect(clippy::unwrap_used, reason = "the helpers are the test")]
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    ops::Range,
+    os::unix::fs::FileExt,
+    sync::Arc,
+    time::Duration,
+};
+
+use muster_core::{
+    calls::{NodeCall, VolumeCall},
+    names::InstanceName,
+    params::syntax,
+    storage::{Pool, PoolKind, PoolName, PoolParams, VolumeId, VolumeInfo, VolumeRef},
+};
+use muster_proto::v1;
+use tonic::Streaming;
+use uuid::Uuid;
+
+use crate::{
+    program::{Program, context, output},
+    storage_lab::{self, VolumeDir, sh},
+};
+
+const MIB: u64 = 1024 * 1024;
+/// Neither is a whole number of LVM extents.
+const SIZES_MIB: [u64; 2] = [5, 10];
+
+/// A pool, with shell commands that use its own tools.
+struct Subject<'a> {
+    kind: &'a str,
+    params: &'a str,
+    /// Prints whatever Muster has put there.
+    list: &'a str,
+    /// Creates a volume `old` of 8 MiB that starts with `precious`.
+    create_old: &'a str,
+}
+
+struct Bench {
+    program: Program,
+    pool: Pool,
+    calls: u64,
+}
+
+fn children(pid: u32) -> Vec<String> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    let lists = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
+    lists.flat_map(|list| Vec::from_iter(list.split_whitespace().map(str::to_owned))).collect()
+}
+
+impl Bench {
+    async fn new(subject: &Subject<'_>) -> Self {
+        let mut program = Program::start().await;
+        program.kill();
+        sh(&format!(
+            "echo 'extstorage_dirs = [\"{}/providers\"]' >>{}",
+            fs::canonicalize(storage_lab::DIR).unwrap().display(),
+            program.path("noded.toml").display()
+        ));
+        program.begin().await;
+        let params = PoolParams::from_pairs(syntax::pairs(subject.params).unwrap()).unwrap();
+        let pool =
+            Pool::new(PoolName::parse("tested").unwrap(), PoolKind::parse(subject.kind).unwrap(), params)
+                .unwrap();
+        Bench { program, pool, calls: 0 }
+    }
+
+    fn volume(&self, adopted: Option<&str>) -> VolumeRef {
+        let (name, kind, cluster) =
+            (Uuid::new_v4(), self.pool.kind, context().unwrap().cluster_uuid.parse().unwrap());
+        let id = adopted.map_or_else(
+            || VolumeId::generate(kind, cluster, name, 0),
+            |id| id.to_owned().try_into().unwrap(),
+        );
+        let info = VolumeInfo {
+            kind,
+            id,
+            size_mib: SIZES_MIB[0],
+            adopted: adopted.is_some(),
+            origin: InstanceName::parse("web1").unwrap(),
+            serial: name,
+            label: None,
+            params: PoolParams::default(),
+        };
+        VolumeRef { pool: self.pool.name.clone(), name, info: Some(Arc::new(info)) }
+    }
+
+    async fn send(&mut self, call: &NodeCall) -> Streaming<v1::ExecuteEvent> {
+        self.calls += 1;
+        let request = v1::ExecuteRequest {
+            context: context(),
+            call_id: format!("{}/2/1", self.calls),
+            job_id: self.calls,
+            call: Some(call.clone().into()),
+            pools: vec![(&self.pool).into()],
+        };
+        self.program.node().await.execute(request).await.unwrap().into_inner()
+    }
+
+    async fn call(&mut self, call: &NodeCall) -> Result<v1::Output, String> {
+        output(self.send(call).await).await
+    }
+
+    /// Kills the daemon when it starts its `count`-th tool for a call, or else after the call. Returns whether it was interrupted.
+    async fn kill_at(&mut self, call: &NodeCall, count: usize) -> bool {
+        let (events, pid, mut seen) = (self.send(call).await, self.program.pid(), BTreeSet::new());
+        let started = async {
+            while seen.len() < count {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+                seen.extend(children(pid));
+            }
+        };
+        let is_interrupted = tokio::select! {
+            biased;
+            () = started => true,
+            answer = output(events) => answer.map(|_| false).unwrap(),
+        };
+        self.program.kill();
+        self.program.begin().await;
+        is_interrupted
+    }
+
+    /// Returns the numbers of the tools at which to kill the daemon. LVM's lab is slow, so only `--long` tries all of them.
+    /// Otherwise it is the second, which changes the volume that the first has looked up.
+    fn kill_points(&self) -> Range<usize> {
+        let is_short =
+            self.pool.kind.name == "lvm" && std::env::var("MUSTER_TEST_LONG").unwrap_or_default().is_empty();
+        if is_short { 2..3 } else { 0..100 }
+    }
+
+    /// Carries out a call under kills until it completes, and then once more. Returns the path that it reports.
+    async fn step(&mut self, call: &NodeCall) -> String {
+        let mut last = None;
+        for count in self.kill_points() {
+            if !self.kill_at(call, count).await {
+                break;
+            }
+            last = Some(count);
+        }
+        assert!(
+            last > Some(0) || self.pool.kind.driver == Some("loop") || matches!(call, NodeCall::Volume(_)),
+            "no tool was seen"
+        );
+        if last == self.kill_points().last() {
+            self.call(call).await.unwrap();
+        }
+        let output = self.call(call).await.unwrap();
+        assert_eq!(output.warnings, [""; 0]);
+        output.disk_paths.concat()
+    }
+}
+
+fn create(volume: &VolumeRef) -> NodeCall {
+    NodeCall::DiskCreate {
+        disk: volume.name,
+        size_mib: SIZES_MIB[0],
+        pool: volume.pool.clone(),
+        info: volume.info.clone(),
+    }
+}
+
+fn attach(volume: &VolumeRef) -> NodeCall {
+    NodeCall::Volume(VolumeCall::Activate { volumes: vec![volume.clone()] })
+}
+
+fn detach(volume: &VolumeRef) -> NodeCall {
+    NodeCall::Volume(VolumeCall::Deactivate { volumes: vec![volume.clone()] })
+}
+
+fn read(path: &str, size_mib: u64) -> Vec<u8> {
+    let mut content = vec![0; usize::try_from(size_mib * MIB).unwrap()];
+    File::open(path).unwrap().read_exact_at(&mut content, 0).unwrap();
+    content
+}
+
+async fn life_cycle(bench: &mut Bench) {
+    let (mut volume, [small, large]) = (bench.volume(None), SIZES_MIB);
+    bench.step(&create(&volume)).await;
+    let path = bench.step(&attach(&volume)).await;
+    let mut expected = read("/dev/zero", small);
+    assert!(read(&path, small) == expected, "a new volume shows old data");
+    for byte in [1, 2] {
+        expected = vec![byte; expected.len()];
+        let file = File::options().write(true).open(&path).unwrap();
+        file.write_all_at(&expected, 0).unwrap();
+        bench.kill_at(&attach(&volume), 0).await;
+        file.sync_all().unwrap();
+    }
+    bench.step(&detach(&volume)).await;
+    bench.call(&create(&volume)).await.unwrap();
+    bench.step(&NodeCall::DiskResize { disk: volume.clone(), size_mib: large }).await;
+    volume.set_size(large);
+    let path = bench.call(&attach(&volume)).await.unwrap().disk_paths.concat();
+    expected.extend(read("/dev/zero", large - small));
+    assert!(read(&path, large) == expected, "data is lost, or the new space shows old data");
+    bench.call(&NodeCall::DiskAbsent { disk: volume.clone() }).await.unwrap_err();
+    bench.step(&NodeCall::DiskRemove { disk: volume.clone() }).await;
+    bench.call(&NodeCall::DiskPresent { disk: volume.clone() }).await.unwrap_err();
+    let absent = bench.call(&NodeCall::DiskAbsent { disk: volume }).await;
+    assert_eq!(
+        absent.is_ok(),
+        bench.pool.kind.lists,
+        "only a listing proves that a volume is gone: {absent:?}"
+    );
+}
+
+/// Undoes a creation after each of its tools.
+async fn undone_creations(bench: &mut Bench) {
+    for count in bench.kill_points().filter(|count| *count > 0) {
+        let volume = bench.volume(None);
+        let is_interrupted = bench.kill_at(&create(&volume), count).await;
+        bench.call(&NodeCall::DiskRemove { disk: volume }).await.unwrap();
+        if !is_interrupted {
+            break;
+        }
+    }
+}
+
+async fn adoption(bench: &mut Bench) {
+    let adopt = |volume: &VolumeRef| NodeCall::Volume(VolumeCall::Adopt { volumes: vec![volume.clone()] });
+    bench.call(&adopt(&bench.volume(Some("missing")))).await.unwrap_err();
+    let volume = bench.volume(Some("old"));
+    let undo = NodeCall::Volume(VolumeCall::Disown { volumes: vec![volume.clone()] });
+    for call in [adopt(&volume), adopt(&volume), undo.clone(), undo, adopt(&volume)] {
+        bench.call(&call).await.unwrap();
+    }
+    bench.call(&NodeCall::DiskResize { disk: volume.clone(), size_mib: SIZES_MIB[1] }).await.unwrap();
+    assert!(read(&bench.call(&attach(&volume)).await.unwrap().disk_paths[0], 1).starts_with(b"precious"));
+    bench.call(&NodeCall::DiskRemove { disk: volume }).await.unwrap();
+}
+
+async fn contract(subject: Subject<'_>) {
+    let mut bench = Bench::new(&subject).await;
+    life_cycle(&mut bench).await;
+    undone_creations(&mut bench).await;
+    sh(subject.create_old);
+    assert_ne!(sh(subject.list), "");
+    adoption(&mut bench).await;
+    assert_eq!(sh(subject.list), "", "left in the pool");
+    let runtime = sh(&format!("ls {}", bench.program.path("run_dir/volumes").display()));
+    assert!(
+        [".json", ".raw", ".guest", ".host"].iter().all(|end| !runtime.contains(end)),
+        "left attached: {runtime}"
+    );
+}
+
+async fn in_directory(kind: &str, params: &str) {
+    let dir = VolumeDir::new();
+    let create_old = format!("echo precious >{dir}/old; truncate -s 8M {dir}/old");
+    let list = format!("ls -A {dir}; grep -sF {dir} /sys/block/*/loop/backing_file || true");
+    contract(Subject { kind, params: &format!("{params}dir={dir}"), list: &list, create_old: &create_old })
+        .await;
+}
+
+#[tokio::test]
+async fn file() {
+    in_directory("file", "").await;
+}
+
+#[tokio::test]
+async fn sharedfile() {
+    in_directory("sharedfile", "").await;
+}
+
+#[tokio::test]
+async fn ext() {
+    if storage_lab::is_root() {
+        in_directory("ext", "provider=loop,").await;
+    }
+}
+
+#[tokio::test]
+async fn rbd() {
+    let Some(params) = storage_lab::ceph() else { return };
+    let create_old = "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
+    let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
+    contract(Subject { kind: "rbd", params: &params, list, create_old }).await;
+}
+
+#[tokio::test]
+async fn lvm() {
+    if storage_lab::enter("lvm").is_none() {
+        return;
+    }
+    for (params, size) in [("vg=muster", "-L"), ("vg=muster,thinpool=pool", "--thinpool pool -V")] {
+        // The next volumes get the same extents.
+        sh(&format!(
+            "lvcreate -y {size} 16M -n used muster; yes | head -c 16M >/dev/muster/used; lvremove -y muster/used"
+        ));
+        let create_old =
+            format!("lvcreate -y {size} 8M -n old muster; echo precious >/dev/muster/old; udevadm settle");
+        contract(Subject {
+            kind: "lvm",
+            params,
+            list: "lvs --noheadings -S 'lv_name!=pool'",
+            create_old: &create_old,
+        })
+        .await;
+    }
+}
+
+#[test]
+fn every_kind_has_a_test_here() {
+    for kind in PoolKind::all() {
+        assert!(
+            include_str!("pool_contract.rs").contains(&format!("async fn {}()", kind.name)),
+            "{}",
+            kind.name
+        );
+    }
+}

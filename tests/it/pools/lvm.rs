@@ -1,0 +1,87 @@
+//! Instances on real LVM. The lab's kernel is slow, so one test does everything, and its guests boot no system.
+
+use std::{
+    io::{BufRead, BufReader, Write},
+    os::unix::net::UnixStream,
+};
+
+use super::{activate, field};
+use crate::{
+    cluster::Cluster,
+    guests::in_sync,
+    storage_lab::{enter, sh},
+};
+
+/// Writes through a guest's disk device, and so through its mirror.
+fn write(cluster: &Cluster, node: u32, request: &str) {
+    let instance = cluster.instance("web1");
+    let device = format!(
+        "/machine/peripheral/vd-disk{}/virtio-backend",
+        &instance.disks[0].uuid.replace('-', "")[12..]
+    );
+    let mut monitor =
+        UnixStream::connect(cluster.node_dir(node).join(format!("run/{}.o", instance.uuid))).unwrap();
+    let line = format!("qemu-io -d {device} \"write {request}\"");
+    let command =
+        serde_json::json!({ "execute": "human-monitor-command", "arguments": { "command-line": line } });
+    write!(monitor, r#"{{"execute":"qmp_capabilities"}}{command}"#).unwrap();
+    let answer =
+        BufReader::new(monitor).lines().map(Result::unwrap).filter(|line| line.contains("\"return\"")).nth(1);
+    assert_eq!(answer.unwrap(), r#"{"return": ""}"#);
+}
+
+fn mirror(cluster: &Cluster) {
+    // Neither size is a whole number of extents.
+    cluster.ok("instance add -t plain -n node1 --disk 0:size=9M --disk 1:size=1M,pool=thin -m 32M --no-nics -o none web1");
+    write(cluster, 1, "-P 1 0 1M");
+    cluster.ok("instance modify -t drbd -n node2 web1");
+    in_sync(cluster, "web1");
+    write(cluster, 1, "-P 2 8M 1M");
+    cluster.ok("instance failover -f --shutdown-timeout 0 web1");
+    assert_eq!(field(cluster, "pnode,status,disk.pools"), "node2:running:muster,thin");
+    in_sync(cluster, "web1");
+    write(cluster, 2, "-P 3 4M 1M");
+    let disk = cluster.instance("web1").disks.remove(0);
+    for volume in [&disk.volume, &disk.mirrors[0].volume] {
+        sh(&format!(
+            "qemu-io -rU -f raw -c 'read -P 1 0 1M' -c 'read -P 2 8M 1M' -c 'read -P 3 4M 1M' /dev/muster/{volume}"
+        ));
+    }
+    cluster
+        .ok("node volumes --separator=: node2")
+        .says(&[&format!("node2:/dev/ubda:muster:{}:12:web1", disk.volume)]);
+    cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+}
+
+fn ownership_and_space(cluster: &Cluster) {
+    let add = |flags| cluster.gnt(&format!("instance add -t plain -n node1 -o none --no-start {flags} web1"));
+    add("--ignore-capacity -s 1G").exits(1).says(&["space in pool muster", "insufficient free space"]);
+    sh(
+        "lvcreate -L 4M -n old muster; lvcreate -L 4M -n foreign muster; echo precious >/dev/muster/old; udevadm settle",
+    );
+    add("--disk 0:adopt=old,vg=muster").exits(0);
+    assert_eq!(sh(&format!("head -n1 {}", activate(cluster))), "precious");
+    let tag = format!("muster.cluster={}", cluster.info().uuid);
+    sh(&format!(
+        "lvcreate -L 4M -n orphan --addtag {tag} muster; lvchange --deltag {tag} muster/old; lvchange -Zn muster/pool"
+    ));
+    cluster
+        .gnt("cluster verify")
+        .exits(1)
+        .says(&["belong to no instance: orphan", "would show old data"])
+        .does_not_say("foreign");
+    cluster.ok("instance remove -f web1").says(&["lacks the tag"]);
+    assert_eq!(sh("lvs --noheadings -o lv_name | xargs"), "foreign old orphan pool");
+}
+
+#[test]
+fn a_mirror_gets_in_sync_and_fails_over_and_only_tagged_volumes_are_touched() {
+    if enter("lvm").is_none() {
+        return;
+    }
+    let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
+    cluster.ok("cluster modify --accel tcg --vg-name muster");
+    cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
+    mirror(&cluster);
+    ownership_and_space(&cluster);
+}
