@@ -11,7 +11,7 @@ use std::{
 };
 
 use muster_host::lock;
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, Shutdown, sendmsg, shutdown};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Interest},
@@ -205,7 +205,12 @@ impl Qmp {
         self.shared.events.subscribe()
     }
 
-    /// Waits until the other side has ended the connection.
+    /// Ends the connection for all tasks that share it. QEMU accepts no other while it is open.
+    pub async fn close(&self) {
+        let _closed_already = shutdown(self.writer.lock().await.as_ref(), Shutdown::Both);
+    }
+
+    /// Waits until the connection has ended.
     pub async fn ended(&self) {
         self.ended.cancelled().await;
     }

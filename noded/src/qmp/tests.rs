@@ -84,6 +84,15 @@ async fn a_connection_that_ends_answers_nobody_and_says_so() {
 }
 
 #[tokio::test]
+async fn a_closed_connection_makes_way_for_another_before_it_is_dropped() {
+    let daemon = Daemon::start();
+    let old = daemon.connect().await;
+    old.close().await;
+    daemon.connect().await.execute("query-version", Value::Null).await.unwrap();
+    assert!(matches!(old.execute("query-version", Value::Null).await, Err(QmpError::Ended { .. })));
+}
+
+#[tokio::test]
 async fn events_reach_their_listeners() {
     let daemon = Daemon::start();
     let client = daemon.connect().await;

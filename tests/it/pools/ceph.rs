@@ -30,6 +30,9 @@ fn a_guest_migrates_while_it_writes_and_no_key_leaks() {
     cluster.script(1, "instance-add-post.d", "10-env", "env; cat $GANETI_OPERATION_PATH");
     writer(&cluster, 1, "-t rbd -n node1 -s 16M");
     let before = image(&cluster);
+    // An outage that is longer than the limit of a QMP command.
+    sh("osd=$(cat $MUSTER_LAB/osd.pid); kill -STOP $osd; sleep 15; kill -CONT $osd");
+    keeps_writing(&cluster, 1);
     for node in [2, 1] {
         cluster.ok("instance migrate -f web1").does_not_say("copy");
         keeps_writing(&cluster, node);

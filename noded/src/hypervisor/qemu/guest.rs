@@ -378,6 +378,10 @@ async fn follow(guest: Arc<Guest>, changed: impl Fn()) {
                             guest.mirrors.missed_some();
                         }
                         tracing::debug!(guest = %guest.instance, %error, "a guest is unresponsive");
+                        // A guarded mirror's task may be using it to free a held write.
+                        if !guest.mirrors.is_guarded(&guest) {
+                            client.close().await;
+                        }
                     }
                 }
                 // The connection ends a moment before the process.

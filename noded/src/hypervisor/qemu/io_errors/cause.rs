@@ -1,6 +1,6 @@
 //! Derives the cause of a pause from QEMU's `BLOCK_IO_ERROR` events, or from its block devices if those were missed.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::super::{super::IoError, graph::items};
@@ -79,6 +79,13 @@ pub(super) fn from_io_status(devices: &Value, volumes: &[Uuid]) -> IoError {
     IoError { volume: failed.and_then(|device| volume_of(device, volumes)), no_space, reason }
 }
 
+/// Substitutes for the answer to `query-block`: a device directly on each volume.
+pub(super) fn assumed_devices(volumes: &[Uuid]) -> Value {
+    let device =
+        |volume: &Uuid| json!({ "inserted": { "node-name": DiskKey::of(*volume).node(), "file": volume } });
+    volumes.iter().map(device).collect()
+}
+
 fn volume_of(device: &Value, volumes: &[Uuid]) -> Option<Uuid> {
     // With filters on the disk, this is a description of the graph that contains the path.
     let file = device["inserted"]["file"].as_str()?;
@@ -93,8 +100,6 @@ fn volume_of(device: &Value, volumes: &[Uuid]) -> Option<Uuid> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     const VOLUMES: [Uuid; 2] = [Uuid::from_u128(1), Uuid::from_u128(2)];
@@ -143,6 +148,14 @@ mod tests {
         assert_eq!(cause(&events, Some(&known)), Some(known.clone()));
         assert_eq!(cause(&events[1..], Some(&known)), Some(error(0, false, "Stale file handle")));
         assert_eq!(cause(&[failure("stop", "filter", QUOTA)], Some(&known)), Some(known));
+    }
+
+    #[test]
+    fn an_event_names_the_volume_even_if_qemu_lists_no_devices() {
+        let mut failures = Failures::default();
+        failures
+            .hear(&serde_json::from_value(failure("stop", &DiskKey::of(VOLUMES[1]).node(), QUOTA)).unwrap());
+        assert_eq!(failures.cause(&assumed_devices(&VOLUMES), &VOLUMES, None), Some(error(1, true, QUOTA)));
     }
 
     #[test]

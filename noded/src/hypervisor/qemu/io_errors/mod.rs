@@ -132,15 +132,19 @@ pub(super) async fn refresh(guest: &Guest, client: &Qmp) -> Result<Option<IoErro
 
 async fn update(listener: &mut Listener, guest: &Guest, client: &Qmp) -> Result<Option<IoError>, QmpError> {
     let mut status = client.execute("query-status", Value::Null).await?;
-    let devices = client.execute("query-block", Value::Null).await?;
+    let volumes: Vec<Uuid> =
+        guest.spec().iter().flat_map(|spec| &spec.disks).map(|disk| disk.volume.name).collect();
+    let devices = match client.execute("query-block", Value::Null).await {
+        // It asks the storage for sizes and snapshots, which fails for a blocklisted Ceph client, for example.
+        Err(QmpError::Refused { .. }) => cause::assumed_devices(&volumes),
+        devices => devices?,
+    };
     listener.catch_up();
     if status["status"] == "running" {
         drain(client, &devices).await?;
         // QEMU pauses the guest for a failed request before it executes the next command.
         status = client.execute("query-status", Value::Null).await?;
     }
-    let volumes: Vec<Uuid> =
-        guest.spec().iter().flat_map(|spec| &spec.disks).map(|disk| disk.volume.name).collect();
     let known = guest.io_errors.cause();
     // If it runs, an event from now on belongs to a new pause and must be kept.
     if status["status"] != "running" {
