@@ -18,6 +18,8 @@ fn a_running_guest_moves_to_another_pool_and_node_without_losing_a_write() {
     }
     let cluster = guests::cluster(2);
     let (fast, san) = (directory_pool(&cluster, "fast", "file"), loop_pool(&cluster));
+    // The provider's new volumes hold old data, which a copy must overwrite.
+    std::fs::write(format!("{san}.setinfo"), "yes | head -c $(stat -c %s $file) 1<>$file").unwrap();
     writer(&cluster, 1, "-t file -n node1 --disk 0:size=17M --disk 1:size=2M");
     in_guest(&cluster, "touch /same-boot");
     for (line, node, expected) in [
