@@ -99,10 +99,7 @@ END
 chmod +x "$stage/init"
 (cd "$stage" && find . | bin/busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.cpio"
 
-# When the kernel exits, it signals its whole process group.
-TMPDIR=/dev/shm setsid -w timeout "${MUSTER_LAB_LIMIT:-900}" env "LD_PRELOAD=$cache/xstate.so" \
-    "$cache/root/usr/bin/linux.uml" mem=1536M "initrd=$dir/initrd.cpio" "uml_dir=$dir" \
-    con=null ssl=null con0=null,fd:1 </dev/null 2>&1 | cat >"$dir/console"
+"$top/tests/guest/uml.sh" "${MUSTER_LAB_LIMIT:-900}" "$dir"
 [ ! -e "$dir/output" ] || cat "$dir/output"
 status=$(cat "$dir/status" 2>/dev/null || echo 125)
 [ "$status" = 0 ] || tail -n 40 "$dir/console" "$dir/journal" >&2 || true

@@ -80,9 +80,7 @@ fi
 exec $stage/bin/busybox poweroff -f
 END
 
-# When the kernel exits, it signals its whole process group.
-TMPDIR=/dev/shm setsid -w timeout 1500 env "LD_PRELOAD=$kernel/xstate.so" "$kernel/root/usr/bin/linux.uml" mem=1536M \
-    "initrd=$dir/initrd.cpio" "ubda=$dir/disk" "uml_dir=$dir" con=null ssl=null con0=null,fd:1 quiet </dev/null 2>&1 | cat >"$dir/console"
+"$top/tests/guest/uml.sh" 1500 "$dir" "ubda=$dir/disk" quiet
 [ ! -e "$dir/output" ] || cat "$dir/output"
 [ -s "$dir/status" ] || tail -n 20 "$dir/console" >&2
 exit "$(cat "$dir/status" 2>/dev/null || echo 125)"
