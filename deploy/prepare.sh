@@ -96,7 +96,7 @@ if [ -n "$packaging" ]; then need build-essential debhelper help2man; fi
 if [ -n "$labs" ]; then
     # For tests/guest/debian.sh, and for the scripts of ganeti-instance-debootstrap, which is unpacked with udevadm.
     # The host of tests/guest/lab.sh boots this machine's systemd.
-    need mmdebstrap e2fsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd
+    need mmdebstrap e2fsprogs xfsprogs fdisk mtools xorriso debootstrap dump libkmod2 systemd
     # For the tests of the packages.
     need lintian systemd-container
     # For tests/storage/ceph_lab.sh.

@@ -22,8 +22,8 @@ use muster_proto::{
         hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
         job_service_client::JobServiceClient, master_service_client::MasterServiceClient,
         operation_service_client::OperationServiceClient, placement_service_client::PlacementServiceClient,
-        query_service_client::QueryServiceClient, token_service_client::TokenServiceClient,
-        watcher_service_client::WatcherServiceClient,
+        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
+        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -323,6 +323,11 @@ impl Master {
     /// Returns the client that shows and pauses automatic restarts.
     pub fn watcher(&self) -> WatcherServiceClient<Line> {
         WatcherServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client that lists backup schedules.
+    pub fn schedules(&self) -> ScheduleServiceClient<Line> {
+        ScheduleServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Balancing and capacity planning.

@@ -12,7 +12,8 @@ use crate::{
     hooks::HookPolicy,
     master_address::MasterAddress,
     model::{
-        CleanupId, Client, Cluster, CopyState, Defaults, Export, Instance, Mirror, Node, NodeMode, Roll,
+        CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
+        NodeMode, Roll, backup::BackupSchedules,
     },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
@@ -89,6 +90,9 @@ pub enum Edit {
     },
     PoolsSet {
         pools: Arc<Pools>,
+    },
+    BackupSchedulesSet {
+        schedules: Arc<BackupSchedules>,
     },
     /// A node is gone.
     NodeRemove {
@@ -202,6 +206,7 @@ pub enum ConfigPart {
     ClusterTags,
     Roll,
     Pools,
+    BackupSchedules,
     /// Everything: the cluster came to be.
     All,
     Destroyed,
@@ -223,6 +228,7 @@ impl ConfigPart {
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
             | ConfigPart::Pools
+            | ConfigPart::BackupSchedules
             | ConfigPart::All
             | ConfigPart::Destroyed => None,
         }
@@ -243,9 +249,10 @@ impl Edit {
                     client.fingerprint = fingerprint;
                 }
             }
-            Edit::ExportPut { export } => {
-                if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
-                    export.path = path;
+            Edit::ExportPut { export } => fill_export(export, outputs),
+            Edit::InstancePut { instance } => {
+                for snapshot in instance.snapshots.iter_mut().filter(|it| was_frozen(it.uuid, outputs)) {
+                    Arc::make_mut(snapshot).consistency = Consistency::Frozen;
                 }
             }
             Edit::CopiesSettle { mirrors, .. } => {
@@ -262,13 +269,13 @@ impl Edit {
             | Edit::MasterAddressSet { .. }
             | Edit::MasterSet { .. }
             | Edit::NodeRemove { .. }
-            | Edit::InstancePut { .. }
             | Edit::InstanceRemove { .. }
             | Edit::CopySet { .. }
             | Edit::GuardSet { .. }
             | Edit::NodeModeSet { .. }
             | Edit::RollSet { .. }
             | Edit::PoolsSet { .. }
+            | Edit::BackupSchedulesSet { .. }
             | Edit::ExportRemove { .. }
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
@@ -301,6 +308,7 @@ impl Edit {
             Edit::NodePut { node } => ConfigPart::Node(node.name.clone()),
             Edit::RollSet { .. } => ConfigPart::Roll,
             Edit::PoolsSet { .. } => ConfigPart::Pools,
+            Edit::BackupSchedulesSet { .. } => ConfigPart::BackupSchedules,
             Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeRemove { node } => {
                 ConfigPart::Node(node.clone())
             }
@@ -382,6 +390,7 @@ impl Edit {
             }
             Edit::RollSet { roll } => cluster.roll = roll,
             Edit::PoolsSet { pools } => cluster.pools = pools,
+            Edit::BackupSchedulesSet { schedules } => cluster.backup_schedules = schedules,
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
             Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
@@ -432,5 +441,20 @@ fn signed(outputs: &[Output], node: Option<&NodeName>) -> Option<String> {
 fn fill_node(node: &mut Node, outputs: &[Output]) {
     if let Some(fingerprint) = signed(outputs, Some(&node.name)) {
         node.fingerprints = vec![fingerprint];
+    }
+}
+
+fn was_frozen(saved: Uuid, outputs: &[Output]) -> bool {
+    outputs.iter().any(|output| output.frozen_for == Some(saved))
+}
+
+fn fill_export(export: &mut Export, outputs: &[Output]) {
+    if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
+        export.path = path;
+    }
+    if let Some(generation) = &mut export.generation {
+        generation.is_incremental = outputs.iter().any(|output| output.continues_chain);
+        generation.stored_bytes = outputs.iter().find_map(|output| output.stored_bytes).unwrap_or(0);
+        generation.was_frozen = was_frozen(export.uuid, outputs);
     }
 }

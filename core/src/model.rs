@@ -1,5 +1,6 @@
 //! The cluster configuration, which contains only committed state.
 
+pub mod backup;
 mod defaults;
 mod export;
 mod guest;
@@ -9,12 +10,30 @@ mod lookup;
 mod node_mode;
 mod policy;
 mod roll;
+mod snapshot;
 mod volumes;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use crate::{
+    calls::Cleanup,
+    certificates::{ClientRole, Fingerprint},
+    groups::Group,
+    hooks::HookPolicy,
+    hypervisor::HypervisorKind,
+    master_address::MasterAddress,
+    model::backup::BackupSchedules,
+    names::{ClientName, ClusterName, NodeName, OsName},
+    networks::Network,
+    node_access::NodeAccess,
+    os_image::OsImage,
+    shared_map::SharedMap,
+    storage::Pools,
+    tags::Tags,
+};
 
 pub use self::{
     defaults::{Defaults, Layers, OS_DEFAULTS_MAX, OsDefaults},
@@ -23,21 +42,7 @@ pub use self::{
     instances::Instances,
     node_mode::{NodeMode, OutOfService},
     roll::{Roll, RollStage},
-};
-use crate::{
-    calls::Cleanup,
-    certificates::{ClientRole, Fingerprint},
-    groups::Group,
-    hooks::HookPolicy,
-    hypervisor::HypervisorKind,
-    master_address::MasterAddress,
-    names::{ClientName, ClusterName, NodeName, OsName},
-    networks::Network,
-    node_access::NodeAccess,
-    os_image::OsImage,
-    shared_map::SharedMap,
-    storage::Pools,
-    tags::Tags,
+    snapshot::{Consistency, Snapshot},
 };
 
 /// The cluster configuration. Cloning is cheap, because large collections are shared.
@@ -82,6 +87,8 @@ pub struct Cluster {
     pub roll: Option<Arc<Roll>>,
     #[serde(default, skip_serializing_if = "Pools::is_empty")]
     pub pools: Arc<Pools>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub backup_schedules: Arc<BackupSchedules>,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.

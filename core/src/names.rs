@@ -170,6 +170,15 @@ name_type!(
     label
 );
 
+name_type!(SnapshotName, "snapshot name", label);
+name_type!(ScheduleName, "schedule name", label);
+name_type!(
+    /// The common start of the file names of a backup generation.
+    GenerationName,
+    "generation name",
+    label
+);
+
 impl OsName {
     /// Whether this is the name of no definition at all.
     pub fn is_none(&self) -> bool {

@@ -142,7 +142,7 @@ const COMMON: [(&str, Presence, &str); 19] = [
 ];
 
 /// What the operations' own variables are.
-const MEANINGS: [(&str, &str); 36] = [
+const MEANINGS: [(&str, &str); 37] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
     ("DISK_NAME", "the disk's name, such as sda, or its index if it has none"),
     ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
@@ -174,6 +174,7 @@ const MEANINGS: [(&str, &str); 36] = [
     ("OLD_MASTER", "the master before the operation"),
     ("OLD_PRIMARY", "the primary node before the operation"),
     ("OLD_SECONDARY", "the node that had the component"),
+    ("SNAPSHOT_NAME", "the snapshot that is taken, rolled back to or removed"),
     ("SRC_IMAGE", "for an import: the disk image file in the export"),
     ("SRC_NODE", "for an import: the node that has the export"),
     ("SRC_PATH", "for an import: the export's directory"),

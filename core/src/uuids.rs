@@ -88,6 +88,12 @@ fn name_in(uuid: Uuid, instance: &Instance) -> Option<String> {
     if instance.uuid == uuid {
         return Some(instance.name.to_string());
     }
+    for snapshot in &instance.snapshots {
+        if let Some((index, disk)) = snapshot.disks.iter().enumerate().find(|(_, disk)| disk.has_volume(uuid))
+        {
+            return Some(format!("{} of {}@{}", disk.label(index), instance.name, snapshot.name));
+        }
+    }
     let (index, disk) =
         instance.disks.iter().enumerate().find(|(_, disk)| disk.id == uuid || disk.has_volume(uuid))?;
     Some(format!("{} of {}", disk.label(index), instance.name))

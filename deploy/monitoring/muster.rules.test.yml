@@ -162,3 +162,31 @@ tests:
             exp_annotations:
               summary: "A roll has stopped before its end"
               description: "Run: gnt-cluster roll --status"
+
+  - name: MusterBackupFailed fires after 15 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_backup_failed{guest="web1", schedule="nightly"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterBackupFailed, eval_time: 19m, exp_alerts: [] }
+      - alertname: MusterBackupFailed
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning, guest: web1, schedule: nightly }
+            exp_annotations:
+              summary: "The backup of web1 in schedule nightly has failed"
+              description: "Run: gnt-backup schedule status"
+
+  - name: MusterBackupMissed fires after 15 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_backup_missed{guest="web1", schedule="nightly"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterBackupMissed, eval_time: 19m, exp_alerts: [] }
+      - alertname: MusterBackupMissed
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning, guest: web1, schedule: nightly }
+            exp_annotations:
+              summary: "The backup of web1 in schedule nightly is overdue"
+              description: "Run: gnt-backup schedule status"

@@ -124,3 +124,17 @@ groups:
         annotations:
           summary: "A roll has stopped before its end"
           description: "Run: gnt-cluster roll --status"
+      - alert: MusterBackupFailed
+        expr: muster_backup_failed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.guest }} in schedule {{ $labels.schedule }} has failed"
+          description: "Run: gnt-backup schedule status"
+      - alert: MusterBackupMissed
+        expr: muster_backup_missed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.guest }} in schedule {{ $labels.schedule }} is overdue"
+          description: "Run: gnt-backup schedule status"

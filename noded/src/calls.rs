@@ -3,11 +3,12 @@
 //! Every call may arrive twice and is executed again after a crash in the middle of it, so each must reach the same
 //! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, sync::Arc, time::Duration};
 
 use muster_core::{
     calls::{MigrationCall, MirrorCall, NodeCall, Output},
     devices::PoolName,
+    model::backup::manifest,
     spec::{DiskSpec, GuestSpec},
     storage::VolumeRef,
 };
@@ -18,6 +19,7 @@ use tonic::Status;
 use uuid::Uuid;
 
 use crate::{
+    backup,
     cancel::Cancel,
     hypervisor::{
         Destination, HypervisorError, HypervisorKind, LiveMigration, MirrorTarget, Mirrors, StartRequest,
@@ -30,9 +32,6 @@ use crate::{
     storage::{PoolSet, Task},
     volume_calls,
 };
-
-/// The longest manifest: a message has 4 MiB.
-const MANIFEST_BYTES_MAX: usize = 1024 * 1024;
 
 fn invalid(text: impl Into<String>) -> Status {
     Status::invalid_argument(text)
@@ -54,11 +53,23 @@ pub(crate) fn parse(wire: Option<v1::NodeCall>) -> Result<NodeCall, Status> {
 
 /// Carries a call out; gives its output, or why it failed in words. Blocks; what may take long tells how far it is, and ends
 /// soon after it was cancelled.
-pub(crate) fn perform(call: &NodeCall, on: &Node, pools: &PoolSet, task: Task<'_>) -> Result<Output, String> {
-    volume_calls::with_volumes(call, on, pools, || dispatch(call, on, pools, task))
+pub(crate) fn perform(
+    call: &NodeCall,
+    on: &Arc<Node>,
+    job: u64,
+    pools: &PoolSet,
+    task: Task<'_>,
+) -> Result<Output, String> {
+    volume_calls::with_volumes(call, on, pools, || dispatch(call, on, job, pools, task))
 }
 
-fn dispatch(call: &NodeCall, on: &Node, pools: &PoolSet, task: Task<'_>) -> Result<Output, String> {
+fn dispatch(
+    call: &NodeCall,
+    on: &Arc<Node>,
+    job: u64,
+    pools: &PoolSet,
+    task: Task<'_>,
+) -> Result<Output, String> {
     let Task { tell, cancel } = task;
     match call {
         NodeCall::DiskCreate { size_mib, .. } => create(on, &call.volumes()[0], *size_mib, task),
@@ -124,8 +135,9 @@ fn dispatch(call: &NodeCall, on: &Node, pools: &PoolSet, task: Task<'_>) -> Resu
         NodeCall::ExportRemove { export } => done(on.exports.remove(*export)),
         NodeCall::ExportCheck { export } => done(on.exports.check(*export, cancel)),
         NodeCall::DisksSnapshot { instance, disks, .. } => {
-            done(moves(on, *instance)?.snapshot(*instance, disks, tell, cancel))
+            done(backup::copy_for_export(on, job, *instance, disks, task))
         }
+        NodeCall::Backup(call) => backup::calls::perform(call, on, job, task).map_err(|it| error_chain(&it)),
         NodeCall::Mirror(call) => mirror(on, call, tell, cancel),
         NodeCall::Migration(call) => migrate(on, call, tell, cancel),
     }
@@ -341,7 +353,7 @@ fn prepare_writes(on: &Node, guest: &GuestSpec) -> Result<(), String> {
 }
 
 fn check_manifest(text: &str) -> Result<(), Status> {
-    if text.len() > MANIFEST_BYTES_MAX {
+    if text.len() > manifest::BYTES_MAX {
         return Err(invalid("the manifest is longer than 1 MiB"));
     }
     let checked: Result<serde_json::Value, _> = serde_json::from_str(text);

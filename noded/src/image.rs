@@ -50,7 +50,7 @@ pub(crate) fn read_data_from(
 }
 
 /// Seeks to data or a hole; `None` where there is no more.
-fn seek(file: &File, to: SeekFrom) -> io::Result<Option<u64>> {
+pub(crate) fn seek(file: &File, to: SeekFrom) -> io::Result<Option<u64>> {
     match rustix::fs::seek(file, to) {
         Ok(position) => Ok(Some(position)),
         Err(Errno::NXIO) => Ok(None),

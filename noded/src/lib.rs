@@ -1,19 +1,23 @@
 //! Runs guests on a node: hypervisor and storage backends behind small traits, OS definitions, and the service that
 //! calls them. A node daemon includes this crate as its part [`GUESTS`].
 
+mod backup;
 mod call_registry;
 mod calls;
 mod cancel;
+mod captures;
 mod checksums;
 mod console;
 mod console_sessions;
 mod faults;
 mod guest_users;
+mod host_files;
 mod host_shutdown;
 pub mod hypervisor;
 mod image;
 pub mod images;
 mod job_locks;
+pub mod nbd_client;
 mod nbd_handshake;
 mod network;
 mod node;
@@ -35,6 +39,7 @@ mod subcommands;
 mod transfers;
 mod volume_calls;
 
+pub use backup::read_backup_disk;
 pub use cancel::{Cancel, Cancelled};
 pub use guest_users::GuestUserError;
 pub use network::NetworkError;

@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::{
     call_registry::{NodeAnswer, NodeCalls, NodeProgress},
+    captures::ActiveCaptures,
     console_sessions::ConsoleSessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
@@ -59,6 +60,8 @@ pub(crate) struct Node {
     pub(crate) share: Option<Arc<ShareProbe>>,
     pub(crate) heartbeats: Option<Heartbeats>,
     pub(crate) exports: Arc<dyn ExportStore>,
+    export_dir: PathBuf,
+    pub(crate) captures: ActiveCaptures,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
     pub(crate) faults: Faults,
@@ -107,6 +110,8 @@ impl Node {
             heartbeats: config.shared_storage_dir.as_deref().map(Heartbeats::new),
             serving,
             exports: file_exports(&config.export_dir)?,
+            export_dir: config.export_dir.clone(),
+            captures: ActiveCaptures::default(),
             faults: Faults::new(folder.join("faults.toml")),
             turns: JobLocks::default(),
             guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),
@@ -114,6 +119,11 @@ impl Node {
             consoles: Arc::default(),
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,
         })
+    }
+
+    /// Returns the path of a directory of backup generations.
+    pub(crate) fn backup_path(&self, directory: Uuid) -> PathBuf {
+        self.export_dir.join(directory.to_string())
     }
 
     /// Whether a guest or a replica's server may have a volume open.

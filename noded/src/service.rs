@@ -3,15 +3,11 @@
 mod guest_queries;
 mod host_shutdown;
 mod image_ref;
+mod manifests;
 mod pools;
 mod recovery;
 
-use std::{
-    fs::File,
-    ops::ControlFlow,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use muster_core::calls::{NodeCall, Output};
@@ -34,8 +30,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-pub(crate) use self::host_shutdown::HostShutdownGrpc;
-use self::image_ref::{Image, storage_status};
+use self::image_ref::{Image, Reader, image_status, storage_status};
 use crate::{
     call_registry::{NodeAnswer, NodeProgress},
     calls,
@@ -43,36 +38,25 @@ use crate::{
     console,
     console_sessions::Device,
     faults,
-    image::{ImageError, ImageWriter, Written, is_zero, read_data},
     job_locks::JobLock,
     node::Node,
     os::OsReport,
-    progress::{Progress, data_bytes},
+    progress::Progress,
     storage::{PoolSet, Task},
     transfers::Transfer,
 };
+
+pub(crate) use self::host_shutdown::HostShutdownGrpc;
 
 /// Pieces of an image on their way: enough to keep disk and network busy, few enough to be small.
 const PIECES_WAITING_MAX: usize = 4;
 /// A sender of an image that says nothing for so long is gone. (Its source may have to read much before it finds data.)
 const PIECE_LIMIT: Duration = Duration::from_secs(60);
 
-const ZEROS_PERIOD: Duration = Duration::from_millis(500);
-
 /// The implementation of the node service.
 pub(crate) struct NodeGrpc {
     agent: Arc<Agent>,
     node: Arc<Node>,
-}
-
-fn image_status(error: &ImageError) -> Status {
-    let text = error_chain(error);
-    match error {
-        ImageError::Order { .. } | ImageError::Beyond { .. } | ImageError::TooLong { .. } => {
-            Status::invalid_argument(text)
-        }
-        ImageError::Write(_) => Status::internal(text),
-    }
 }
 
 fn task_status(error: &tokio::task::JoinError) -> Status {
@@ -100,12 +84,13 @@ async fn work(
     agent: Arc<Agent>,
     node: Arc<Node>,
     turn: BoxFuture<'static, JobLock>,
+    job: u64,
     call: NodeCall,
     pools: PoolSet,
     context: CallContext<NodeProgress>,
 ) -> NodeAnswer {
     let context = Arc::new(context);
-    let answer = carry_out(&node, turn, call, pools, &context).await;
+    let answer = carry_out(&node, turn, job, call, pools, &context).await;
     agent.changed();
     match answer {
         Ok(output) => NodeAnswer::Done(output),
@@ -120,6 +105,7 @@ async fn work(
 async fn carry_out(
     node: &Arc<Node>,
     turn: BoxFuture<'static, JobLock>,
+    job: u64,
     call: NodeCall,
     pools: PoolSet,
     context: &Arc<CallContext<NodeProgress>>,
@@ -149,7 +135,7 @@ async fn carry_out(
                 context.progress(NodeProgress(v1::Progress { text, percent, copy }));
             };
             node.guest_calls.run(&call, &cancel, || {
-                calls::perform(&call, &node, &pools, Task { tell: &tell, cancel: &cancel })
+                calls::perform(&call, &node, job, &pools, Task { tell: &tell, cancel: &cancel })
             })
         }
     });
@@ -208,7 +194,7 @@ impl NodeService for NodeGrpc {
             .calls
             .start_or_join(call, move |context| {
                 let turn = node.turns.enqueue(job);
-                work(agent, node, turn, node_call, pools, context)
+                work(agent, node, turn, job, node_call, pools, context)
             })
             .await;
         let stream = started.map_err(|error| call_status(&error))?;
@@ -230,15 +216,13 @@ impl NodeService for NodeGrpc {
         self.image_fault(faults::READ_IMAGE, &transfer).await?;
         let node = Arc::clone(&self.node);
         let opened = spawn_blocking(move || {
-            let (file, length) = image.open_read(&node).map_err(|error| storage_status(&error))?;
-            Ok::<_, Status>((data_bytes(&file, length), file, length, image))
+            Ok::<_, Status>((image.open_read(&node).map_err(|error| storage_status(&error))?, image))
         });
-        let (data_bytes, file, length, image) = opened.await.map_err(|error| task_status(&error))??;
+        let ((reader, data_bytes), image) = opened.await.map_err(|error| task_status(&error))??;
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let (agent, node) = (Arc::clone(&self.agent), Arc::clone(&self.node));
         spawn_blocking(move || {
-            send_image(&agent, &context, transfer, &file, length, &sender);
-            drop(file);
+            send_image(&agent, &node, &context, transfer, reader, &sender);
             image.close(&node);
         });
         let mut response = Response::new(ReceiverStream::new(receiver));
@@ -293,7 +277,7 @@ impl NodeService for NodeGrpc {
         self.agent.changed();
         // What ended the receiving is the cause where both failed.
         received?;
-        let Written { bytes } = written?;
+        let bytes = written?;
         Ok(Response::new(v1::WriteImageResponse { bytes_written: bytes }))
     }
 
@@ -366,6 +350,15 @@ impl NodeService for NodeGrpc {
         pools::query(Arc::clone(&self.node), request.into_inner()).await.map(Response::new)
     }
 
+    async fn read_manifest(
+        &self,
+        request: Request<v1::ReadManifestRequest>,
+    ) -> Result<Response<v1::ReadManifestResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        manifests::read(request.into_inner()).await.map(Response::new)
+    }
+
     async fn probe_host(
         &self,
         request: Request<v1::ProbeHostRequest>,
@@ -387,10 +380,10 @@ impl NodeService for NodeGrpc {
 /// Blocks.
 fn send_image(
     agent: &Agent,
+    node: &Node,
     context: &MasterContext,
     transfer: Transfer,
-    file: &File,
-    length: u64,
+    reader: Reader,
     sender: &mpsc::Sender<Result<v1::ImageChunk, Status>>,
 ) {
     let runtime = Handle::current();
@@ -405,27 +398,18 @@ fn send_image(
             }
         })
     };
-    let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(length) };
+    let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(reader.length()) };
     let mut stopped = send(first).err();
     if stopped.is_none() {
-        let mut sent = Instant::now();
-        let read = read_data(file, length, |offset, data| {
-            // A block device has no holes. Some of its zeros are sent all the same, as a sign of life.
-            if is_zero(&data) && sent.elapsed() < ZEROS_PERIOD {
-                return ControlFlow::Continue(());
-            }
-            sent = Instant::now();
-            match send(v1::ImageChunk { offset, data, length: None }) {
+        let read =
+            reader.read(node, |offset, data| match send(v1::ImageChunk { offset, data, length: None }) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(status) => {
                     stopped = Some(status);
                     ControlFlow::Break(())
                 }
-            }
-        });
-        if let Err(error) = read {
-            stopped = Some(Status::internal(format!("could not read the image: {error}")));
-        }
+            });
+        stopped = stopped.or(read.err());
     }
     // Nothing is read any more. The caller may take long to hear of it, but it must: without an error the image would
     // seem to be whole.
@@ -485,10 +469,8 @@ fn write_image(
     image: &Image,
     length: u64,
     mut pieces: mpsc::Receiver<Piece>,
-) -> Result<Written, Status> {
-    let (file, target) = image.open_write(node)?;
-    let begun = ImageWriter::begin(file, target, length);
-    let mut writer = begun.map_err(|error| image_status(&error))?;
+) -> Result<u64, Status> {
+    let mut writer = image.open_write(node, length)?;
     loop {
         match pieces.blocking_recv() {
             Some(Piece::Data { offset, data }) => {

@@ -4659,6 +4659,471 @@ pub mod backup_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// The definition of a pool.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoragePool {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// file, sharedfile, lvm, rbd or ext.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Only those that were set.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volume {
+    #[prost(string, tag = "1")]
+    pub pool: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    /// Unset for the file UUID.raw in a built-in pool.
+    #[prost(message, optional, tag = "3")]
+    pub details: ::core::option::Option<VolumeDetails>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeDetails {
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// Its name in the pool.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The part that its disk uses.
+    #[prost(uint64, tag = "3")]
+    pub size_mib: u64,
+    #[prost(bool, tag = "4")]
+    pub adopted: bool,
+    /// The instance's name when the volume was created.
+    #[prost(string, tag = "5")]
+    pub origin: ::prost::alloc::string::String,
+    /// For an ExtStorage provider: VOL_UUID, VOL_CNAME and the disk's own parameters.
+    #[prost(string, tag = "6")]
+    pub serial: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "7")]
+    pub label: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A node call about volumes. core/src/calls/volume.rs describes each.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeCall {
+    #[prost(oneof = "volume_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    pub call: ::core::option::Option<volume_call::Call>,
+}
+/// Nested message and enum types in `VolumeCall`.
+pub mod volume_call {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(string, tag = "1")]
+        CheckPool(::prost::alloc::string::String),
+        #[prost(message, tag = "2")]
+        Adopt(super::Volumes),
+        #[prost(message, tag = "3")]
+        Disown(super::Volumes),
+        #[prost(message, tag = "4")]
+        Activate(super::Volumes),
+        #[prost(message, tag = "5")]
+        Locate(super::Volumes),
+        #[prost(message, tag = "6")]
+        Deactivate(super::Volumes),
+        #[prost(message, tag = "7")]
+        Share(super::Volumes),
+        #[prost(message, tag = "8")]
+        Unshare(super::Volumes),
+        #[prost(message, tag = "9")]
+        Fence(super::VolumesFence),
+        #[prost(message, tag = "10")]
+        MoveStart(super::DiskMove),
+        #[prost(message, tag = "11")]
+        MoveCommit(super::DiskMove),
+        #[prost(message, tag = "12")]
+        MoveAbort(super::DiskMove),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volumes {
+    #[prost(message, repeated, tag = "1")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumesFence {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskMove {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub old_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In the same order.
+    #[prost(message, repeated, tag = "3")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+}
+/// A pool as one node sees it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PoolReport {
+    /// Filled in by the master.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The reason why the node cannot use the pool. Nothing else is known then.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Unset if the pool does not tell.
+    #[prost(message, optional, tag = "3")]
+    pub space: ::core::option::Option<PoolSpace>,
+    /// Settings that work, but are risky.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only on request.
+    #[prost(message, repeated, tag = "5")]
+    pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PoolSpace {
+    #[prost(uint64, tag = "1")]
+    pub total_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub free_mib: u64,
+    /// The space for the cluster's disks: that of a thick pool excludes foreign volumes.
+    #[prost(uint64, tag = "3")]
+    pub capacity_mib: u64,
+    /// Volumes take space only as they are written.
+    #[prost(bool, tag = "4")]
+    pub thin: bool,
+    /// The reason why the pool takes no new volumes.
+    #[prost(string, optional, tag = "5")]
+    pub full: ::core::option::Option<::prost::alloc::string::String>,
+    /// The use of a thin pool's metadata.
+    #[prost(uint32, optional, tag = "6")]
+    pub metadata_percent: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeReport {
+    /// Its name in the pool.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Unset if the listing does not include sizes.
+    #[prost(uint64, optional, tag = "2")]
+    pub size_bytes: ::core::option::Option<u64>,
+    /// Its name or tags mark it as this cluster's.
+    #[prost(bool, tag = "3")]
+    pub marked: bool,
+    /// The physical devices that hold it.
+    #[prost(string, repeated, tag = "4")]
+    pub devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The reason why it is unknown whether the volume exists.
+    #[prost(string, optional, tag = "5")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Filled in by the master.
+    #[prost(string, optional, tag = "6")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPoolsRequest {
+    /// Empty for all pools.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The nodes to ask; empty for all.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub with_volumes: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPoolsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub pools: ::prost::alloc::vec::Vec<PoolInfo>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PoolInfo {
+    #[prost(message, optional, tag = "1")]
+    pub pool: ::core::option::Option<StoragePool>,
+    #[prost(bool, tag = "2")]
+    pub shared: bool,
+    /// The node groups that reach it; empty for all.
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The disk templates whose default pool it is.
+    #[prost(string, repeated, tag = "4")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The sum of the sizes of its disks and replicas.
+    #[prost(uint64, tag = "6")]
+    pub committed_mib: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub reports: ::prost::alloc::vec::Vec<PoolReport>,
+}
+/// OP_STORAGE_ADD.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StorageAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The node groups that reach the pool; empty for all.
+    #[prost(string, repeated, tag = "4")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The disk templates whose default pool it becomes.
+    #[prost(string, repeated, tag = "5")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Accepts a pool that no node can use yet.
+    #[prost(bool, tag = "6")]
+    pub no_check: bool,
+}
+/// OP_STORAGE_MODIFY.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StorageModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// An empty value removes a parameter.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Replaces the node groups, unless it is empty.
+    #[prost(string, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub all_groups: bool,
+    #[prost(string, repeated, tag = "5")]
+    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_STORAGE_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StorageRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Gives up the deletions that are still pending in the pool.
+    #[prost(bool, tag = "2")]
+    pub abandon: bool,
+}
+/// OP_INSTANCE_ACTIVATE_DISKS. The job's result has the path of each disk, as disk/N.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksActivate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_DEACTIVATE_DISKS.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksDeactivate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// A new volume, and the one in the same pool whose content it gets.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeCopy {
+    #[prost(message, optional, tag = "1")]
+    pub from: ::core::option::Option<Volume>,
+    #[prost(message, optional, tag = "2")]
+    pub to: ::core::option::Option<Volume>,
+    #[prost(uint64, tag = "3")]
+    pub size_mib: u64,
+}
+/// A call about snapshots or backup generations.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupCall {
+    #[prost(oneof = "backup_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    pub call: ::core::option::Option<backup_call::Call>,
+}
+/// Nested message and enum types in `BackupCall`.
+pub mod backup_call {
+    /// Creates volumes with the content that an instance's disks have at one moment.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Snapshot {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub snapshot: ::prost::alloc::string::String,
+        #[prost(message, repeated, tag = "3")]
+        pub copies: ::prost::alloc::vec::Vec<super::VolumeCopy>,
+    }
+    /// Creates volumes from those of a snapshot.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Restore {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(message, repeated, tag = "2")]
+        pub copies: ::prost::alloc::vec::Vec<super::VolumeCopy>,
+    }
+    /// Undoes either.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Discard {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(message, repeated, tag = "2")]
+        pub copies: ::prost::alloc::vec::Vec<super::VolumeCopy>,
+    }
+    /// Holds an instance's disks as they are now, and starts to track later writes.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Capture {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub export: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "3")]
+        pub volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        /// The previous generation.
+        #[prost(string, optional, tag = "4")]
+        pub since: ::core::option::Option<::prost::alloc::string::String>,
+        /// The earlier generations whose dirty bitmaps are still needed.
+        #[prost(string, repeated, tag = "5")]
+        pub tracked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    /// Ends a capture.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Release {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+    }
+    /// Starts a generation, which builds on its parent if that is intact.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Stage {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(string, optional, tag = "3")]
+        pub parent: ::core::option::Option<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Publish {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(string, tag = "3")]
+        pub manifest: ::prost::alloc::string::String,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Prune {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Verify {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(message, tag = "1")]
+        Snapshot(Snapshot),
+        #[prost(message, tag = "2")]
+        Restore(Restore),
+        #[prost(message, tag = "3")]
+        Discard(Discard),
+        #[prost(message, tag = "4")]
+        Capture(Capture),
+        #[prost(message, tag = "5")]
+        Release(Release),
+        #[prost(message, tag = "6")]
+        Stage(Stage),
+        #[prost(message, tag = "7")]
+        Publish(Publish),
+        #[prost(message, tag = "8")]
+        Prune(Prune),
+        #[prost(message, tag = "9")]
+        Verify(Verify),
+    }
+}
+/// An image that a backup or a restore transfers.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupImage {
+    #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5")]
+    pub image: ::core::option::Option<backup_image::Image>,
+}
+/// Nested message and enum types in `BackupImage`.
+pub mod backup_image {
+    /// Reads the whole disk of a published generation, or writes Changes to a staged one.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Layer {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "3")]
+        pub index: u32,
+        #[prost(uint64, tag = "4")]
+        pub size_mib: u64,
+    }
+    /// Reads the checksum of every chunk in the parent of a staged generation.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Checksums {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "3")]
+        pub index: u32,
+        #[prost(uint64, tag = "4")]
+        pub size_mib: u64,
+    }
+    /// Writes those checksums to a capture.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Baseline {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub volume: ::prost::alloc::string::String,
+    }
+    /// Reads the 64 KiB chunks of a captured disk that differ from its baseline. One zero byte stands for a chunk of zeros.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Changes {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(message, optional, tag = "2")]
+        pub disk: ::core::option::Option<super::Volume>,
+        #[prost(uint64, tag = "3")]
+        pub size_mib: u64,
+    }
+    /// Reads a disk from a directory below one of the roots: of a generation, or else of a plain export.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct External {
+        #[prost(string, tag = "1")]
+        pub path: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub roots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(string, optional, tag = "3")]
+        pub name: ::core::option::Option<::prost::alloc::string::String>,
+        #[prost(uint32, tag = "4")]
+        pub index: u32,
+        #[prost(uint64, tag = "5")]
+        pub size_mib: u64,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Image {
+        #[prost(message, tag = "1")]
+        Layer(Layer),
+        #[prost(message, tag = "2")]
+        Checksums(Checksums),
+        #[prost(message, tag = "3")]
+        Baseline(Baseline),
+        #[prost(message, tag = "4")]
+        Changes(Changes),
+        #[prost(message, tag = "5")]
+        External(External),
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunCommandRequest {
     /// Empty for all that are not marked offline.
@@ -8581,272 +9046,6 @@ pub mod node_image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// The definition of a pool.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StoragePool {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// file, sharedfile, lvm, rbd or ext.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// Only those that were set.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub params: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Volume {
-    #[prost(string, tag = "1")]
-    pub pool: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub uuid: ::prost::alloc::string::String,
-    /// Unset for the file UUID.raw in a built-in pool.
-    #[prost(message, optional, tag = "3")]
-    pub details: ::core::option::Option<VolumeDetails>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct VolumeDetails {
-    #[prost(string, tag = "1")]
-    pub kind: ::prost::alloc::string::String,
-    /// Its name in the pool.
-    #[prost(string, tag = "2")]
-    pub id: ::prost::alloc::string::String,
-    /// The part that its disk uses.
-    #[prost(uint64, tag = "3")]
-    pub size_mib: u64,
-    #[prost(bool, tag = "4")]
-    pub adopted: bool,
-    /// The instance's name when the volume was created.
-    #[prost(string, tag = "5")]
-    pub origin: ::prost::alloc::string::String,
-    /// For an ExtStorage provider: VOL_UUID, VOL_CNAME and the disk's own parameters.
-    #[prost(string, tag = "6")]
-    pub serial: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "7")]
-    pub label: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(btree_map = "string, string", tag = "8")]
-    pub params: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// A node call about volumes. core/src/calls/volume.rs describes each.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct VolumeCall {
-    #[prost(oneof = "volume_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
-    pub call: ::core::option::Option<volume_call::Call>,
-}
-/// Nested message and enum types in `VolumeCall`.
-pub mod volume_call {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Call {
-        #[prost(string, tag = "1")]
-        CheckPool(::prost::alloc::string::String),
-        #[prost(message, tag = "2")]
-        Adopt(super::Volumes),
-        #[prost(message, tag = "3")]
-        Disown(super::Volumes),
-        #[prost(message, tag = "4")]
-        Activate(super::Volumes),
-        #[prost(message, tag = "5")]
-        Locate(super::Volumes),
-        #[prost(message, tag = "6")]
-        Deactivate(super::Volumes),
-        #[prost(message, tag = "7")]
-        Share(super::Volumes),
-        #[prost(message, tag = "8")]
-        Unshare(super::Volumes),
-        #[prost(message, tag = "9")]
-        Fence(super::VolumesFence),
-        #[prost(message, tag = "10")]
-        MoveStart(super::DiskMove),
-        #[prost(message, tag = "11")]
-        MoveCommit(super::DiskMove),
-        #[prost(message, tag = "12")]
-        MoveAbort(super::DiskMove),
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Volumes {
-    #[prost(message, repeated, tag = "1")]
-    pub volumes: ::prost::alloc::vec::Vec<Volume>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct VolumesFence {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "2")]
-    pub volumes: ::prost::alloc::vec::Vec<Volume>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DiskMove {
-    #[prost(string, tag = "1")]
-    pub instance_uuid: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "2")]
-    pub old_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// In the same order.
-    #[prost(message, repeated, tag = "3")]
-    pub volumes: ::prost::alloc::vec::Vec<Volume>,
-}
-/// A pool as one node sees it.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PoolReport {
-    /// Filled in by the master.
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// The reason why the node cannot use the pool. Nothing else is known then.
-    #[prost(string, optional, tag = "2")]
-    pub problem: ::core::option::Option<::prost::alloc::string::String>,
-    /// Unset if the pool does not tell.
-    #[prost(message, optional, tag = "3")]
-    pub space: ::core::option::Option<PoolSpace>,
-    /// Settings that work, but are risky.
-    #[prost(string, repeated, tag = "4")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Only on request.
-    #[prost(message, repeated, tag = "5")]
-    pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PoolSpace {
-    #[prost(uint64, tag = "1")]
-    pub total_mib: u64,
-    #[prost(uint64, tag = "2")]
-    pub free_mib: u64,
-    /// The space for the cluster's disks: that of a thick pool excludes foreign volumes.
-    #[prost(uint64, tag = "3")]
-    pub capacity_mib: u64,
-    /// Volumes take space only as they are written.
-    #[prost(bool, tag = "4")]
-    pub thin: bool,
-    /// The reason why the pool takes no new volumes.
-    #[prost(string, optional, tag = "5")]
-    pub full: ::core::option::Option<::prost::alloc::string::String>,
-    /// The use of a thin pool's metadata.
-    #[prost(uint32, optional, tag = "6")]
-    pub metadata_percent: ::core::option::Option<u32>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct VolumeReport {
-    /// Its name in the pool.
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// Unset if the listing does not include sizes.
-    #[prost(uint64, optional, tag = "2")]
-    pub size_bytes: ::core::option::Option<u64>,
-    /// Its name or tags mark it as this cluster's.
-    #[prost(bool, tag = "3")]
-    pub marked: bool,
-    /// The physical devices that hold it.
-    #[prost(string, repeated, tag = "4")]
-    pub devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The reason why it is unknown whether the volume exists.
-    #[prost(string, optional, tag = "5")]
-    pub problem: ::core::option::Option<::prost::alloc::string::String>,
-    /// Filled in by the master.
-    #[prost(string, optional, tag = "6")]
-    pub instance: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListPoolsRequest {
-    /// Empty for all pools.
-    #[prost(string, repeated, tag = "1")]
-    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The nodes to ask; empty for all.
-    #[prost(string, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "3")]
-    pub with_volumes: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListPoolsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub pools: ::prost::alloc::vec::Vec<PoolInfo>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PoolInfo {
-    #[prost(message, optional, tag = "1")]
-    pub pool: ::core::option::Option<StoragePool>,
-    #[prost(bool, tag = "2")]
-    pub shared: bool,
-    /// The node groups that reach it; empty for all.
-    #[prost(string, repeated, tag = "3")]
-    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The disk templates whose default pool it is.
-    #[prost(string, repeated, tag = "4")]
-    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "5")]
-    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The sum of the sizes of its disks and replicas.
-    #[prost(uint64, tag = "6")]
-    pub committed_mib: u64,
-    #[prost(message, repeated, tag = "7")]
-    pub reports: ::prost::alloc::vec::Vec<PoolReport>,
-}
-/// OP_STORAGE_ADD.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StorageAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub params: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// The node groups that reach the pool; empty for all.
-    #[prost(string, repeated, tag = "4")]
-    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The disk templates whose default pool it becomes.
-    #[prost(string, repeated, tag = "5")]
-    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Accepts a pool that no node can use yet.
-    #[prost(bool, tag = "6")]
-    pub no_check: bool,
-}
-/// OP_STORAGE_MODIFY.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StorageModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// An empty value removes a parameter.
-    #[prost(btree_map = "string, string", tag = "2")]
-    pub params: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Replaces the node groups, unless it is empty.
-    #[prost(string, repeated, tag = "3")]
-    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "4")]
-    pub all_groups: bool,
-    #[prost(string, repeated, tag = "5")]
-    pub default_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_STORAGE_REMOVE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StorageRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Gives up the deletions that are still pending in the pool.
-    #[prost(bool, tag = "2")]
-    pub abandon: bool,
-}
-/// OP_INSTANCE_ACTIVATE_DISKS. The job's result has the path of each disk, as disk/N.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksActivate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_DEACTIVATE_DISKS.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksDeactivate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
     #[prost(message, optional, tag = "1")]
@@ -8890,7 +9089,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -9022,6 +9221,20 @@ pub mod operation {
         DisksActivate(super::DisksActivate),
         #[prost(message, tag = "81")]
         DisksDeactivate(super::DisksDeactivate),
+        #[prost(message, tag = "82")]
+        SnapshotCreate(super::SnapshotCreate),
+        #[prost(message, tag = "83")]
+        SnapshotRollback(super::SnapshotRollback),
+        #[prost(message, tag = "84")]
+        SnapshotRemove(super::SnapshotRemove),
+        #[prost(message, tag = "85")]
+        BackupVerify(super::BackupVerify),
+        #[prost(message, tag = "86")]
+        ScheduleAdd(super::ScheduleAdd),
+        #[prost(message, tag = "87")]
+        ScheduleModify(super::ScheduleModify),
+        #[prost(message, tag = "88")]
+        ScheduleRemove(super::ScheduleRemove),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -9272,7 +9485,7 @@ pub struct InstanceAdd {
 pub struct ImportSource {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// The exported instance's name on that node, or the export's uuid.
+    /// The exported instance's name on that node, the export's uuid, or the absolute path of a directory.
     #[prost(string, tag = "2")]
     pub export: ::prost::alloc::string::String,
     /// The exported network, IP address and tags are restored, unless InstanceAdd names others or these fields leave them out.
@@ -9282,6 +9495,9 @@ pub struct ImportSource {
     pub omit_ip: bool,
     #[prost(bool, tag = "5")]
     pub omit_tags: bool,
+    /// By default the newest export.
+    #[prost(uint32, optional, tag = "6")]
+    pub generation: ::core::option::Option<u32>,
 }
 /// OP_BACKUP_EXPORT.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9295,6 +9511,16 @@ pub struct BackupExport {
     /// Seconds for a clean shutdown before it is forced; default 120.
     #[prost(uint32, optional, tag = "10")]
     pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Any of the following adds a generation instead of replacing the plain export.
+    /// Stores only the changes since the last generation, and implies no_shutdown.
+    #[prost(bool, tag = "11")]
+    pub incremental: bool,
+    /// Keeps so many of the generations that have no schedule.
+    #[prost(uint32, optional, tag = "12")]
+    pub keep: ::core::option::Option<u32>,
+    /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
+    #[prost(string, optional, tag = "13")]
+    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_BACKUP_REMOVE.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9305,6 +9531,12 @@ pub struct BackupRemove {
     /// The node that stores the export.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
+    /// Removes this generation instead of the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+    /// Removes the plain export and all generations.
+    #[prost(bool, tag = "4")]
+    pub all: bool,
 }
 /// OP_INSTANCE_START.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10046,6 +10278,95 @@ pub struct ClusterRoll {
     /// The limit of each wait; default 1800.
     #[prost(uint32, optional, tag = "5")]
     pub timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_SNAPSHOT
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotCreate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default the time in UTC.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_ROLLBACK: the instance must be down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRollback {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_SNAPSHOT_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_VERIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupVerify {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// By default all generations, and the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+}
+/// Unset fields keep their value or their default.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleSettings {
+    /// The node that stores the generations. A new schedule needs one.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
+    #[prost(string, optional, tag = "2")]
+    pub at: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub instances: ::core::option::Option<TextList>,
+    /// Also selects the instances that have any of these.
+    #[prost(message, optional, tag = "4")]
+    pub tags: ::core::option::Option<TextList>,
+    /// By default 7.
+    #[prost(uint32, optional, tag = "5")]
+    pub keep_daily: ::core::option::Option<u32>,
+    /// By default 4.
+    #[prost(uint32, optional, tag = "6")]
+    pub keep_weekly: ::core::option::Option<u32>,
+    /// Most jobs at a time, by default 2.
+    #[prost(uint32, optional, tag = "7")]
+    pub parallel: ::core::option::Option<u32>,
+    /// A backup is missed once it has been due for so long, by default 6 h.
+    #[prost(uint64, optional, tag = "8")]
+    pub window_ms: ::core::option::Option<u64>,
+}
+/// OP_BACKUP_SCHEDULE_ADD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_MODIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12442,7 +12763,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -12500,6 +12821,8 @@ pub mod node_call {
         Hotplug(super::Hotplug),
         #[prost(message, tag = "25")]
         Volume(super::VolumeCall),
+        #[prost(message, tag = "26")]
+        Backup(super::BackupCall),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -13307,6 +13630,15 @@ pub struct Output {
     /// The paths of activated disks, in their order.
     #[prost(string, repeated, tag = "9")]
     pub disk_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The snapshot or export for which the guest's file systems were frozen.
+    #[prost(string, optional, tag = "10")]
+    pub frozen_for: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether a staged generation builds on its parent.
+    #[prost(bool, tag = "11")]
+    pub continues_chain: bool,
+    /// The space that a published generation takes.
+    #[prost(uint64, optional, tag = "12")]
+    pub stored_bytes: ::core::option::Option<u64>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13328,17 +13660,19 @@ pub struct ImageRef {
     /// The volume of disk_uuid; unset for a file in the pool "file".
     #[prost(message, optional, tag = "3")]
     pub volume: ::core::option::Option<Volume>,
-    #[prost(oneof = "image_ref::Image", tags = "1, 2")]
+    #[prost(oneof = "image_ref::Image", tags = "1, 2, 4")]
     pub image: ::core::option::Option<image_ref::Image>,
 }
 /// Nested message and enum types in `ImageRef`.
 pub mod image_ref {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Image {
         #[prost(string, tag = "1")]
         DiskUuid(::prost::alloc::string::String),
         #[prost(message, tag = "2")]
         Export(super::ExportImage),
+        #[prost(message, tag = "4")]
+        Backup(super::BackupImage),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13366,7 +13700,7 @@ pub struct ReadImageRequest {
 pub struct ImageChunk {
     #[prost(uint64, tag = "1")]
     pub offset: u64,
-    /// At most 1 MiB.
+    /// At most 1 MiB. In a BackupImage, a chunk without data reports that everything before its offset has been read.
     #[prost(bytes = "vec", tag = "2")]
     pub data: ::prost::alloc::vec::Vec<u8>,
     /// The image's whole length in bytes; set in the first chunk, which holds no data.
@@ -13570,6 +13904,24 @@ pub struct QueryPoolRequest {
     /// Volumes to look up one by one. Those that are known to be absent are left out of the report.
     #[prost(message, repeated, tag = "4")]
     pub inspect: ::prost::alloc::vec::Vec<Volume>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadManifestRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// The path must resolve to a directory below one of these.
+    #[prost(string, repeated, tag = "3")]
+    pub roots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// By default the newest.
+    #[prost(uint32, optional, tag = "4")]
+    pub generation: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadManifestResponse {
+    #[prost(string, tag = "1")]
+    pub manifest: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -13967,6 +14319,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "QueryPool"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads the manifest of an export that is to be imported from a directory.
+        pub async fn read_manifest(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadManifestResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ReadManifest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ReadManifest"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -14077,6 +14454,14 @@ pub mod node_service_server {
             &self,
             request: tonic::Request<super::QueryPoolRequest>,
         ) -> std::result::Result<tonic::Response<super::PoolReport>, tonic::Status>;
+        /// Reads the manifest of an export that is to be imported from a directory.
+        async fn read_manifest(
+            &self,
+            request: tonic::Request<super::ReadManifestRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadManifestResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct NodeServiceServer<T> {
@@ -14644,6 +15029,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = QueryPoolSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ReadManifest" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadManifestSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ReadManifestRequest>
+                    for ReadManifestSvc<T> {
+                        type Response = super::ReadManifestResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadManifestRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::read_manifest(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadManifestSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -16130,6 +16560,9 @@ pub struct InstanceInfo {
     /// It is down, and its disks are attached for use on the host.
     #[prost(bool, tag = "65")]
     pub disks_active: bool,
+    /// From the oldest.
+    #[prost(message, repeated, tag = "66")]
+    pub snapshots: ::prost::alloc::vec::Vec<SnapshotInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -16303,6 +16736,12 @@ pub struct ExportInfo {
     pub size_mib: u64,
     #[prost(bool, tag = "7")]
     pub did_shutdown: bool,
+    /// Unset for a plain export.
+    #[prost(message, optional, tag = "8")]
+    pub generation: ::core::option::Option<GenerationInfo>,
+    /// As in SnapshotInfo.
+    #[prost(string, tag = "9")]
+    pub consistency: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodeHooksRequest {
@@ -16484,6 +16923,42 @@ pub struct MetricSeries {
     pub counts: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "4")]
     pub sum_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GenerationInfo {
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    /// How it was taken, and the space that it added. Pruning changes neither.
+    #[prost(bool, tag = "2")]
+    pub incremental: bool,
+    #[prost(uint64, tag = "3")]
+    pub stored_bytes: u64,
+    #[prost(string, optional, tag = "4")]
+    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
+    /// The start of its file names.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotInfo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub created_ms: u64,
+    /// stopped (the instance was down), frozen (by the guest agent) or crash.
+    #[prost(string, tag = "4")]
+    pub consistency: ::prost::alloc::string::String,
+    /// The node that has its volumes, unless all are shared.
+    #[prost(string, optional, tag = "5")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// The total size of its disks.
+    #[prost(uint64, tag = "6")]
+    pub size_mib: u64,
+    /// POOL/VOLUME of each disk.
+    #[prost(string, repeated, tag = "7")]
+    pub volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod query_service_client {
@@ -18031,6 +18506,343 @@ pub mod query_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.QueryService";
     impl<T> tonic::server::NamedService for QueryServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSchedulesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSchedulesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub schedules: ::prost::alloc::vec::Vec<ScheduleInfo>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduleInfo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// All fields are set.
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+    /// The next occurrence of its time, in milliseconds since 1970.
+    #[prost(uint64, tag = "3")]
+    pub next_ms: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub backups: ::prost::alloc::vec::Vec<ScheduledBackup>,
+}
+/// The state of one instance in a schedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduledBackup {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// ok, new (its first backup is not due yet), waiting, running, missed or failed.
+    #[prost(string, tag = "2")]
+    pub status: ::prost::alloc::string::String,
+    /// The time of its newest generation.
+    #[prost(uint64, optional, tag = "3")]
+    pub last_ms: ::core::option::Option<u64>,
+    /// The error, or what it waits for.
+    #[prost(string, tag = "4")]
+    pub detail: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod schedule_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct ScheduleServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ScheduleServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ScheduleServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ScheduleServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ScheduleServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the backup schedules, with the state of each selected instance.
+        pub async fn list_schedules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.ScheduleService/ListSchedules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.ScheduleService", "ListSchedules"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod schedule_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
+    #[async_trait]
+    pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the backup schedules, with the state of each selected instance.
+        async fn list_schedules(
+            &self,
+            request: tonic::Request<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct ScheduleServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ScheduleServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ScheduleServiceServer<T>
+    where
+        T: ScheduleService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.ScheduleService/ListSchedules" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSchedulesSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListSchedulesRequest>
+                    for ListSchedulesSvc<T> {
+                        type Response = super::ListSchedulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSchedulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_schedules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSchedulesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ScheduleServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.ScheduleService";
+    impl<T> tonic::server::NamedService for ScheduleServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

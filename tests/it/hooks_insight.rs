@@ -107,7 +107,7 @@ fn e4_scripts_get_what_was_explained_for_every_operation_on_instances() {
     let prefixes: Vec<String> = used_directories(HooksVersion::V1)
         .filter_map(|name| name.strip_suffix("-pre.d").map(str::to_owned))
         .collect();
-    assert_eq!(prefixes.len(), 15);
+    assert_eq!(prefixes.len(), 18);
     cluster.install_dumps(3, &prefixes.iter().map(String::as_str).collect::<Vec<_>>());
     let add = "instance add -t mirror -n node2:node3 -s 64M -m 64M -p 1 -i 192.0.2.7 -o none web1";
     let explained = check(&cluster, add, 6);
@@ -118,6 +118,9 @@ fn e4_scripts_get_what_was_explained_for_every_operation_on_instances() {
     check(&cluster, "instance failover -f web1", 6);
     check(&cluster, "instance modify -m 96M -i none web1", 6);
     check(&cluster, "instance shutdown web1", 6);
+    for verb in ["create", "rollback -f", "remove"] {
+        check(&cluster, &format!("instance snapshot {verb} web1 mine"), 6);
+    }
     check(&cluster, "instance start --force web1", 6);
     check(&cluster, "instance replace-disks web1", 6);
     check(&cluster, "backup export -n node1 web1", 6);
@@ -396,18 +399,18 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     hooks(&["lint", "--config", config]).exits(2).says(&["gnt-hooks init"]);
     hooks(&["init", "--config", config])
         .exits(0)
-        .says(&["instance-add-pre.d/README.md", "163 items created"]);
-    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 54 directories"]);
+        .says(&["instance-add-pre.d/README.md", "190 items created"]);
+    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 63 directories"]);
     for name in hook_directories(HooksVersion::V1) {
         let example = dir.join(&name).join("10-example.disabled");
         fs::rename(&example, dir.join(&name).join("10-example")).unwrap();
         assert!(dir.join(&name).join("README.md").exists());
     }
-    lint(&dir).exits(0).says(&["nothing found in 54 directories with 108 entries"]);
+    lint(&dir).exits(0).says(&["nothing found in 63 directories with 126 entries"]);
     let again = hooks(&["init", "--dir", dir.to_str().unwrap(), "--json"]).exits(0);
     let made: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(made["made"].as_array().unwrap().len(), 54, "only the examples were gone");
-    assert_eq!(made["kept"].as_array().unwrap().len(), 108);
+    assert_eq!(made["made"].as_array().unwrap().len(), 63, "only the examples were gone");
+    assert_eq!(made["kept"].as_array().unwrap().len(), 126);
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Operations of both versions, each on what the ones before have left.
-const BOTH: [&str; 17] = [
+const BOTH: [&str; 20] = [
     "instance add -t mirror -n node1:node2 -s 2M --swap-size 1M -m 64M -i 10.1.2.3 -o none web1",
     "instance add -t diskless -n node2 -m 64M -o none --no-start null1",
     "refused: instance start web9",
@@ -36,6 +36,9 @@ const BOTH: [&str; 17] = [
     "instance replace-disks web1",
     "backup export -n node1 web1",
     "backup import -t file -n node2 --src-node node1 --src-dir web1 -s 2M --swap-size 1M -m 64M -p 1 -o none --no-start web2",
+    "instance snapshot create web2",
+    "instance snapshot rollback -f web2",
+    "instance snapshot remove web2",
     "instance remove -f web1",
     "instance remove -f null1",
     "node remove node3",

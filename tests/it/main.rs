@@ -7,6 +7,7 @@
 
 mod as_typed;
 mod ask;
+mod backups;
 mod boot_media;
 mod carried_over;
 mod certificates;

@@ -1,5 +1,6 @@
 //! `/metrics` in the Prometheus text format: the master's histograms, and gauges of the current state.
 
+mod backups;
 mod guests;
 mod recovery;
 
@@ -94,6 +95,7 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
     guests::add(&mut page, &instances);
     recovery::add(&mut page, &cluster, &nodes, &instances);
+    backups::add(&mut page, master).await?;
     histograms(&mut page, &ask_master(master, counted).await?);
     Ok(page.0)
 }

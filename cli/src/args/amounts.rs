@@ -61,6 +61,11 @@ pub(super) fn vcpus(text: &str) -> Result<u32, String> {
     in_range(text, 1, VCPUS_MAX)
 }
 
+/// A number whose range the master checks.
+pub(super) fn count(text: &str) -> Result<u32, String> {
+    whole(text).ok_or_else(|| "it must be a whole number, such as 7".to_owned())
+}
+
 /// A number of rows.
 pub(super) fn rows(text: &str) -> Result<u32, String> {
     in_range(text, 1, 10_000)

@@ -1,13 +1,15 @@
 //! Arguments of `gnt-backup`.
 
 use clap::Subcommand;
-use muster_core::names::{InstanceName, NodeName, OsName};
+use muster_core::names::{InstanceName, NodeName, OsName, ScheduleName};
 
 use super::{
+    amounts,
     common::{OperationFlags, ShutdownTimeout},
     ganeti::{self, NoPrompt},
     hardware::NewInstance,
     list::BackupQuery,
+    schedule::{self, ScheduleVerb},
     values,
 };
 
@@ -18,12 +20,18 @@ pub(crate) enum BackupVerb {
     Operation(BackupOperation),
     #[command(flatten)]
     Query(BackupQuery),
+    /// Back up instances every day
+    #[command(subcommand)]
+    Schedule(ScheduleVerb),
 }
 
 /// Verbs of `gnt-backup` that submit operations.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum BackupOperation {
     /// Export an instance's disks to a node
+    ///
+    /// A plain export replaces the previous plain one on that node. --incremental, --keep and --schedule add a generation instead.
+    #[command(after_help = "Example: gnt-backup export -n node3 --incremental --keep 7 web1")]
     Export {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -34,6 +42,15 @@ pub(crate) enum BackupOperation {
         /// Do not shut down the instance during the export
         #[arg(long)]
         noshutdown: bool,
+        /// Store only the changes since the last generation, while the instance runs
+        #[arg(long)]
+        incremental: bool,
+        /// Afterwards keep only the last N generations, apart from those of schedules
+        #[arg(long, value_name = "N", value_parser = amounts::count)]
+        keep: Option<u32>,
+        /// Make this schedule's incremental backup now, and apply its retention
+        #[arg(long, value_parser = schedule::name, conflicts_with = "keep")]
+        schedule: Option<ScheduleName>,
         #[command(flatten)]
         timeout: ShutdownTimeout,
         /// Has no effect: the transfer needs no extra time to start
@@ -58,12 +75,30 @@ pub(crate) enum BackupOperation {
         /// The node that stores the export
         #[arg(long, value_name = "NODE", value_parser = values::node)]
         src_node: NodeName,
-        /// The export: the name of the exported instance, or the export's UUID [default: the new instance's name]
+        /// The export: the name of the exported instance, the export's UUID, or the path of a directory on that node
+        /// [default: the new instance's name]
         #[arg(long, value_name = "EXPORT", value_parser = values::export)]
         src_dir: Option<String>,
+        /// The generation to restore [default: the newest export]
+        #[arg(long, value_name = "N", value_parser = amounts::count)]
+        generation: Option<u32>,
         /// Do not restore the exported tags
         #[arg(long, conflicts_with = "tags")]
         no_tags: bool,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Read an instance's exports and check their checksums, without restoring them
+    Verify {
+        /// The exported instance; it need not exist any more
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        /// Only the exports on this node
+        #[arg(short, long, value_name = "NODE", value_parser = values::node)]
+        node: Option<NodeName>,
+        /// Only this generation
+        #[arg(long, value_name = "N", value_parser = amounts::count)]
+        generation: Option<u32>,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -76,6 +111,12 @@ pub(crate) enum BackupOperation {
         /// The node that stores the exports; required if several nodes have an export of the same instance
         #[arg(short, long, value_name = "NODE", value_parser = values::node)]
         node: Option<NodeName>,
+        /// Remove this generation instead of the plain export
+        #[arg(long, value_name = "N", value_parser = amounts::count)]
+        generation: Option<u32>,
+        /// Remove the plain export and all generations
+        #[arg(long, conflicts_with = "generation")]
+        all: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -207,7 +207,7 @@ pub(crate) struct NewCluster {
     /// Master IP address, which moves with the master role
     #[arg(long, value_name = "IP[/PREFIX]", requires = "master_netdev", value_parser = values::master_ip)]
     pub(crate) master_ip: Option<MasterIp>,
-    /// Allow hypervisor parameters such as kernel_path to name files below this directory; may be repeated
+    /// Allow hypervisor parameters such as kernel_path and gnt-backup import to name paths below this directory; may be repeated
     #[arg(long, value_name = "DIR", value_parser = values::directory)]
     pub(crate) allow_path: Vec<FilePath>,
     /// Has no effect: Muster does not use SSH

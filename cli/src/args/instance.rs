@@ -17,6 +17,7 @@ use super::{
     params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, SecretOsFlag},
     placement::{OverrideFlags, PlacementFlags},
     selection::SelectionFlags,
+    snapshot::SnapshotVerb,
     tags::TagsVerb,
     values::{self, Placement},
 };
@@ -38,6 +39,9 @@ pub(crate) enum InstanceVerb {
     Tags(TagsVerb),
     #[command(flatten)]
     OnDisk(DiskVerb),
+    /// Save an instance's disks and configuration, and return to them
+    #[command(subcommand)]
+    Snapshot(SnapshotVerb),
 }
 
 /// Verbs of `gnt-instance` that create, change or remove an instance.

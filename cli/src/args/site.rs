@@ -27,7 +27,7 @@ pub(crate) struct AllowedParameters {
     /// Stop allowing this file
     #[arg(long, value_name = "PATH", value_parser = values::file_path)]
     pub(crate) disallow_file: Vec<FilePath>,
-    /// Allow hypervisor parameters such as kernel_path to name files below this directory; may be repeated
+    /// Allow hypervisor parameters such as kernel_path and gnt-backup import to name paths below this directory; may be repeated
     #[arg(long, value_name = "DIR", value_parser = values::directory)]
     pub(crate) allow_path: Vec<FilePath>,
     /// Stop allowing this directory

@@ -412,11 +412,10 @@ pub(super) fn instance(text: &str) -> Result<InstanceName, String> {
 /// An export: the name of the instance, or its own uuid, which has the form of a name.
 pub(super) fn export(text: &str) -> Result<String, String> {
     if text.starts_with('/') {
-        return Err("importing the directory of a Ganeti export is not supported yet; specify an export of this cluster, \
-                    as shown by gnt-backup list"
-            .to_owned());
+        return directory(text).map(String::from);
     }
-    let wrong = |_| "it must be the name of the exported instance, or the export's UUID".to_owned();
+    let wrong =
+        |_| "it must be the name of the exported instance, the export's UUID, or an absolute path".to_owned();
     InstanceName::parse(text).map(String::from).map_err(wrong)
 }
 

@@ -9,7 +9,7 @@ use super::{amounts, common::AsJson};
 /// Verbs of `gnt-cluster watcher`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum WatcherVerb {
-    /// Hold automatic restarts and recovery for a while; jobs that are in the queue continue
+    /// Hold automatic restarts, recovery and scheduled backups for a while; jobs that are in the queue continue
     Pause {
         /// For example 30m, 2h or 1d; without a unit: seconds
         #[arg(value_parser = pause)]

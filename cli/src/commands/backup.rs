@@ -1,9 +1,11 @@
 //! Implementation of `gnt-backup`.
 
+use std::collections::BTreeSet;
+
 use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
-    ops::{BackupExport, BackupRemove, ImportSource, Omitted},
+    ops::{BackupExport, BackupRemove, BackupVerify, ImportSource, Omitted},
     shared_map::SharedMap,
 };
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
@@ -11,22 +13,40 @@ use muster_proto::v1::{ExportInfo, ListExportsRequest};
 use super::{
     hardware,
     operation::{self, OperationBatch},
-    show, texts, warn_if_given,
+    schedule, show, texts, warn_if_given,
 };
 use crate::{
     args::{BackupOperation, BackupVerb, ConnectionFlags},
     exit::Failure,
+    output::note,
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Result<(), Failure> {
     match verb {
         BackupVerb::Query(query) => show::exports(connection, query).await,
-        BackupVerb::Operation(BackupOperation::Remove { names, node: None, operation }) => {
+        BackupVerb::Operation(BackupOperation::Remove { names, node: None, generation, all, operation }) => {
             let known = exports(connection, Vec::new()).await?;
-            let removed =
-                |instance: InstanceName| Ok(BackupRemove { node: node_of(&known, &instance)?, instance });
+            let removed = |instance: InstanceName| {
+                Ok(BackupRemove { node: node_of(&known, &instance)?, instance, generation, all })
+            };
             let operations = names.into_iter().map(removed).collect::<Result<Vec<_>, Failure>>()?;
             operation::carry_out(connection, OperationBatch::all(operations, operation)).await
+        }
+        BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
+        BackupVerb::Operation(BackupOperation::Verify { name, node, generation, operation }) => {
+            let nodes = match node {
+                Some(node) => vec![node],
+                None => nodes_of(&exports(connection, Vec::new()).await?, &name, generation)?.1,
+            };
+            let is_quiet = operation.submit || operation.dry_run;
+            let verify =
+                |node: &NodeName| BackupVerify { instance: name.clone(), node: node.clone(), generation };
+            operation::carry_out(connection, OperationBatch::all(nodes.iter().map(verify), operation))
+                .await?;
+            if !is_quiet {
+                note(&format!("{name} on {}: all checksums match", texts(nodes).join(", ")));
+            }
+            Ok(())
         }
         BackupVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
     }
@@ -38,21 +58,37 @@ async fn exports(connection: &ConnectionFlags, nodes: Vec<NodeName>) -> Result<V
     Ok(answer(master.queries().list_exports(ListExportsRequest { nodes: texts(nodes) })).await?.exports)
 }
 
-/// The one node that stores an instance's export.
-fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, Failure> {
+/// Returns an instance's full name, and the nodes that store its exports, or those with a generation if any has it.
+fn nodes_of(
+    exports: &[ExportInfo],
+    instance: &InstanceName,
+    generation: Option<u32>,
+) -> Result<(InstanceName, Vec<NodeName>), Failure> {
     let exported: SharedMap<InstanceName, ()> =
         exports.iter().filter_map(|export| Some((InstanceName::parse(&export.instance).ok()?, ()))).collect();
     let instance = instance.meant(&exported).unwrap_or(instance);
     let of_instance = exports.iter().filter(|export| export.instance == instance.as_str());
-    let mut nodes: Vec<&str> = of_instance.map(|export| export.node.as_str()).collect();
-    nodes.sort_unstable();
-    match &nodes[..] {
-        [] => Err(Failure::Refused(format!("there is no export of {instance}; see gnt-backup list"))),
-        [node] => NodeName::parse(node).map_err(|error| Failure::Refused(error.to_string())),
-        [first, ..] => Err(Failure::Refused(format!(
+    let is_meant =
+        |export: &&ExportInfo| export.generation.as_ref().is_some_and(|it| Some(it.number) == generation);
+    let narrows = of_instance.clone().any(|export| is_meant(&export));
+    let nodes = BTreeSet::from_iter(
+        of_instance.filter(|it| !narrows || is_meant(it)).filter_map(|it| NodeName::parse(&it.node).ok()),
+    );
+    if nodes.is_empty() {
+        return Err(Failure::Refused(format!("there is no export of {instance}; see gnt-backup list")));
+    }
+    Ok((instance.clone(), Vec::from_iter(nodes)))
+}
+
+/// The one node that stores an instance's exports.
+fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, Failure> {
+    let (instance, nodes) = nodes_of(exports, instance, None)?;
+    match nodes[0].clone() {
+        only if nodes.len() == 1 => Ok(only),
+        first => Err(Failure::Refused(format!(
             "there are exports of {instance} on {}; specify which one to remove, for example: gnt-backup remove -n \
              {first} {instance}",
-            nodes.join(", ")
+            texts(nodes).join(", ")
         ))),
     }
 }
@@ -61,29 +97,52 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
         BackupVerb::Query(_) => Ok(None),
+        BackupVerb::Schedule(verb) => Ok(schedule::asked(verb)),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
     }
 }
 
 fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
-        BackupOperation::Remove { node: None, .. } => {
+        BackupOperation::Verify { name, node: Some(node), generation, operation } => {
+            OperationBatch::one(BackupVerify { instance: name, node, generation }, operation)
+        }
+        BackupOperation::Remove { node: None, .. } | BackupOperation::Verify { node: None, .. } => {
             return Err(Failure::Usage("specify the node that stores the export, with -n".to_owned()));
         }
-        BackupOperation::Remove { names, node: Some(node), operation } => {
-            let remove = |instance| BackupRemove { instance, node: node.clone() };
+        BackupOperation::Remove { names, node: Some(node), generation, all, operation } => {
+            let remove = |instance| BackupRemove { instance, node: node.clone(), generation, all };
             OperationBatch::all(names.into_iter().map(remove), operation)
         }
-        BackupOperation::Export { name, node, noshutdown, timeout, long_sleep, prompt: _, operation } => {
+        BackupOperation::Export {
+            name,
+            node,
+            noshutdown,
+            incremental,
+            keep,
+            schedule,
+            timeout,
+            long_sleep,
+            prompt: _,
+            operation,
+        } => {
             warn_if_given(long_sleep, "--long-sleep", "the transfer needs no extra time to start");
             let shutdown_timeout_s = timeout.seconds;
-            let export = BackupExport { instance: name, node, no_shutdown: noshutdown, shutdown_timeout_s };
+            let export = BackupExport {
+                instance: name,
+                node,
+                no_shutdown: noshutdown,
+                shutdown_timeout_s,
+                incremental,
+                keep,
+                schedule,
+            };
             OperationBatch::one(export, operation)
         }
-        BackupOperation::Import { new, os, src_node, src_dir, no_tags, operation } => {
+        BackupOperation::Import { new, os, src_node, src_dir, generation, no_tags, operation } => {
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
             let omitted = Omitted { tags: no_tags, ..Omitted::default() };
-            let source = ImportSource { omitted, ..ImportSource::new(src_node, export) };
+            let source = ImportSource { omitted, generation, ..ImportSource::new(src_node, export) };
             OperationBatch::one(hardware::import(*new, os, source)?, operation)
         }
     })

@@ -17,7 +17,7 @@ use super::{
     deferred::{Action, Deferred},
     hardware,
     operation::{self, OperationBatch, Subject},
-    show, tags, texts, warn_if_given,
+    show, snapshot, tags, texts, warn_if_given,
 };
 use crate::{
     args::{
@@ -33,6 +33,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
     match verb {
         InstanceVerb::Query(query) => show::instances(connection, query).await,
         InstanceVerb::Console(args) => console::run(connection, args).await,
+        InstanceVerb::Snapshot(verb) => snapshot::run(connection, verb).await,
         InstanceVerb::Tags(verb) => tags::run(connection, "instance", verb).await,
         InstanceVerb::Operation(verb) => {
             let batch = operation(verb.clone())?;
@@ -70,6 +71,7 @@ async fn check_all_exist(connection: &ConnectionFlags, names: Vec<InstanceName>)
 pub(super) fn asked(verb: InstanceVerb) -> Result<Option<OperationBatch>, Failure> {
     Ok(match verb {
         InstanceVerb::Query(_) | InstanceVerb::Console(_) => None,
+        InstanceVerb::Snapshot(verb) => snapshot::asked(verb),
         InstanceVerb::Tags(verb) => tags::asked("instance", verb),
         InstanceVerb::Operation(verb) => Some(operation(verb)?),
         InstanceVerb::Power(verb) => Some(power(verb)?),
@@ -96,7 +98,7 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
             )
         }
         InstanceOperation::Remove { name, force, timeout, operation } => {
-            let subject = Subject::Instance(name.clone());
+            let subject = Subject::Removed(name.clone());
             let question = format!("This removes instance {name} and its disks.");
             let remove = InstanceRemove { instance: name, shutdown_timeout_s: timeout.seconds };
             OperationBatch::one(remove, operation).after(question, force).about(subject)

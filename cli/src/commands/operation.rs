@@ -50,6 +50,8 @@ pub(super) struct OperationBatch {
 #[derive(Debug, Clone)]
 pub(super) enum Subject {
     Instance(InstanceName),
+    /// An instance whose snapshots the prompt must list too.
+    Removed(InstanceName),
     Node(NodeName),
 }
 
@@ -148,11 +150,18 @@ pub(super) async fn carry_out(
 
 /// The question with the name that the master knows in the place of the one that was typed.
 async fn with_full_name(master: &Master, question: &str, subject: &Subject) -> Result<String, Failure> {
+    let mut question = question.to_owned();
     let (kind, typed, known) = match subject {
-        Subject::Instance(typed) => {
+        Subject::Instance(typed) | Subject::Removed(typed) => {
             let request =
                 v1::ListInstancesRequest { names: vec![typed.to_string()], live: false, ask_agents: false };
             let listed = answer(master.queries().list_instances(request)).await?;
+            let snapshots = Vec::from_iter(
+                listed.instances.iter().flat_map(|it| &it.snapshots).map(|it| it.name.as_str()),
+            );
+            if matches!(subject, Subject::Removed(_)) && !snapshots.is_empty() {
+                question += &format!(" Its snapshots are removed too: {}.", snapshots.join(", "));
+            }
             ("instance", typed.as_str(), listed.instances.into_iter().next().map(|instance| instance.name))
         }
         Subject::Node(typed) => {

@@ -93,7 +93,7 @@ fn bad_input_is_a_usage_error_that_names_the_parameter() {
         (ADD, "-s 1 --no-nics --net 0", "cannot be used with"),
         (ADD, "-s 1 -m 1G -B memory=1G", "maxmem is given twice: -m"),
         (ADD, "-s 1 -H xen-pvm:kernel_path=", "unsupported hypervisor xen-pvm"),
-        (IMPORT, "--src-dir /srv/export/web1", "Ganeti export is not supported"),
+        (IMPORT, "--src-dir export/web1", "an absolute path"),
         (MODIFY, "-p 2 -B vcpus=2", "vcpus is given twice: -p"),
         (MODIFY, "-B vcpus=1 -B vcpus=2", "vcpus is given twice"),
         (MODIFY, "-B vpcus=2", "did you mean vcpus"),

@@ -11,8 +11,11 @@ pub(crate) const DEFAULT: &[&str] = &["node", "export", "size", "ctime"];
 /// The same with `ganeti_compat`.
 pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
 
+/// The fields that are added to either if a generation is listed.
+pub(crate) const OF_GENERATIONS: [&str; 4] = ["generation", "type", "stored", "schedule"];
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "size ctime shutdown path uuid";
+pub(crate) const OWN: &str =
+    "size ctime shutdown path uuid generation type stored schedule consistency prefix";
 
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
@@ -30,4 +33,31 @@ pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
         .about(Kind::Text, "Directory on the node"),
     field("uuid", "UUID", |export: &ExportInfo| Value::text(&export.uuid))
         .about(Kind::Text, "UUID of the export"),
+    field("generation", "Generation", |export: &ExportInfo| {
+        Value::optional(export.generation.as_ref(), |it| Value::number(it.number))
+    })
+    .about(Kind::Number, "Number of the generation"),
+    field("type", "Type", |export: &ExportInfo| {
+        Value::text(
+            export
+                .generation
+                .as_ref()
+                .map_or("plain", |it| if it.incremental { "incremental" } else { "full" }),
+        )
+    })
+    .about(Kind::Text, "How it was taken: plain, full or incremental"),
+    field("stored", "Stored", |export: &ExportInfo| {
+        Value::optional(export.generation.as_ref(), |it| Value::Size(it.stored_bytes.div_ceil(1 << 20)))
+    })
+    .about(Kind::Size, "Space that the generation added"),
+    field("schedule", "Schedule", |export: &ExportInfo| {
+        Value::optional(export.generation.as_ref(), |it| Value::text(it.schedule()))
+    })
+    .about(Kind::Text, "Schedule that prunes the generation"),
+    field("consistency", "Consistency", |export: &ExportInfo| Value::text(&export.consistency))
+        .about(Kind::Text, "State of the file systems: stopped, frozen or crash"),
+    field("prefix", "Prefix", |export: &ExportInfo| {
+        Value::optional(export.generation.as_ref(), |it| Value::text(&it.name))
+    })
+    .about(Kind::Text, "Start of the generation's file names"),
 ];

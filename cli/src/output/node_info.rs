@@ -63,6 +63,17 @@ pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTree
     let mut names = BTreeMap::new();
     for instance in instances {
         names.insert(instance.uuid.clone(), instance.name.clone());
+        for snapshot in &instance.snapshots {
+            let files = snapshot
+                .volumes
+                .iter()
+                .filter_map(|volume| volume.strip_prefix("file/")?.strip_suffix(".raw"));
+            names.extend(
+                files.map(|uuid| {
+                    (uuid.to_owned(), format!("snapshot {} of {}", snapshot.name, instance.name))
+                }),
+            );
+        }
         for disk in instance.disks.iter().chain(&instance.firmware_store) {
             let prefix = if disk.given_name.is_some() { "" } else { "disk " };
             let name = format!("{prefix}{} of {}", disk.name, instance.name);
@@ -70,7 +81,9 @@ pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTree
             names.insert(disk.uuid.clone(), name);
         }
     }
-    names.extend(exports.iter().map(|export| (export.uuid.clone(), export.instance.clone())));
+    let directory =
+        |export: &ExportInfo| export.path.rsplit_once('/').map_or(&*export.uuid, |(_, name)| name).to_owned();
+    names.extend(exports.iter().map(|export| (directory(export), export.instance.clone())));
     names
 }
 

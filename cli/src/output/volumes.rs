@@ -1,9 +1,9 @@
 //! Rows and fields of `gnt-node volumes`.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use muster_core::storage::PoolName;
-use muster_proto::v1::{DiskInfo, InstanceInfo, NodeInfo, PoolInfo};
+use muster_proto::v1::{InstanceInfo, NodeInfo, PoolInfo};
 
 use super::{
     fields::{Field, Value, field},
@@ -43,15 +43,40 @@ pub(crate) const FIELDS: &[Field<Volume>] = &[
     field("disk", "Disk", |volume: &Volume| Value::text(&volume.disk)),
 ];
 
-/// Returns the volumes that the nodes report, and the names of the nodes without a current report.
-pub(crate) fn rows(nodes: &[NodeInfo], instances: &[InstanceInfo]) -> (Vec<Volume>, Vec<String>) {
-    let mut owners: HashMap<&str, (&InstanceInfo, &DiskInfo)> = HashMap::new();
+/// The user of a volume.
+#[derive(Clone, Default)]
+struct Owner {
+    pool: String,
+    instance: String,
+    /// The disk's name, or `@` and the snapshot's.
+    disk: String,
+}
+
+/// Indexes the owners by the two names that nodes report for a volume: its UUID, and its ID in the pool.
+fn owners(instances: &[InstanceInfo]) -> HashMap<&str, Owner> {
+    let mut owners = HashMap::new();
     for instance in instances {
+        let owner = |pool: &str, disk| Owner { pool: pool.to_owned(), instance: instance.name.clone(), disk };
         for disk in instance.disks.iter().chain(&instance.firmware_store) {
-            let names = disk.mirrors.iter().map(|mirror| &mirror.uuid).chain([&disk.uuid]);
-            owners.extend(names.map(|name| (name.as_str(), (instance, disk))));
+            let names =
+                disk.mirrors.iter().flat_map(|it| [&it.uuid, &it.volume]).chain([&disk.uuid, &disk.volume]);
+            owners.extend(names.map(|name| (name.as_str(), owner(&disk.pool, disk.name.clone()))));
+        }
+        for snapshot in &instance.snapshots {
+            for (pool, id) in snapshot.volumes.iter().filter_map(|volume| volume.split_once('/')) {
+                owners.extend(
+                    [id, id.trim_end_matches(".raw")]
+                        .map(|name| (name, owner(pool, format!("@{}", snapshot.name)))),
+                );
+            }
         }
     }
+    owners
+}
+
+/// Returns the volumes that the nodes report, and the names of the nodes without a current report.
+pub(crate) fn rows(nodes: &[NodeInfo], instances: &[InstanceInfo]) -> (Vec<Volume>, Vec<String>) {
+    let owners = owners(instances);
     let (mut volumes, mut unreported) = (Vec::new(), Vec::new());
     for node in nodes {
         let Some(state) = report(node) else {
@@ -59,7 +84,7 @@ pub(crate) fn rows(nodes: &[NodeInfo], instances: &[InstanceInfo]) -> (Vec<Volum
             continue;
         };
         volumes.extend(state.disks.iter().map(|file| {
-            let owner = owners.get(file.uuid.as_str());
+            let Owner { pool, instance, disk } = owners.get(file.uuid.as_str()).cloned().unwrap_or_default();
             Volume {
                 node: node.name.clone(),
                 name: file.uuid.clone(),
@@ -67,9 +92,9 @@ pub(crate) fn rows(nodes: &[NodeInfo], instances: &[InstanceInfo]) -> (Vec<Volum
                 used_mib: Some(file.used_bytes.div_ceil(1 << 20)),
                 devices: Vec::new(),
                 vg: None,
-                pool: owner.map(|(_, disk)| disk.pool.clone()).unwrap_or_default(),
-                instance: owner.map(|(instance, _)| instance.name.clone()).unwrap_or_default(),
-                disk: owner.map(|(_, disk)| disk.name.clone()).unwrap_or_default(),
+                pool,
+                instance,
+                disk,
             }
         }));
     }
@@ -83,9 +108,7 @@ pub(crate) fn add_pools(
     nodes: &[NodeInfo],
     instances: &[InstanceInfo],
 ) {
-    let disks = instances.iter().flat_map(|it| it.disks.iter().chain(&it.firmware_store));
-    let in_use: HashSet<&String> =
-        disks.flat_map(|disk| disk.mirrors.iter().map(|it| &it.volume).chain([&disk.volume])).collect();
+    let in_use = owners(instances);
     let instances: HashMap<&str, &InstanceInfo> = instances.iter().map(|it| (it.name.as_str(), it)).collect();
     for (info, pool) in pools.iter().map(|info| (info, definition(info))) {
         for (report, volume) in
@@ -94,18 +117,16 @@ pub(crate) fn add_pools(
             let owner = instances.get(volume.instance());
             let node = owner.filter(|_| info.shared).map_or(&report.node, |instance| &instance.primary);
             // Two pools may be on the same storage, and neither must show the other's disks as unused.
-            let is_listed_elsewhere = owner.is_none() && volume.marked && in_use.contains(&volume.id);
+            let is_listed_elsewhere =
+                owner.is_none() && volume.marked && in_use.contains_key(volume.id.as_str());
             if is_listed_elsewhere
                 || (pool.name == PoolName::FILE.as_str() && (volume.marked || owner.is_none()))
                 || nodes.iter().all(|it| it.name != *node)
             {
                 continue;
             }
-            let mut disks =
-                owner.into_iter().flat_map(|instance| instance.disks.iter().chain(&instance.firmware_store));
-            let disk = disks.find(|disk| {
-                disk.volume == volume.id || disk.mirrors.iter().any(|it| it.volume == volume.id)
-            });
+            // An adopted name may exist on several nodes, so only the owner is searched.
+            let disk = owner.and_then(|it| owners(std::slice::from_ref(*it)).remove(volume.id.as_str()));
             rows.push(Volume {
                 node: node.clone(),
                 name: volume.id.clone(),
@@ -115,7 +136,7 @@ pub(crate) fn add_pools(
                 vg: pool.params.get("vg").cloned(),
                 pool: pool.name.clone(),
                 instance: volume.instance().to_owned(),
-                disk: disk.map(|disk| disk.name.clone()).unwrap_or_default(),
+                disk: disk.map(|it| it.disk).unwrap_or_default(),
             });
         }
     }

@@ -16,6 +16,7 @@ use crate::{
     storage::{PoolName, VolumeRef, compact},
 };
 
+mod backup;
 mod host;
 mod hotplug;
 mod mirror;
@@ -23,6 +24,7 @@ mod node;
 mod os;
 mod volume;
 
+pub use backup::{BackupCall, BackupImage, VolumeCopy};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
 pub use mirror::{
@@ -68,7 +70,11 @@ pub enum Image {
         disk: VolumeRef,
     },
     /// A file in an export, staged ones for writing.
-    Export { export: Uuid, name: String },
+    Export {
+        export: Uuid,
+        name: String,
+    },
+    Backup(BackupImage),
 }
 
 /// A call that the master carries out itself.
@@ -194,6 +200,15 @@ pub struct Output {
     /// The specification of a running guest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<Box<GuestSpec>>,
+    /// The snapshot or export for which the guest's file systems were frozen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frozen_for: Option<Uuid>,
+    /// Whether a staged generation builds on its parent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continues_chain: bool,
+    /// The space that a published generation takes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
     /// What the operator should know although the call was carried out.
     // Missing in answers that release 5759b74 journaled.
     #[serde(default)]
@@ -325,11 +340,12 @@ impl MasterCall {
         match self {
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let what = match (from, to) {
+                    (Image::Backup(image), _) => image.text(),
                     (_, Image::Export { name, .. }) => format!("export disk {}", disk_of_image(name)),
-                    (Image::Export { name, .. }, Image::Disk { .. }) => {
+                    (Image::Export { name, .. }, _) => {
                         format!("import disk {}", disk_of_image(name))
                     }
-                    (Image::Disk { disk }, Image::Disk { .. }) => format!("copy disk {}", disk.name),
+                    (Image::Disk { disk }, _) => format!("copy disk {}", disk.name),
                 };
                 if from_node == to_node { what } else { format!("{what} from {from_node} to {to_node}") }
             }

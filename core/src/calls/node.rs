@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::{HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync, VolumeCall};
 use crate::{
+    calls::BackupCall,
     devices::PoolName,
     names::{InstanceName, OsName},
     os_image::OsImage,
@@ -165,6 +166,7 @@ pub enum NodeCall {
     /// About a guest that moves while it runs.
     Migration(MigrationCall),
     Volume(VolumeCall),
+    Backup(BackupCall),
 }
 
 impl NodeCall {
@@ -206,6 +208,7 @@ impl NodeCall {
             NodeCall::Mirror(call) => call.text(),
             NodeCall::Migration(call) => call.text(),
             NodeCall::Volume(call) => call.text(),
+            NodeCall::Backup(call) => call.text(),
         }
     }
 
@@ -236,6 +239,7 @@ impl NodeCall {
             NodeCall::ImageRemove { image } => Some(*image),
             NodeCall::Mirror(call) => call.object(),
             NodeCall::Migration(call) => Some(call.instance()),
+            NodeCall::Backup(call) => Some(call.object()),
         }
     }
 
@@ -258,6 +262,9 @@ impl NodeCall {
             }
             NodeCall::Mirror(MirrorCall::Serve { volumes, .. }) => volumes.clone(),
             NodeCall::Volume(call) => call.volumes(),
+            NodeCall::Backup(call) => {
+                call.copies().iter().flat_map(|it| [it.from.clone(), it.to.clone()]).collect()
+            }
             NodeCall::DiskClose { .. }
             | NodeCall::Hotplug { .. }
             | NodeCall::GuestResume { .. }
@@ -304,6 +311,9 @@ impl NodeCall {
                 }
             }
             NodeCall::Migration(MigrationCall::Send { instance, port: at, .. }) => *at = port(instance),
+            NodeCall::Backup(BackupCall::Capture { since, .. }) => {
+                *since = since.filter(|_| outputs.iter().any(|output| output.continues_chain));
+            }
             NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
                 let mut running = outputs.iter().rev().filter_map(|output| output.running.as_deref());
                 if let Some(running) = running.find(|running| running.uuid == guest.uuid) {
@@ -334,6 +344,7 @@ impl NodeCall {
             | NodeCall::DisksSnapshot { .. }
             | NodeCall::Mirror(_)
             | NodeCall::Volume(_)
+            | NodeCall::Backup(_)
             | NodeCall::Migration(_) => {}
         }
     }

@@ -9,6 +9,7 @@ use super::InstanceParams;
 use crate::{
     cloud_init::CloudInit,
     devices::{DeviceName, Mac, Slot},
+    model::backup::Generation,
     names::{InstanceName, NetworkName, NodeName, OsName},
     params::{DiskParams, NicParams, Overrides},
     tags::Tags,
@@ -17,7 +18,7 @@ use crate::{
 /// A saved copy of an instance's disks on a node, with the description that an import restores.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Export {
-    /// Names the directory on the node.
+    /// Names the directory of a plain export.
     pub uuid: Uuid,
     /// The instance that was exported.
     pub instance: InstanceName,
@@ -42,12 +43,20 @@ pub struct Export {
     pub os_is_image: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cloud_init: Option<Box<CloudInit>>,
+    /// `None` for a plain export, which the next plain one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<Generation>,
 }
 
 impl Export {
     /// Returns the image file of the disk at an index: `sda.raw`, `sdb.raw` and so on.
     pub fn image(index: usize) -> String {
-        format!("sd{}.raw", ('a'..='z').nth(index).expect("an instance has at most 17 volumes"))
+        format!("{}.raw", Export::disk_name(index))
+    }
+
+    /// Returns the name of the disk at an index in file names.
+    pub fn disk_name(index: usize) -> String {
+        format!("sd{}", ('a'..='z').nth(index).expect("an instance has at most 17 volumes"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! An instance, with its disks, their replicas, and its NICs.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
@@ -10,6 +10,7 @@ use crate::{
     cloud_init::CloudInit,
     devices::{Device, DeviceName, Mac, Slot, VolumeRef},
     disk_template::DiskTemplate,
+    model::Snapshot,
     names::{InstanceName, NodeName, OsName},
     params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, PrivateOsParams},
     tags::Tags,
@@ -206,6 +207,9 @@ pub struct Instance {
     /// The times of its latest automatic recoveries, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovered_ms: Vec<u64>,
+    /// From the oldest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub snapshots: Vec<Arc<Snapshot>>,
 }
 
 impl Instance {

@@ -38,6 +38,8 @@ impl Cluster {
                 let mut disks = self.instances.values().flat_map(|instance| &instance.disks);
                 disks.find(|disk| disk.has_volume(volume.name)).map(|disk| disk.size_mib)
             }
+            // The node checks these against the size in the call.
+            Image::Backup(_) => None,
             Image::Export { export: uuid, name } => {
                 let export = self.exports.values().find(|export| export.uuid == *uuid)?;
                 let mut disks = export.disks.iter().enumerate();

@@ -77,10 +77,11 @@ impl Instance {
 }
 
 impl Cluster {
+    /// Iterates over the instances that have a disk or a snapshot in a pool.
     pub fn instances_in_pool<'a>(&'a self, pool: &'a PoolName) -> impl Iterator<Item = &'a Instance> {
         self.instances
             .values()
-            .filter(move |instance| instance.disks.iter().any(|disk| disk.volume.pool == *pool))
+            .filter(move |instance| instance.owned_volumes().any(|(_, volume)| volume.pool == *pool))
     }
 
     /// Iterates over the online nodes that reach a pool.

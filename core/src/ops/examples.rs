@@ -1,8 +1,10 @@
 //! Example clusters. They are the basis of every operation's `examples`, and so of the property tests (laws) that run
 //! on all of them.
 
+mod backups;
 mod storage;
 
+pub use self::backups::{schedule_name, with_backups, with_snapshot};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 
 use std::{collections::BTreeMap, net::IpAddr};
@@ -193,6 +195,7 @@ fn instance(
         cloud_init: Default::default(),
         os_is_image: false,
         disks_active: false,
+        snapshots: Vec::new(),
     }
 }
 
@@ -256,6 +259,7 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         params: Overrides::default(),
     };
     Export {
+        generation: None,
         uuid: uuid(300),
         instance: instance_name(instance),
         node: node_name(node),
@@ -302,6 +306,7 @@ pub fn new_cluster() -> Cluster {
         cleanups: BTreeMap::new(),
         images: Default::default(),
         pools: Default::default(),
+        backup_schedules: Default::default(),
     }
 }
 

@@ -7,6 +7,7 @@ use super::{ImportSource, InstanceModify, Op};
 use crate::{
     model::Cluster,
     names::{InstanceName, NodeName},
+    ops::SnapshotRollback,
     shared_map::SharedMap,
     tags::TagObject,
 };
@@ -21,6 +22,8 @@ pub enum KnownName<'a> {
     Import(&'a mut ImportSource),
     /// The instance and the new secondary of a modification, and the networks of the instance's NICs.
     Modified(&'a mut InstanceModify),
+    /// The instance of a rollback, and the NICs of its snapshot.
+    Rollback(&'a mut SnapshotRollback),
     Node(&'a mut NodeName),
 }
 
@@ -48,6 +51,10 @@ impl KnownName<'_> {
                 KnownName::Instance(&mut op.instance).write_out(cluster);
                 op.secondary.iter_mut().for_each(|node| KnownName::Node(node).write_out(cluster));
                 op.expect_networks(cluster);
+            }
+            KnownName::Rollback(op) => {
+                KnownName::Instance(&mut op.instance).write_out(cluster);
+                op.expect_nics(cluster);
             }
             KnownName::Node(name) => *name = name.meant(&cluster.nodes).unwrap_or(name).clone(),
         }

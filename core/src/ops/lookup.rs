@@ -8,8 +8,8 @@ use super::Refusal;
 use crate::{
     devices::{Device, DeviceRef},
     groups::{AllocPolicy, Group},
-    model::{Cluster, Instance, Node},
-    names::{self, GroupName, InstanceName, NodeName, OsName},
+    model::{Cluster, Instance, Node, backup::BackupSchedule},
+    names::{self, GroupName, InstanceName, NodeName, OsName, ScheduleName},
     os_image::OsImage,
 };
 
@@ -128,4 +128,9 @@ pub(super) fn allocatable(cluster: &Cluster, node: &Node) -> Result<(), Refusal>
 /// Names of nodes, with commas.
 pub(super) fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeName>) -> String {
     nodes.map(NodeName::as_str).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn schedule<'a>(cluster: &'a Cluster, name: &ScheduleName) -> Result<&'a BackupSchedule, Refusal> {
+    let known = || cluster.backup_schedules.keys().map(ScheduleName::as_str);
+    cluster.backup_schedules.get(name).ok_or_else(|| unknown("backup schedule", name.as_str(), known()))
 }

@@ -65,8 +65,12 @@ mod plan;
 mod plan_parts;
 mod prepare;
 mod redact;
+mod schedule;
+mod snapshot;
 mod storage;
 mod tags;
+pub use schedule::settings::ScheduleSettings;
+
 #[cfg(test)]
 mod tests;
 mod volumes;
@@ -487,6 +491,13 @@ operations! {
     storage::remove::StorageRemove,
     disk::activate::DisksActivate,
     disk::deactivate::DisksDeactivate,
+    snapshot::create::SnapshotCreate,
+    snapshot::rollback::SnapshotRollback,
+    snapshot::remove::SnapshotRemove,
+    backup::verify::BackupVerify,
+    schedule::add::ScheduleAdd,
+    schedule::modify::ScheduleModify,
+    schedule::remove::ScheduleRemove,
 }
 
 pub use cluster::defaults::DefaultsChange;

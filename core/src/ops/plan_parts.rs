@@ -7,7 +7,7 @@ use super::{
     CheckInput, HookNodes, Plan, Refusal, SHUTDOWN_TIMEOUT_S_MAX, hooks, lookup, network::allocation,
 };
 use crate::{
-    calls::{Call, HostCall, HotplugChange, Image, MasterCall, NodeCall},
+    calls::{BackupCall, Call, HostCall, HotplugChange, Image, MasterCall, NodeCall},
     devices::VolumeRef,
     disk_template::Reach,
     locks::{LockName, Locks},
@@ -239,4 +239,8 @@ pub(super) fn lock_next_primary(locks: Locks, named: Option<&NodeName>) -> Locks
 
 pub(super) fn host(call: HostCall) -> Call {
     Call::Master(MasterCall::Host(call))
+}
+
+pub(super) fn backup(node: &NodeName, call: BackupCall) -> Call {
+    Call::Node(node.clone(), NodeCall::Backup(call))
 }

@@ -2,7 +2,7 @@
 
 use super::{
     CheckInput, DisksActivate, DisksDeactivate, HookNodes, InstanceRemove, InstanceShutdown, InstanceStart,
-    ObjectKind, Operation, Plan, Prepared, Refusal, Row, hooks::points,
+    ObjectKind, Operation, Plan, Prepared, Refusal, Row, hooks::points, snapshot,
 };
 use crate::{
     edit::Edit,
@@ -10,6 +10,7 @@ use crate::{
     hooks::{Env, HookPhase, HooksVersion},
     model::Cluster,
     names::{InstanceName, NodeName},
+    ops::{BackupRemove, BackupVerify, SnapshotRemove},
 };
 
 /// The properties of a job that hook scripts see.
@@ -70,6 +71,9 @@ pub(super) fn check_plan(cluster: &Cluster, row: &Row, target: &str, plan: &Plan
         InstanceStart::ROW,
         InstanceShutdown::ROW,
         InstanceRemove::ROW,
+        BackupRemove::ROW,
+        BackupVerify::ROW,
+        SnapshotRemove::ROW,
     ];
     let uses_disks = !plan.steps.is_empty() || !plan.cleanups.is_empty();
     if before.is_some_and(|it| it.disks_active)
@@ -94,6 +98,7 @@ pub(super) fn prepare_checked<O: Operation>(
 ) -> Prepared {
     let mut plan = op.plan(given, checked);
     stamp_instances(&mut plan, given);
+    plan.warnings.extend(snapshot::common::left_behind(given.cluster, &plan));
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
     let (nodes, mut post_offline) = node_sets(nodes, given.cluster, &plan);
     let hook_prefix = O::ROW.prefix_in(given.cluster.hooks.version);

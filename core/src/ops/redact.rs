@@ -18,6 +18,7 @@ impl Op {
     pub fn redacted(&self) -> Op {
         let mut shown = self.clone();
         if let Op::InstanceAdd(op) = &mut shown {
+            op.source.iter_mut().for_each(|source| source.found = None);
             redact(&mut op.cloud_init, &mut op.os_params_private);
             op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());
         } else if let Op::InstanceReinstall(op) = &mut shown {

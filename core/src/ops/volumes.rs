@@ -80,7 +80,9 @@ fn check_unused(cluster: &Cluster, instance: &Instance, volume: &VolumeRef) -> R
             && place(other) == place(volume)
             && (volume.is_shared() || other.is_shared() || *node == instance.primary)
     };
-    if let Some(owner) = cluster.instances.values().chain([instance]).find(|it| it.volumes().any(is_same)) {
+    if let Some(owner) =
+        cluster.instances.values().chain([instance]).find(|it| it.owned_volumes().any(is_same))
+    {
         return Err(Refusal(format!("volume {id} already belongs to instance {}", owner.name)));
     }
     let removes = |call: &Call| matches!(call, Call::Node(node, NodeCall::DiskRemove { disk }) if is_same((node, disk)));
@@ -130,8 +132,18 @@ pub(super) fn image(volume: &VolumeRef) -> Image {
     Image::Disk { disk: volume.clone() }
 }
 
+/// Checks that an added pool takes new volumes on a node, unless the plan does so already.
+pub(super) fn plan_check_pool(plan: Plan, node: &NodeName, pool: &PoolName) -> Plan {
+    let check = call(node, VolumeCall::CheckPool { pool: pool.clone() });
+    if pool.is_built_in() || plan.steps.iter().any(|step| step.call == check) {
+        plan
+    } else {
+        plan.harmless(check)
+    }
+}
+
 /// Creates a volume, with its removal as the undo. An adopted volume is only marked, and no undo removes it.
-pub(super) fn plan_create(mut plan: Plan, node: &NodeName, volume: &VolumeRef, size_mib: u64) -> Plan {
+pub(super) fn plan_create(plan: Plan, node: &NodeName, volume: &VolumeRef, size_mib: u64) -> Plan {
     if volume.is_adopted() {
         let volumes = vec![volume.clone()];
         return plan.step(
@@ -139,10 +151,7 @@ pub(super) fn plan_create(mut plan: Plan, node: &NodeName, volume: &VolumeRef, s
             call(node, VolumeCall::Disown { volumes }),
         );
     }
-    let check = call(node, VolumeCall::CheckPool { pool: volume.pool.clone() });
-    if !volume.pool.is_built_in() && plan.steps.iter().all(|step| step.call != check) {
-        plan = plan.harmless(check);
-    }
+    let plan = plan_check_pool(plan, node, &volume.pool);
     let VolumeRef { pool, name, info } = volume.clone();
     plan.step(
         Call::Node(node.clone(), NodeCall::DiskCreate { disk: name, size_mib, pool, info }),

@@ -59,6 +59,7 @@ impl Ledger {
             | ConfigPart::Group(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::BackupSchedules
             | ConfigPart::Pools
             | ConfigPart::All
             | ConfigPart::Destroyed => {

@@ -45,6 +45,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Group(key) => store_entry!(groups, key),
         ConfigPart::Network(key) => store_entry!(networks, key),
         ConfigPart::Pools => stored.pools = cluster.pools.clone(),
+        ConfigPart::BackupSchedules => stored.backup_schedules = cluster.backup_schedules.clone(),
         ConfigPart::Roll => stored.roll = cluster.roll.clone(),
         ConfigPart::ClusterTags => stored.tags = cluster.tags.clone(),
     }

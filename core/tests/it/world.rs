@@ -2,6 +2,8 @@
 //!
 //! Every call may come twice and then changes nothing more, as the contract of calls wants it.
 
+mod backups;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -49,6 +51,7 @@ pub(crate) struct World {
     /// The volumes that each running or awaited guest has open.
     open: BTreeMap<(NodeName, Uuid), BTreeSet<Uuid>>,
     exports: BTreeMap<(NodeName, Uuid), Directory>,
+    backups: backups::Backups,
     /// The files of uploaded images, without the copies that nodes fetch.
     images: BTreeSet<Uuid>,
     ca: bool,
@@ -71,6 +74,7 @@ impl World {
         let mut world = World { local: Some(local.clone()), ..World::default() };
         let Some(cluster) = cluster else { return world };
         world.ca = true;
+        world.add_backups(cluster);
         world.images.extend(cluster.images.values().map(|image| image.uuid));
         world.master_address.clone_from(&cluster.master_address);
         for node in cluster.nodes.values() {
@@ -100,7 +104,7 @@ impl World {
                 world.open.insert((primary.clone(), instance.uuid), volumes(instance));
             }
         }
-        for export in cluster.exports.values() {
+        for export in cluster.exports.values().filter(|it| it.generation.is_none()) {
             let images =
                 (0..export.disks.len()).map(|index| (Export::image(index), format!("saved {index}")));
             let directory = Directory { published: true, images: images.collect() };
@@ -243,6 +247,7 @@ impl World {
                     self.write(node, &Image::Disk { disk: (*snapshot).into() }, content)?;
                 }
             }
+            NodeCall::Backup(call) => return self.apply_backup(node, call),
             NodeCall::Volume(call) => self.apply_volume(node, call)?,
             NodeCall::Mirror(call) => return self.apply_mirror(node, call),
             NodeCall::Migration(call) => return self.apply_migration(node, call),
@@ -371,6 +376,7 @@ impl World {
             Image::Disk { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get(&self.at(node, *disk)).map(|file| file.content.clone())
             }
+            Image::Backup(image) => return self.read_backup(node, image),
             Image::Export { export, name } => {
                 self.exports.get(&(node.clone(), *export)).and_then(|dir| dir.images.get(name).cloned())
             }
@@ -384,6 +390,7 @@ impl World {
                 let file = self.disks.get_mut(&self.at(node, *disk)).ok_or("no such disk")?;
                 file.content = content;
             }
+            Image::Backup(image) => self.write_backup(image, content)?,
             Image::Export { export, name } => {
                 let directory = self.exports.get_mut(&(node.clone(), *export)).ok_or("no such export")?;
                 directory.images.insert(name.clone(), content);
@@ -483,6 +490,7 @@ impl World {
         assert!(cluster.clients.values().all(|client| !client.fingerprint.is_empty()));
         self.check_disks(cluster);
         self.check_images(cluster);
+        self.check_backups(cluster);
         let away = |node: &NodeName| self.offline.contains(node);
         let up = cluster.instances.values().filter(|instance| instance.up && !away(&instance.primary));
         let guests: BTreeSet<_> = up.map(|instance| (instance.primary.clone(), instance.uuid)).collect();
@@ -503,7 +511,7 @@ impl World {
         // What was on a node that left while it was offline is forgotten with it.
         let members = self.exports.keys().filter(|(node, _)| cluster.nodes.contains_key(node));
         let mut exports: BTreeSet<_> = members.cloned().collect();
-        for export in cluster.exports.values() {
+        for export in cluster.exports.values().filter(|it| it.generation.is_none()) {
             assert!(!export.path.is_empty(), "the path is filled in");
             let key = (export.node.clone(), export.uuid);
             assert!(self.exports[&key].published);
@@ -532,6 +540,9 @@ impl World {
     fn check_disks(&self, cluster: &Cluster) {
         let mut unknown: BTreeSet<_> = self.disks.keys().cloned().collect();
         for instance in cluster.instances.values() {
+            for (snapshot, disk) in instance.snapshot_disks() {
+                assert!(unknown.remove(&self.at(&snapshot.node, disk.volume.name)), "{disk:?}");
+            }
             for disk in &instance.disks {
                 let copies = disk.mirrors.iter().map(|copy| (copy.node.clone(), copy.volume.name));
                 for key in std::iter::once(self.at(&instance.primary, disk.volume.name)).chain(copies) {

@@ -1,5 +1,5 @@
 //! The master's periodic tasks: retrying cleanups, missed post runs and deferred jobs, renewing certificates that are due,
-//! repairing mirrors, and restarting and recovering guests.
+//! repairing mirrors, restarting and recovering guests, and scheduled backups.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,8 +15,8 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, pools, recovery,
-        state::LeaderState, watcher,
+        backups, cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, pools,
+        recovery, state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -55,6 +55,7 @@ pub(crate) fn start(master: &Master) {
     let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
     until_stopped(handle, facts);
     until_stopped(handle, pools::keep(term.clone()));
+    until_stopped(handle, backups::keep(term.backups.clone(), term.watcher.clone(), handle.clone()));
     until_stopped(handle, events::keep(events.clone(), handle.clone()));
     until_stopped(handle, every(Duration::from_millis(ALIVE_PERIOD_MS), term.clone(), note_alive));
     until_stopped(handle, every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address));

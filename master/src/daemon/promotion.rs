@@ -190,6 +190,7 @@ impl Promotion<'_> {
             host_facts,
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),
+            backups: Arc::default(),
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),

@@ -75,6 +75,7 @@ pub type ArchiveReply = Box<dyn FnOnce(Archived) + Send>;
 pub type StoredJobReply = Box<dyn FnOnce(Result<Option<Box<Job>>, String>) + Send>;
 
 /// A request to the driver.
+#[expect(clippy::large_enum_variant, reason = "nearly every command is the large variant")]
 pub enum Command {
     Input(Input),
     /// A client asks for an operation.

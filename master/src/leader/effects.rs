@@ -7,7 +7,9 @@ use std::{
 };
 
 use muster_core::{
-    calls::{Call, CallAnswer, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall},
+    calls::{
+        BackupCall, Call, CallAnswer, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall,
+    },
     engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
     names::NodeName,
@@ -279,6 +281,7 @@ fn changes_guests(call: &NodeCall) -> bool {
             | MigrationCall::Cancel { .. },
         )
         | NodeCall::Mirror(MirrorCall::Start { .. } | MirrorCall::Stop { .. }) => true,
+        NodeCall::Backup(call) => matches!(call, BackupCall::Snapshot { .. }),
         NodeCall::Volume(call) => matches!(call, VolumeCall::MoveCommit(_) | VolumeCall::MoveAbort(_)),
         NodeCall::Mirror(
             MirrorCall::Serve { .. }

@@ -114,6 +114,7 @@ impl Master {
             images: Default::default(),
             roll: None,
             pools: Default::default(),
+            backup_schedules: Default::default(),
         })))
     }
 }

@@ -6,13 +6,14 @@
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
 //! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
-//! | `watcher` | automatic restarts of guests |
+//! | `watcher`, `backups` | automatic restarts of guests, and scheduled backups |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
 //! | [`driver_thread`] | the thread that owns the driver |
 
 pub(crate) mod allocator;
+pub(crate) mod backups;
 pub(crate) mod candidate_calls;
 pub mod cluster_handle;
 pub(crate) mod commits;

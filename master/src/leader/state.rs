@@ -20,8 +20,9 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore,
-    images::Fetches, master_address::AddressManager, recovery::Recovery, watcher::Watcher,
+    backups::Scheduler, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
+    host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, recovery::Recovery,
+    watcher::Watcher,
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
@@ -41,6 +42,7 @@ pub(crate) struct LeaderState {
     pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
+    pub(crate) backups: Arc<Scheduler>,
     pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,
     pub(crate) port: Arc<TcpPort>,

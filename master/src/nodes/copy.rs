@@ -170,6 +170,9 @@ async fn pump(
                     "it has {length} bytes on the node, but {size} MiB in the configuration"
                 )));
             }
+        } else if chunk.data.is_empty() && (read.position + 1..=read.length).contains(&chunk.offset) {
+            // The reader has found nothing to send up to here.
+            read.position = chunk.offset;
         } else if chunk.data.is_empty() {
             // Such an image would never end.
             return Err(broken("a chunk of it is empty"));

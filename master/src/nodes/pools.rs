@@ -1,12 +1,13 @@
-//! Sends the definitions of storage pools to a node, and asks it about them.
+//! Sends the definitions of storage pools to a node, and asks it about them and about backup directories.
 
-use std::time::Duration;
+use std::{future::Future, sync::Arc, time::Duration};
 
 use muster_core::{calls::Image, storage::PoolName};
 use muster_proto::{convert::protocol2, v1};
 use tokio::time::timeout;
+use tonic::{Response, Status};
 
-use super::{CallError, NodeClient};
+use super::{CallError, NodeClient, link::Link};
 
 /// A node answers within 20 s, even about a pool that hangs.
 const QUERY_LIMIT: Duration = Duration::from_secs(25);
@@ -22,6 +23,7 @@ impl NodeClient {
         match image {
             Image::Disk { disk } => self.definitions([disk.pool.clone()]),
             Image::Export { .. } => Vec::new(),
+            Image::Backup(image) => self.definitions(image.volume().map(|it| it.pool.clone())),
         }
     }
 
@@ -30,14 +32,36 @@ impl NodeClient {
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn query_pool(&self, request: v1::QueryPoolRequest) -> Result<v1::PoolReport, CallError> {
+        let query = |link: Arc<Link>, context| async move {
+            link.node().query_pool(v1::QueryPoolRequest { context, ..request }).await
+        };
+        self.ask_storage(protocol2::POOLS, query).await
+    }
+
+    /// Reads the manifest of an export in a directory.
+    ///
+    /// # Errors
+    /// When the node is not reached or refuses.
+    pub async fn read_manifest(&self, request: v1::ReadManifestRequest) -> Result<String, CallError> {
+        let read = |link: Arc<Link>, context| async move {
+            link.node().read_manifest(v1::ReadManifestRequest { context, ..request }).await
+        };
+        Ok(self.ask_storage(protocol2::BACKUPS, read).await?.manifest)
+    }
+
+    async fn ask_storage<T, F: Future<Output = Result<Response<T>, Status>>>(
+        &self,
+        feature: &str,
+        call: impl FnOnce(Arc<Link>, Option<v1::CallContext>) -> F,
+    ) -> Result<T, CallError> {
         let ask = async {
             let (link, shared) = (self.link().await?, &self.inner.shared);
             if link.info.is_protocol_2() {
-                return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), protocol2::POOLS)));
+                return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), feature)));
             }
-            let request = v1::QueryPoolRequest { context: Some(shared.context()), ..request };
-            let answer =
-                async { link.node().query_pool(request).await.map_err(|status| shared.error(&status)) };
+            let answer = async {
+                call(Arc::clone(&link), Some(shared.context())).await.map_err(|status| shared.error(&status))
+            };
             Ok(link.watched(shared, answer).await?.into_inner())
         };
         timeout(QUERY_LIMIT, ask).await.unwrap_or_else(|_| {

@@ -148,6 +148,7 @@ impl Shared {
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
             | ConfigPart::Pools
+            | ConfigPart::BackupSchedules
             | ConfigPart::Destroyed => false,
         }
     }

@@ -158,6 +158,7 @@ impl AcceptedCertificates {
                 | ConfigPart::ClusterTags
                 | ConfigPart::Roll
                 | ConfigPart::Pools
+                | ConfigPart::BackupSchedules
                 | ConfigPart::Destroyed => {}
             }
         }
@@ -183,6 +184,7 @@ impl AcceptedCertificates {
                     | ConfigPart::ClusterTags
                     | ConfigPart::Roll
                     | ConfigPart::Pools
+                    | ConfigPart::BackupSchedules
                     | ConfigPart::Destroyed => {}
                 }
             }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
 //! | `job` | watching, canceling and archiving jobs, and the queue |
-//! | `query`, `groups`, `oses`, `watch` | lists, details and change notifications |
+//! | `query`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
 //! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
 //! | `images` | uploads of images, and their verification |
@@ -35,6 +35,7 @@ mod pools;
 mod preflight;
 mod query;
 mod rehearse;
+mod schedules;
 mod verify;
 mod watch;
 mod watcher;
@@ -46,7 +47,8 @@ use muster_proto::v1::{
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
     image_service_server::ImageServiceServer, job_service_server::JobServiceServer,
     operation_service_server::OperationServiceServer, placement_service_server::PlacementServiceServer,
-    query_service_server::QueryServiceServer, watcher_service_server::WatcherServiceServer,
+    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -70,6 +72,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))
+        .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
         .add_service(QueryServiceServer::new(queries))
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))

@@ -34,7 +34,7 @@ impl OperationService for Operations {
             submit.op.write_out_names(&cluster);
         }
         caller::check(&peer, submit.op.submitter(), &submit.op.title())?;
-        let placement = preflight::check(&master.term, &submit.op, &submit.request_id).await?;
+        let placement = preflight::check(&master.term, &mut submit.op, &submit.request_id).await?;
         let job_id = hand_to_driver(master, &peer, submit, placement).await?;
         Ok(Response::new(v1::SubmitResponse { job_id }))
     }

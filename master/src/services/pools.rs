@@ -85,8 +85,10 @@ fn name_owners(cluster: &Cluster, pool: &Pool, reports: &mut [v1::PoolReport]) {
     let place = |node: &str| (!pool.kind.is_shared()).then(|| node.to_owned());
     let mut owners = BTreeMap::new();
     for instance in cluster.instances_in_pool(&pool.name) {
-        for disk in instance.disks.iter().filter(|disk| disk.volume.pool == pool.name) {
-            owners.extend(disk.volumes(&instance.primary).map(|(node, it)| {
+        let saved = instance.snapshot_disks().map(|(snapshot, disk)| (&snapshot.node, disk));
+        let disks = instance.disks.iter().map(|disk| (&instance.primary, disk)).chain(saved);
+        for (node, disk) in disks.filter(|(_, disk)| disk.volume.pool == pool.name) {
+            owners.extend(disk.volumes(node).map(|(node, it)| {
                 ((it.id().to_string(), place(node.as_str())), (&instance.name, disk.size_mib))
             }));
         }

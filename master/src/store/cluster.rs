@@ -112,6 +112,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         }
         ConfigPart::Roll => drop(changes.insert(keys::ROLL.to_owned(), cluster.roll.as_ref().map(encode))),
         ConfigPart::Pools => drop(changes.insert(keys::POOLS.to_owned(), encode_pools(cluster))),
+        ConfigPart::BackupSchedules => {
+            drop(changes.insert(keys::BACKUP_SCHEDULES.to_owned(), encode_schedules(cluster)))
+        }
         ConfigPart::All => change_all(cluster, changes),
     }
 }
@@ -127,6 +130,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
     changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
+    changes.extend(encode_schedules(cluster).map(|all| (keys::BACKUP_SCHEDULES.to_owned(), Some(all))));
     changes.extend(encode_tags(cluster).map(|tags| (keys::CLUSTER_TAGS.to_owned(), Some(tags))));
 }
 
@@ -137,6 +141,10 @@ fn encode_tags(cluster: &Cluster) -> Option<String> {
 
 fn encode_pools(cluster: &Cluster) -> Option<String> {
     (!cluster.pools.is_empty()).then(|| encode(&cluster.pools))
+}
+
+fn encode_schedules(cluster: &Cluster) -> Option<String> {
+    (!cluster.backup_schedules.is_empty()).then(|| encode(&cluster.backup_schedules))
 }
 
 fn encode_globals(cluster: &Cluster) -> String {
@@ -221,6 +229,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         cleanups: cleanups(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         roll: optional(records, keys::ROLL)?,
+        backup_schedules: optional(records, keys::BACKUP_SCHEDULES)?.unwrap_or_default(),
         pools: optional(records, keys::POOLS)?.unwrap_or_default(),
         groups: objects(records, keys::GROUP, |group: &Group| (keys::group(group.uuid), group.uuid))?,
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,

@@ -25,6 +25,7 @@ pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
 pub const ROLL: &str = "roll";
 /// The added storage pools, and the default pools.
 pub const POOLS: &str = "pools";
+pub const BACKUP_SCHEDULES: &str = "backup_schedules";
 /// The number that the next job gets, at the least. Written with every commit that archives jobs, since numbers are
 /// otherwise drawn above the highest live job's, and the archive may hold a higher one. Kept when the cluster ends.
 pub const NEXT_JOB: &str = "next_job";

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::calls::{MigrationCall, MirrorCall, NodeCall};
+use muster_core::calls::{BackupCall, MigrationCall, MirrorCall, NodeCall};
 use muster_host::lock;
 use uuid::Uuid;
 
@@ -44,6 +44,7 @@ fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
         | NodeCall::DiskOpen { instance, .. }
         | NodeCall::DiskClose { instance, .. }
         | NodeCall::DisksSnapshot { instance, .. }
+        | NodeCall::Backup(BackupCall::Snapshot { instance, .. } | BackupCall::Capture { instance, .. })
         | NodeCall::Mirror(MirrorCall::Start { instance, .. } | MirrorCall::Stop { instance, .. })
         | NodeCall::Migration(
             MigrationCall::Send { instance, .. } | MigrationCall::Cancel { instance, .. },
@@ -59,6 +60,7 @@ fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
         )
         | NodeCall::Migration(MigrationCall::Machine { .. })
         | NodeCall::Volume(_)
+        | NodeCall::Backup(_)
         | NodeCall::DiskCreate { .. }
         | NodeCall::DiskRemove { .. }
         | NodeCall::DiskAbsent { .. }

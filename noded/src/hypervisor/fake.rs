@@ -32,6 +32,7 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    hypervisor::Captures,
     progress::ProgressFn,
     storage::{DiskStores, StorageError, file_uuid, names, sync_dir},
 };
@@ -364,6 +365,10 @@ impl Hypervisor for Fake {
 
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Err(HypervisorError::NoMoves(self.kind()))
+    }
+
+    fn captures(&self) -> Option<&dyn Captures> {
+        None
     }
 
     fn disk_moves(&self) -> &dyn DiskMoves {

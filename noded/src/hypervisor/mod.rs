@@ -8,6 +8,7 @@
 
 mod access;
 mod all;
+mod captures;
 mod disk_moves;
 mod error;
 mod fake;
@@ -26,11 +27,12 @@ use uuid::Uuid;
 
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
+pub use captures::{CAPTURE_GRANULARITY, CaptureRequest, Captured, CapturedDisk, Captures};
 pub use disk_moves::{DiskMoves, MoveEnd};
 pub use error::{HypervisorError, IoError};
 pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
-pub use qemu::parse_agent_interfaces;
+pub use qemu::{parse_agent_interfaces, thaw_guard_main};
 pub use stats::{DiskStats, GuestStats, NicStats};
 
 use crate::{cancel::Cancel, progress::ProgressFn};
@@ -174,13 +176,16 @@ pub trait Hypervisor: Send + Sync {
     /// Returns access to its guests' agents, if they can have any.
     fn agents(&self) -> Option<&dyn GuestAgents>;
 
-    /// Moves and copies its guests while they run.
+    /// Moves its guests while they run.
     ///
     /// # Errors
     /// When it can't.
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError>;
 
     fn disk_moves(&self) -> &dyn DiskMoves;
+
+    /// Returns `None` if its guests never write to their disks.
+    fn captures(&self) -> Option<&dyn Captures>;
 
     /// How copies follow its guests' disks, where they do.
     fn mirrors(&self) -> Option<&dyn Mirrors>;
@@ -200,7 +205,7 @@ pub struct Destination {
     pub shared: Vec<Uuid>,
 }
 
-/// The capability to migrate running guests between hosts and to copy their disks. Calls block, as those of
+/// The capability to migrate running guests between hosts. Calls block, as those of
 /// [`Hypervisor`]; never two at once for one guest.
 ///
 /// ```text
@@ -241,16 +246,6 @@ pub trait LiveMigration {
 
     /// Makes a guest that is being sent go on here; one that is not, or is down, is fine.
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
-
-    /// Fills disks (the second of each pair, which exist) with what a guest's disks (the first) hold at one moment. The
-    /// guest goes on, and its writes never depend on the copy. On failure it is as before, and what was filled is worthless.
-    fn snapshot(
-        &self,
-        instance: Uuid,
-        disks: &[(Uuid, Uuid)],
-        tell: ProgressFn<'_>,
-        cancel: &Cancel,
-    ) -> Result<(), HypervisorError>;
 }
 
 /// The replicas to which a guest's disks are to be mirrored.

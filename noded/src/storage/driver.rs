@@ -62,6 +62,30 @@ pub(crate) struct Space {
 }
 
 impl Space {
+    pub(super) fn of(folder: &Path) -> Result<Space, StorageError> {
+        let space = rustix::fs::statvfs(folder)
+            .map_err(|errno| super::failed("query the free space in", folder)(errno.into()))?;
+        let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
+        Ok(Space { total: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+    }
+
+    /// Returns the free space with which guests can go on for a while. With less, a resumed guest would soon pause again.
+    pub(crate) fn reserve(self) -> u64 {
+        (256 * MIB).min(self.total / 10)
+    }
+
+    /// Fails if a directory has less, so that a snapshot or a backup never takes the last space.
+    pub(crate) fn check_reserve(folder: &Path) -> Result<(), StorageError> {
+        let space = Space::of(folder)?;
+        if space.free >= space.reserve() {
+            return Ok(());
+        }
+        let (folder, free, reserve) = (folder.display(), space.free / MIB, space.reserve().div_ceil(MIB));
+        Err(StorageError::Refused(format!(
+            "not enough space in {folder}: {free} MiB are free, and {reserve} MiB are reserved for guests"
+        )))
+    }
+
     /// Reports the space of a pool whose volumes take it only as they are written.
     pub(super) fn thin(self) -> v1::PoolSpace {
         let (total_mib, free_mib) = (self.total / MIB, self.free / MIB);
@@ -165,6 +189,11 @@ pub(super) trait PoolDriver: Send + Sync {
         None
     }
 
+    /// Returns the capability to create volumes without copying, if the pool may have it.
+    fn cloning(&self) -> Option<&dyn Cloning> {
+        None
+    }
+
     /// Returns the capability of the kinds whose row says that they fence.
     fn fencing(&self) -> Option<&dyn Fencing> {
         None
@@ -178,4 +207,31 @@ pub(super) trait Fencing {
 
     /// Has the storage reject the clients that a node has recorded, and all others that have the volume open.
     fn fence(&self, volume: &VolumeRef, node: &str) -> Result<(), StorageError>;
+}
+
+/// The capability to create a volume from the storage's own snapshot of another. Either can be written, resized and removed
+/// without an effect on the other.
+pub(super) trait Cloning {
+    /// Whether it works, if only a trial can tell.
+    fn is_available(&self) -> bool {
+        true
+    }
+
+    /// Fixes the content of `to`, which does not exist, atomically and quickly. A guest may be using `from`.
+    fn start(&self, from: &VolumeRef, to: &VolumeRef, size_mib: u64) -> Result<(), StorageError>;
+
+    /// Does the rest, for which the guest need not wait.
+    fn finish(&self, _from: &VolumeRef, _to: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Removes what those two have left outside `to`. Neither volume need exist.
+    fn abort(&self, _from: &VolumeRef, _to: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Makes a clone as fast as any other volume, before it becomes a disk.
+    fn flatten(&self, _volume: &VolumeRef, _size_mib: u64, _task: Task<'_>) -> Result<(), StorageError> {
+        Ok(())
+    }
 }

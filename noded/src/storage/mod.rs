@@ -3,6 +3,7 @@
 //! To add a kind, add its row in `core/src/storage/kind.rs`, a directory here that implements [`PoolDriver`], and an arm in
 //! `factory.rs`. Then run it through the contract test in `noded/tests/it/pool_contract.rs`.
 
+mod clones;
 mod device;
 mod driver;
 mod ext;
@@ -28,7 +29,7 @@ use uuid::Uuid;
 
 pub(crate) use self::{
     driver::{Access, DiskAddress, Space, Task},
-    file::FileDisks,
+    file::{EXPORT_MANIFEST, FileDisks, checksums},
     report::PoolQuery,
     stores::{Lease, PoolSet},
     volume::Volume,

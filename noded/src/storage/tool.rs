@@ -20,7 +20,10 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
 
 use super::{StorageError, driver::Context};
-use crate::program_log::{last_lines_of, read_end};
+use crate::{
+    cancel::Cancel,
+    program_log::{last_lines_of, read_end},
+};
 
 /// Room for a listing of 50,000 volumes.
 const OUTPUT_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -39,6 +42,7 @@ pub(super) struct Tool {
     words: Vec<String>,
     limit: Duration,
     lock: Option<PathBuf>,
+    cancel: Cancel,
     pub(super) env: Vec<(String, String)>,
     pub(super) directory: PathBuf,
     files: OpenFiles,
@@ -57,6 +61,7 @@ impl Tool {
             label: label.to_owned(),
             words: Vec::new(),
             limit: context.limit,
+            cancel: Cancel::default(),
             lock: volume.map(|volume| context.file(volume, "lock")),
             env: vec![("LC_ALL".to_owned(), "C".to_owned())],
             directory: "/".into(),
@@ -69,6 +74,11 @@ impl Tool {
     pub(super) fn args(mut self, words: &[&str]) -> Self {
         self.words.extend(words.iter().map(|word| (*word).to_owned()));
         self
+    }
+
+    /// Gives more time to a tool that may be interrupted safely, and lets a cancellation do so.
+    pub(super) fn long(self, more: Duration, cancel: &Cancel) -> Self {
+        Tool { limit: self.limit + more, cancel: cancel.clone(), ..self }
     }
 
     /// Appends an option whose value is a file with this content. The file exists only in memory.
@@ -97,13 +107,14 @@ impl Tool {
                 None,
                 format!("was not started: an earlier call for the volume has not ended within {seconds} s"),
             ),
-            End::Exit(Exit::Code(TIMED_OUT)) | End::TimedOut | End::Cancelled => {
+            End::Exit(Exit::Code(TIMED_OUT)) | End::TimedOut => {
                 (None, format!("timed out after {seconds} s"))
             }
             End::Exit(Exit::Code(code)) if !(SIGNALLED + 1..SIGNALLED + 32).contains(&code) => {
                 (Some(code), format!("failed with exit status {code}"))
             }
             End::Exit(_) => (None, format!("was killed by a signal, or timed out after {seconds} s")),
+            End::Cancelled => (None, "was canceled".to_owned()),
             End::TooMuchOutput => (None, "was killed: it wrote too much output".to_owned()),
         };
         let mut said = if errors.trim().is_empty() { output } else { errors };
@@ -151,8 +162,7 @@ impl Tool {
             output_bytes_max: OUTPUT_BYTES_MAX,
             leftovers: Leftovers::Stay,
         };
-        let (end, _) =
-            command.spawn_to(&output, &self.files)?.finish(&limits, std::future::pending()).await?;
+        let (end, _) = command.spawn_to(&output, &self.files)?.finish(&limits, self.cancel.told()).await?;
         Ok((end, [read_end(&output, OUTPUT_BYTES_MAX)?.0, read_end(&log, OUTPUT_BYTES_MAX)?.0]))
     }
 }

@@ -1,5 +1,5 @@
-//! The contract that every kind of pool fulfils, on the real storage: create, attach, write, grow, detach, remove and adopt.
-//! Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
+//! The contract that every kind of pool fulfils, on the real storage: create, attach, write, grow, detach, remove, adopt,
+//! snapshot and roll back. Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
 #![expect(clippy::unwrap_used, reason = "the helpers are the test")]
 
 use std::{
@@ -12,7 +12,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{NodeCall, VolumeCall},
+    calls::{BackupCall, NodeCall, VolumeCall, VolumeCopy},
     names::InstanceName,
     params::syntax,
     storage::{Pool, PoolKind, PoolName, PoolParams, VolumeId, VolumeInfo, VolumeRef},
@@ -38,6 +38,8 @@ struct Subject<'a> {
     list: &'a str,
     /// Creates a volume `old` of 8 MiB that starts with `precious`.
     create_old: &'a str,
+    /// Succeeds if the volume `$id` shares its data with another one; `true` for a pool that copies.
+    is_clone: &'a str,
 }
 
 struct Bench {
@@ -233,10 +235,63 @@ async fn adoption(bench: &mut Bench) {
     bench.call(&NodeCall::DiskRemove { disk: volume }).await.unwrap();
 }
 
+/// Returns the content of a volume, and then fills it with a byte.
+async fn exchange(bench: &mut Bench, volume: &VolumeRef, byte: u8) -> Vec<u8> {
+    let path = bench.call(&attach(volume)).await.unwrap().disk_paths.concat();
+    let content = read(&path, SIZES_MIB[0]);
+    File::options()
+        .write(true)
+        .open(&path)
+        .and_then(|file| file.write_all_at(&vec![byte; content.len()], 0).and_then(|()| file.sync_all()))
+        .unwrap();
+    bench.call(&detach(volume)).await.unwrap();
+    content
+}
+
+/// A snapshot keeps its content whatever happens to its origin, and to the volumes that are restored from it.
+async fn snapshot_and_rollback(bench: &mut Bench, subject: &Subject<'_>) {
+    let ([disk, saved, first, second], instance) = ([(); 4].map(|()| bench.volume(None)), Uuid::new_v4());
+    let copies = |from: &VolumeRef, to: &VolumeRef| {
+        vec![VolumeCopy { from: from.clone(), to: to.clone(), size_mib: SIZES_MIB[0] }]
+    };
+    let snapshot = |to: &VolumeRef| {
+        NodeCall::Backup(BackupCall::Snapshot { instance, snapshot: instance, copies: copies(&disk, to) })
+    };
+    let restore = |to| NodeCall::Backup(BackupCall::Restore { instance, copies: copies(&saved, to) });
+    let remove = |disk: &VolumeRef| NodeCall::DiskRemove { disk: disk.clone() };
+    bench.call(&create(&disk)).await.unwrap();
+    exchange(bench, &disk, 1).await;
+    let before = sh(subject.list);
+    for count in bench.kill_points() {
+        let undone = bench.volume(None);
+        let is_interrupted = bench.kill_at(&snapshot(&undone), count).await;
+        bench
+            .call(&NodeCall::Backup(BackupCall::Discard { instance, copies: copies(&disk, &undone) }))
+            .await
+            .unwrap();
+        assert_eq!(sh(subject.list).lines().count(), before.lines().count(), "left after tool {count}");
+        if !is_interrupted {
+            break;
+        }
+    }
+    bench.step(&snapshot(&saved)).await;
+    sh(&format!("id={}; {}", saved.id(), subject.is_clone));
+    assert!(exchange(bench, &disk, 2).await.iter().all(|byte| *byte == 1), "the origin has changed");
+    bench.step(&restore(&first)).await;
+    bench.call(&remove(&disk)).await.unwrap();
+    assert!(exchange(bench, &first, 3).await.iter().all(|byte| *byte == 1), "later writes show");
+    for call in [restore(&second), remove(&first), remove(&saved)] {
+        bench.call(&call).await.unwrap();
+    }
+    assert!(exchange(bench, &second, 4).await.iter().all(|byte| *byte == 1), "the snapshot was used up");
+    bench.call(&remove(&second)).await.unwrap();
+}
+
 async fn contract(subject: Subject<'_>) {
     let mut bench = Bench::new(&subject).await;
     life_cycle(&mut bench).await;
     undone_creations(&mut bench).await;
+    snapshot_and_rollback(&mut bench, &subject).await;
     sh(subject.create_old);
     assert_ne!(sh(subject.list), "");
     adoption(&mut bench).await;
@@ -248,28 +303,50 @@ async fn contract(subject: Subject<'_>) {
     );
 }
 
-async fn in_directory(kind: &str, params: &str) {
-    let dir = VolumeDir::new();
+async fn in_directory(kind: &str, params: &str, dir: &VolumeDir, is_clone: &str) {
     let create_old = format!("echo precious >{dir}/old; truncate -s 8M {dir}/old");
     let list = format!("ls -A {dir}; grep -sF {dir} /sys/block/*/loop/backing_file || true");
-    contract(Subject { kind, params: &format!("{params}dir={dir}"), list: &list, create_old: &create_old })
-        .await;
+    contract(Subject {
+        kind,
+        params: &format!("{params}dir={dir}"),
+        list: &list,
+        create_old: &create_old,
+        is_clone,
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn file() {
-    in_directory("file", "").await;
+    in_directory("file", "", &VolumeDir::new(), "true").await;
+}
+
+#[tokio::test]
+async fn file_with_reflinks() {
+    struct Mounted<'a>(&'a VolumeDir);
+    impl Drop for Mounted<'_> {
+        fn drop(&mut self) {
+            sh(&format!("umount -l {}", self.0));
+        }
+    }
+    if storage_lab::is_root() {
+        let (dir, image) = (VolumeDir::new(), VolumeDir::new());
+        sh(&format!(
+            "truncate -s 320M {image}/xfs; mkfs.xfs -q {image}/xfs; mount -o loop {image}/xfs {dir}"
+        ));
+        in_directory("file", "", Mounted(&dir).0, &format!("filefrag -v {dir}/$id | grep shared")).await;
+    }
 }
 
 #[tokio::test]
 async fn sharedfile() {
-    in_directory("sharedfile", "").await;
+    in_directory("sharedfile", "", &VolumeDir::new(), "true").await;
 }
 
 #[tokio::test]
 async fn ext() {
     if storage_lab::is_root() {
-        in_directory("ext", "provider=loop,").await;
+        in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
     }
 }
 
@@ -278,7 +355,14 @@ async fn rbd() {
     let Some(params) = storage_lab::ceph() else { return };
     let create_old = "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
     let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
-    contract(Subject { kind: "rbd", params: &params, list, create_old }).await;
+    contract(Subject {
+        kind: "rbd",
+        params: &params,
+        list,
+        create_old,
+        is_clone: "rbd info muster/$id | grep parent:",
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -297,6 +381,11 @@ async fn lvm() {
             kind: "lvm",
             params,
             list: "lvs --noheadings -S 'lv_name!=pool'",
+            is_clone: if size == "-L" {
+                "true"
+            } else {
+                "lvs --noheadings -o origin muster/$id | grep disk0"
+            },
             create_old: &create_old,
         })
         .await;

@@ -152,6 +152,7 @@ impl From<NodeCall> for v1::NodeCall {
             NodeCall::Mirror(call) => Wire::Mirror(call.into()),
             NodeCall::Migration(call) => Wire::Migration(call.into()),
             NodeCall::Volume(call) => Wire::Volume(call.into()),
+            NodeCall::Backup(call) => Wire::Backup(call.into()),
         };
         v1::NodeCall { call: Some(call) }
     }
@@ -222,6 +223,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::Mirror(w) => NodeCall::Mirror(w.try_into()?),
             Wire::Migration(w) => NodeCall::Migration(w.try_into()?),
             Wire::Volume(w) => NodeCall::Volume(w.try_into()?),
+            Wire::Backup(w) => NodeCall::Backup(w.try_into()?),
         })
     }
 }
@@ -230,6 +232,7 @@ impl From<Image> for v1::ImageRef {
     fn from(image: Image) -> Self {
         use v1::image_ref::Image as Wire;
         let (image, volume) = match image {
+            Image::Backup(image) => (Wire::Backup(image.into()), None),
             Image::Disk { disk } => with_disk(disk, |uuid, volume| (Wire::DiskUuid(uuid), volume)),
             Image::Export { export, name } => {
                 (Wire::Export(v1::ExportImage { export_uuid: export.to_string(), name }), None)
@@ -246,6 +249,7 @@ impl TryFrom<v1::ImageRef> for Image {
         use v1::image_ref::Image as Wire;
         Ok(match wire.image.ok_or(WireError::Missing { field: "image" })? {
             Wire::DiskUuid(disk) => Image::Disk { disk: read_disk(&disk, wire.volume)? },
+            Wire::Backup(w) => Image::Backup(w.try_into()?),
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
@@ -277,6 +281,9 @@ impl From<Output> for v1::Output {
             running: output.running.map(|spec| (*spec).into()),
             disk_paths: (0..).map_while(|index| output.result.get(&disk_path_key(index)).cloned()).collect(),
             warnings: output.warnings,
+            frozen_for: output.frozen_for.write(),
+            continues_chain: output.continues_chain,
+            stored_bytes: output.stored_bytes,
         }
     }
 }
@@ -303,6 +310,9 @@ impl TryFrom<v1::Output> for Output {
                 .map(disk_path_key)
                 .zip(wire.disk_paths.iter().map(|path| cut(&visible_line(path))))
                 .collect(),
+            frozen_for: Field::read("frozen_for", wire.frozen_for)?,
+            continues_chain: wire.continues_chain,
+            stored_bytes: wire.stored_bytes,
             warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()
         })
@@ -384,7 +394,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 25, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 26, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]

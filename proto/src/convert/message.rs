@@ -9,13 +9,17 @@ use muster_core::{
     devices::DeviceRef,
     disk_template::DiskTemplate,
     groups::AllocPolicy,
-    names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
+    model::backup::TimeOfDay,
+    names::{
+        ClientName, ClusterName, GenerationName, GroupName, InstanceName, NetworkName, NodeName, OsName,
+        ScheduleName, SnapshotName,
+    },
     networks::{MacPrefix, Subnet, Subnet6},
+    node_access::FilePath,
     ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind, RollAction},
     storage::{PoolKind, PoolName},
     tags::{Tag, TagObject, Tags},
 };
-
 use uuid::Uuid;
 
 use super::{WireError, fields};
@@ -52,7 +56,7 @@ macro_rules! plain {
     )+};
 }
 
-plain!(bool, u32, u64);
+plain!(bool, u32, u64, String);
 
 /// Fields that are text in a message: how each is read from it, and written.
 macro_rules! texts {
@@ -79,6 +83,11 @@ texts! {
     GroupName: fields::group, Into::into;
     NetworkName: fields::network, Into::into;
     OsName: fields::os, Into::into;
+    SnapshotName: |field, text| SnapshotName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    ScheduleName: |field, text| ScheduleName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    GenerationName: |field, text| GenerationName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    FilePath: |field, text| text.parse().map_err(|source| WireError::Allowed { field, source }), Into::into;
+    TimeOfDay: |field, text| TimeOfDay::parse(text).ok_or_else(|| WireError::wrong(field, text, TimeOfDay::EXPECTED)), Into::into;
     PoolName: |field, text| fields::params(field, PoolName::parse(text)), |name| name.to_string();
     PoolKind: |field, text| fields::params(field, PoolKind::parse(text)), Into::into;
     DeviceRef: fields::device, Into::into;

@@ -1,5 +1,6 @@
 //! Conversions between protobuf messages and core types.
 
+pub mod backup;
 pub mod calls;
 mod cloud_init;
 pub mod fields;

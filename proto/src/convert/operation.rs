@@ -151,8 +151,9 @@ macro_rules! operations {
 }
 
 operations! {
-    BackupExport { instance, node, no_shutdown, shutdown_timeout_s }
-    BackupRemove { instance, node }
+    BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule }
+    BackupRemove { instance, node, generation, all }
+    BackupVerify { instance, node, generation }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
     ClusterDestroy { name }
@@ -196,13 +197,18 @@ operations! {
     NodeRoll { name, chain }
     OsAdd { name, node, upload, content }
     OsRemove { name }
+    ScheduleAdd { name, settings }
+    ScheduleModify { name, settings }
+    ScheduleRemove { name }
+    SnapshotCreate { instance, name }
+    SnapshotRemove { instance, name }
     StorageAdd { name, kind, params, groups, default_for, no_check }
     StorageModify { name, params, groups, all_groups, default_for }
     StorageRemove { name, abandon }
     TagsDel { object, tags }
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
-        InstanceMove, InstanceStart, NetworkConnect, NetworkModify, OsModify
+        InstanceMove, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::v1;
 
 /// The name of a feature that it lacks.
 pub const POOLS: &str = "storage pools";
+pub const BACKUPS: &str = "snapshots, backup generations or imports from a path";
 
 /// Describes what a node of protocol 2 cannot do of a call, to follow `does not support`; `None` if it can do all of it.
 pub fn unsupported_call(call: &NodeCall) -> Option<String> {
@@ -20,6 +21,7 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
     }
     match call {
         NodeCall::Volume(_) => Some(POOLS.to_owned()),
+        NodeCall::Backup(_) => Some(BACKUPS.to_owned()),
         NodeCall::GuestStart { guest, .. } => {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
         }
@@ -67,6 +69,7 @@ pub fn unsupported_image(image: &Image) -> Option<String> {
             Some("exports with more than two disks".to_owned())
         }
         Image::Export { .. } => None,
+        Image::Backup(_) => Some(BACKUPS.to_owned()),
         Image::Disk { disk } => disk.info.is_some().then(|| POOLS.to_owned()),
     }
 }
@@ -102,7 +105,12 @@ fn is_set<T: Default + PartialEq>(value: &T) -> bool {
     *value != T::default()
 }
 
-fn new_policy_fields(op: &v1::Operation) -> Vec<&'static str> {
+fn new_nested_fields(op: &v1::Operation) -> Vec<&'static str> {
+    if let Some(v1::operation::Operation::InstanceAdd(v1::InstanceAdd { source: Some(source), .. })) =
+        &op.operation
+    {
+        return Vec::from_iter(source.generation.map(|_| "source.generation"));
+    }
     let Some(v1::operation::Operation::ClusterModify(op)) = &op.operation else { return Vec::new() };
     let policies = op.hook_policy.iter().filter_map(|row| row.set.as_ref());
     policies.flat_map(super::hook_policy::per_directory_fields).collect()
@@ -117,14 +125,15 @@ macro_rules! new_fields {
             $(if let Some(v1::operation::Operation::$name(op)) = &op.operation {
                 fields.extend([$(is_set(&op.$field).then_some(stringify!($field))),+].into_iter().flatten());
             })+
-            fields.extend(new_policy_fields(op));
+            fields.extend(new_nested_fields(op));
             fields
         }
     };
 }
 
 new_fields! {
-    BackupExport { shutdown_timeout_s }
+    BackupExport { shutdown_timeout_s, incremental, keep, schedule }
+    BackupRemove { generation, all }
     ClusterInit { defaults, ganeti_compat, allow_paths, address }
     ClusterModify { defaults, ganeti_compat, allow_paths, disallow_paths }
     DiskGrow { absolute, ignore_ipolicy }

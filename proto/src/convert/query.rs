@@ -10,7 +10,7 @@ use muster_core::{
     spec::{GuestSpec, PendingChange},
 };
 
-use super::{cloud_init, fields, params};
+use super::{backup, cloud_init, fields, params};
 use crate::v1;
 
 fn names<'a>(instances: impl Iterator<Item = &'a Instance>) -> Vec<String> {
@@ -176,6 +176,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
         disk_template: instance.template_name(DiskTemplate::as_str).to_owned(),
         disks_active: instance.disks_active,
+        snapshots: instance.snapshots.iter().map(|it| backup::snapshot_info(it)).collect(),
         memory_mib: be.memory_mib(),
         vcpus: be.vcpus.0,
         ip: nics.first().and_then(|nic| nic.ip.clone()),
@@ -246,6 +247,8 @@ pub fn export_info(export: &Export) -> v1::ExportInfo {
         created_ms: export.created_ms,
         size_mib: export.disks.iter().fold(0, |sum, disk| sum.saturating_add(disk.size_mib)),
         did_shutdown: export.did_shutdown,
+        generation: backup::generation_info(export),
+        consistency: export.consistency().as_str().to_owned(),
     }
 }
 

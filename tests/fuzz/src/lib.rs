@@ -5,6 +5,7 @@
 //! searches for more.
 
 mod answers;
+mod backups;
 mod drive;
 mod enrolment;
 mod filters;
@@ -52,8 +53,9 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 22] = [
+pub const TARGETS: [Target; 23] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
+    Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },

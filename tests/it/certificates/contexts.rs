@@ -77,6 +77,8 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     );
     let read = v1::ReadImageRequest { context: context.clone(), image: image(), job_id: 900, pools: vec![] };
     ask!("NodeService/ReadImage", read);
+    let manifest = v1::ReadManifestRequest { context: context.clone(), ..Default::default() };
+    ask!("NodeService/ReadManifest", manifest);
     ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
     let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };

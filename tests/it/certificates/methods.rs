@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 93] = [
+const TABLE: [(&str, Callers); 95] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -61,6 +61,7 @@ const TABLE: [(&str, Callers); 93] = [
     ("/muster.v1.QueryService/Verify", READERS),
     ("/muster.v1.QueryService/ListNodeOses", READERS),
     ("/muster.v1.QueryService/ListPools", READERS),
+    ("/muster.v1.ScheduleService/ListSchedules", READERS),
     ("/muster.v1.QueryService/GetMetrics", READERS),
     ("/muster.v1.QueryService/WatchCluster", READERS),
     ("/muster.v1.QueryService/InstanceConsole", OPERATORS),
@@ -111,6 +112,7 @@ const TABLE: [(&str, Callers); 93] = [
     ("/muster.v1.NodeService/GrantPermits", MASTERS),
     ("/muster.v1.NodeService/ProbeHost", MASTERS),
     ("/muster.v1.NodeService/QueryPool", MASTERS),
+    ("/muster.v1.NodeService/ReadManifest", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),
     ("/muster.v1.NodeImageService/StoreImage", MASTERS),

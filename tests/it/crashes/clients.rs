@@ -114,9 +114,9 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             instance,
             node,
             no_shutdown: random.permille(300),
-            shutdown_timeout_s: None,
+            ..Default::default()
         }),
-        70..72 => Op::BackupRemove(v1::BackupRemove { instance, node }),
+        70..72 => Op::BackupRemove(v1::BackupRemove { generation: None, all: false, instance, node }),
         72..78 => Op::MirrorAdd(v1::MirrorAdd {
             instance,
             disk: "sda".to_owned(),

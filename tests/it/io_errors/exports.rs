@@ -15,15 +15,15 @@ use crate::{
 };
 
 const EXPORT: &str = "backup export --noshutdown -n node1 web1";
-/// The data on the first disk. A throttled job takes a second for each MiB.
+/// The data on the first disk. A throttled export takes four seconds for each MiB.
 const DATA_MIB: u64 = 12;
 
 /// A running instance with two disks, whose exports can be held in the middle of the first.
 struct Exporter<'a> {
     cluster: &'a Cluster,
     monitor: Monitor,
-    /// For each disk: the QOM path of its device, and the ID of its job.
-    disks: Vec<(String, String)>,
+    /// The QOM path of each disk's device.
+    disks: Vec<String>,
 }
 
 impl<'a> Exporter<'a> {
@@ -44,13 +44,13 @@ impl<'a> Exporter<'a> {
             let is_it = |device: &&Value| device["inserted"]["file"].to_string().contains(&disk.uuid);
             let device = devices.as_array().unwrap().iter().find(is_it).unwrap();
             let node = device["inserted"]["node-name"].as_str().unwrap();
-            disks.push((device["qdev"].as_str().unwrap().to_owned(), node.replacen("disk", "snap-job", 1)));
+            disks.push(device["qdev"].as_str().unwrap().to_owned());
             nodes.push(node);
         }
         monitor.execute("object-add", json!({ "qom-type": "throttle-group", "id": "limits" }));
-        let slow = json!({ "driver": "throttle", "node-name": "slow", "throttle-group": "limits", "file": nodes[0] });
+        let slow = json!({ "driver": "throttle", "node-name": "slow", "throttle-group": "limits", "file": nodes[0], "discard": "unmap" });
         monitor.execute("blockdev-add", slow);
-        monitor.execute("qom-set", json!({ "path": disks[0].0, "property": "drive", "value": "slow" }));
+        monitor.execute("qom-set", json!({ "path": disks[0], "property": "drive", "value": "slow" }));
         Exporter { cluster, monitor, disks }
     }
 
@@ -60,24 +60,18 @@ impl<'a> Exporter<'a> {
         self.monitor.execute("qom-set", limits);
     }
 
-    /// Starts an export, and returns when the second disk is copied and the job of the first is paused.
+    /// Starts a throttled export, and returns when the disks are captured.
     fn begin(&mut self) -> Running {
-        self.limit_reads(1);
+        self.limit_reads(4);
         let export = self.cluster.begin(EXPORT);
-        wait_for("the second disk is copied", || {
-            let jobs = self.monitor.execute("query-jobs", json!({}));
-            jobs.as_array()
-                .unwrap()
-                .iter()
-                .any(|job| job["id"] == self.disks[1].1 && job["status"] == "ready")
+        wait_for("the capture", || {
+            self.monitor.execute("query-block-exports", json!({})).as_array().unwrap().len() == 2
         });
-        self.monitor.execute("job-pause", json!({ "id": self.disks[0].1 }));
-        self.limit_reads(0);
         export
     }
 
     fn release(&mut self) {
-        self.monitor.execute("job-resume", json!({ "id": self.disks[0].1 }));
+        self.limit_reads(0);
     }
 
     /// Makes the snapshot of the second disk fail, by overwriting its data beyond a lowered file size limit.
@@ -88,7 +82,7 @@ impl<'a> Exporter<'a> {
         command.uid(id).gid(id).arg(format!("--pid={}", qemu.as_raw_nonzero()));
         command.arg(format!("--fsize={}:", 16 * MIB));
         run(command).exits(0);
-        let line = format!("qemu-io -d {} \"write 20M 4k\"", self.disks[1].0);
+        let line = format!("qemu-io -d {} \"write 20M 4k\"", self.disks[1]);
         self.monitor.execute("human-monitor-command", json!({ "command-line": line }));
     }
 
@@ -117,8 +111,14 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
 
     let export = exporter.begin();
     shell.write("first", last);
+    // QEMU 7.2 would show both to a reader that spans them and their neighbours.
+    for command in ["write 10M 4k", "discard 10496k 64k"] {
+        let line = format!("qemu-io -d {} \"{command}\"", exporter.disks[0]);
+        exporter.monitor.execute("human-monitor-command", json!({ "command-line": line }));
+    }
     exporter.release();
     export.finish().exits(0);
+    exporter.assert_exported("old", last - 1);
     exporter.assert_exported("old", last);
     exporter.assert_nothing_is_left();
 
@@ -134,6 +134,7 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
     // Without a daemon, QEMU gives up. The next daemon cleans up and takes a new snapshot.
     let export = exporter.begin();
     cluster.devcluster(&["kill", "node2"]).exits(0);
+    exporter.release();
     storage.fill();
     shell.write("third", last);
     storage.make_room();
@@ -155,11 +156,11 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
     exporter.assert_exported("third", last);
     exporter.assert_nothing_is_left();
 
-    // A snapshot that is given up fails the export, even if its job has no more to read.
+    // A snapshot that is given up fails the export.
     let export = exporter.begin();
     exporter.break_second_snapshot();
     exporter.release();
-    export.finish().exits(1).says(&["the snapshot was given up"]);
+    export.finish().exits(1).says(&["could not read the disk from QEMU"]);
     exporter.assert_nothing_is_left();
 
     assert_holds(&first_disk(&cluster), "third", last);

@@ -83,21 +83,21 @@ impl Shell {
 }
 
 /// The operator's QMP socket of web1 on node2.
-struct Monitor {
+pub(crate) struct Monitor {
     stream: BufReader<UnixStream>,
     /// The names of the events received so far.
-    events: Vec<String>,
+    pub(crate) events: Vec<String>,
 }
 
 impl Monitor {
-    fn open(cluster: &Cluster) -> Self {
+    pub(crate) fn open(cluster: &Cluster) -> Self {
         let mut monitor = Monitor { stream: BufReader::new(connect(cluster, 2, "o")), events: Vec::new() };
         monitor.execute("qmp_capabilities", json!({}));
         monitor
     }
 
     #[track_caller]
-    fn execute(&mut self, command: &str, arguments: Value) -> Value {
+    pub(crate) fn execute(&mut self, command: &str, arguments: Value) -> Value {
         writeln!(self.stream.get_mut(), "{}", json!({ "execute": command, "arguments": arguments, "id": 1 }))
             .unwrap();
         loop {

@@ -17,7 +17,7 @@ pub(super) struct Row {
 }
 
 /// Every prefix: dumps are put everywhere, so that a script run where none should be is seen.
-pub(super) const PREFIXES: [&str; 14] = [
+pub(super) const PREFIXES: [&str; 17] = [
     "cluster-init",
     "master-failover",
     "node-add",
@@ -32,6 +32,9 @@ pub(super) const PREFIXES: [&str; 14] = [
     "mirror-add",
     "mirror-remove",
     "mirror-replace",
+    "instance-snapshot",
+    "instance-rollback",
+    "instance-snapshot-remove",
 ];
 
 /// One run of an operation.

@@ -1,4 +1,4 @@
-//! T6 to T11: what is done with an instance that exists.
+//! T6 to T11 and T16 to T18: what is done with an instance that exists.
 
 use super::case::{Case, PREFIXES, Row, own};
 use crate::cluster::Cluster;
@@ -189,4 +189,34 @@ fn t11_op_instance_remove() {
     assert_eq!(cluster.instances().len(), 0);
     let disks: Vec<_> = cluster.files().into_keys().filter(|path| path.contains("storage")).collect();
     assert_eq!(disks, Vec::<String>::new(), "disks go with their instance");
+}
+
+/// Runs a verb of `gnt-instance snapshot` on an instance with the snapshot `old`, and returns the number of its snapshots.
+fn snapshot_case(op_id: &'static str, prefix: &'static str, arguments: &str, name: &str) -> usize {
+    let row = Row { op_id, op_code: op_id, prefix, object: "INSTANCE" };
+    let (cluster, command) = (cluster_with_web1("--no-start"), format!("instance snapshot {arguments}"));
+    cluster.ok("instance snapshot create web1 old");
+    cluster.take_dumps();
+    let case = on_web1(&row, &command, &[("SNAPSHOT_NAME", name)]);
+    case.denied_on_each_node(&cluster);
+    case.allowed(&cluster);
+    cluster.instance("web1").snapshots.len()
+}
+
+#[test]
+fn t16_op_instance_snapshot() {
+    assert_eq!(snapshot_case("OP_INSTANCE_SNAPSHOT", "instance-snapshot", "create web1 new", "new"), 2);
+}
+
+#[test]
+fn t17_op_instance_rollback() {
+    assert_eq!(snapshot_case("OP_INSTANCE_ROLLBACK", "instance-rollback", "rollback -f web1", "old"), 1);
+}
+
+#[test]
+fn t18_op_instance_snapshot_remove() {
+    assert_eq!(
+        snapshot_case("OP_INSTANCE_SNAPSHOT_REMOVE", "instance-snapshot-remove", "remove web1", "old"),
+        0
+    );
 }

@@ -8,9 +8,11 @@ use std::{
 };
 
 use rustix::process::{Signal, kill_process};
+use serde_json::json;
 
 use super::{activate, field, has_every_record, keeps_writing, writer};
 use crate::{
+    backups,
     cluster::{Cluster, wait_for},
     guests::{self, booted, give_guest, pid},
     sparse_disks::in_guest,
@@ -174,4 +176,42 @@ fn os_scripts_get_a_file_and_an_outage_fails_only_the_jobs_on_ceph() {
     sh("kill -CONT $(cat $MUSTER_LAB/mon.pid)");
     cluster.ok("storage modify ceph timeout=");
     cluster.ok("cluster verify");
+}
+
+#[test]
+fn snapshots_have_one_moment_and_a_guest_is_resumed_without_its_daemon() {
+    let Some(params) = ceph() else { return };
+    let cluster = guests::cluster(2);
+    sh("rbd namespace create muster/site");
+    cluster.ok(&format!("storage add ceph rbd {params},namespace=site"));
+    backups::writer::start(&cluster, 2, "-t rbd -n node2");
+    let during = |node, line| backups::writer::during(&cluster, node, || drop(cluster.ok(line)));
+    let (mut monitor, job) =
+        (crate::io_errors::Monitor::open(&cluster), cluster.submit("instance snapshot create web1 killed"));
+    wait_for("the pause", || {
+        monitor.execute("query-status", json!({}));
+        monitor.events.contains(&"STOP".to_owned())
+    });
+    cluster.devcluster(&["kill", "node2"]).exits(0);
+    keeps_writing(&cluster, 2);
+    cluster.devcluster(&["start", "node2"]).exits(0);
+    backups::settle(&cluster, job);
+
+    let cloned = during(2, "instance snapshot create web1 cloned");
+    cluster.ok("instance migrate -f web1").does_not_say("stay on");
+    for generation in [1, 2] {
+        let rounds = during(1, "backup export -n node1 --incremental web1");
+        backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
+    }
+    cluster.ok("instance modify --disk 1:modify,pool=file web1");
+    let mixed = during(1, "instance snapshot create web1 mixed");
+    cluster.ok("instance shutdown --timeout 0 web1");
+    for (generation, name, rounds) in [(3, "cloned", cloned), (4, "mixed", mixed)] {
+        cluster.ok(&format!("instance snapshot rollback -f web1 {name}")).does_not_say("warning");
+        cluster.ok("backup export -n node1 --incremental web1");
+        backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
+    }
+    cluster.ok("cluster verify");
+    cluster.ok("instance remove -f web1");
+    assert_eq!(sh("rbd ls muster/site; rbd trash ls --all muster/site"), "");
 }

@@ -130,10 +130,16 @@ fn devices_are_kept_and_added(cluster: &Cluster) {
 }
 
 fn the_export_is_imported(cluster: &Cluster) {
-    let export = &cluster.exports()[0].uuid;
-    cluster.ok(&format!("backup import -t file -n node1 --src-node node3 --src-dir {export} copy2"));
-    let disk = fs::read(disk_file(cluster, "node1", &cluster.instance("copy2").disks[0].uuid)).unwrap();
-    assert!(disk.starts_with(b"disk of web1"));
+    let export = cluster.exports().remove(0);
+    let path = cluster.node_dir(3).join("export").join(&export.uuid).display().to_string();
+    cluster.ok(&format!("cluster modify --allow-path {path}"));
+    cluster.ok("backup verify web1");
+    for (source, name) in [(export.uuid, "copy2"), (path, "copy3")] {
+        cluster.ok(&format!("backup import -t file -n node1 --src-node node3 --src-dir {source} {name}"));
+        let disk = fs::read(disk_file(cluster, "node1", &cluster.instance(name).disks[0].uuid)).unwrap();
+        assert!(disk.starts_with(b"disk of web1"));
+    }
+    cluster.ok("instance remove -f copy3");
 }
 
 #[test]

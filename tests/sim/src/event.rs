@@ -60,6 +60,7 @@ pub(crate) enum Answer {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "few events are pending at a time")]
 pub(crate) enum Event {
     /// A client or a fault acts.
     Act,

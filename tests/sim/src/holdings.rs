@@ -141,7 +141,7 @@ impl Holdings {
                 }
             }
             // The built-in pools need no such call.
-            NodeCall::Volume(call) => return Err(format!("unexpected: {call:?}")),
+            NodeCall::Volume(_) | NodeCall::Backup(_) => return Err(format!("unexpected: {call:?}")),
             // Its clusters have fake guests, which write nothing and do not migrate.
             NodeCall::Mirror(call) => return Err(format!("unexpected: {call:?}")),
             NodeCall::Migration(call) => return Err(format!("unexpected: {call:?}")),
@@ -194,6 +194,7 @@ impl Holdings {
             Image::Disk { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get(disk).map(|file| file.content.clone())
             }
+            Image::Backup(_) => return Err(format!("unexpected: {image:?}")),
             Image::Export { export, name } => {
                 self.exports.get(export).and_then(|directory| directory.images.get(name).cloned())
             }
@@ -206,6 +207,7 @@ impl Holdings {
             Image::Disk { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get_mut(disk).ok_or_else(|| format!("there is no {image:?}"))?.content = content;
             }
+            Image::Backup(_) => return Err(format!("unexpected: {image:?}")),
             Image::Export { export, name } => {
                 let directory =
                     self.exports.get_mut(export).ok_or_else(|| format!("there is no {image:?}"))?;

@@ -191,7 +191,7 @@ const OF_INSTANCES: &[Action] = &[
     Action {
         name: "remove",
         title: "Remove",
-        about: "Permanently deletes the instance and all data on its disks.",
+        about: "Permanently deletes the instance, its snapshots and all data on its disks.",
         is_harsh: true,
         fields: &[needed("confirm", "Enter the instance name to confirm", "", Suggest::Nothing)],
         operation: |instance, form| {

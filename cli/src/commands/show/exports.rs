@@ -19,10 +19,23 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: BackupQuery) -> Res
         own: render::OWN,
     };
     match query {
-        BackupQuery::List { nodes, list } => {
-            let (master, selection) = table.open(connection, &list, &[]).await?;
+        BackupQuery::List { nodes, mut list } => {
+            let (master, mut selection) = table.open(connection, &list, &[]).await?;
             let request = ListExportsRequest { nodes: texts(nodes) };
             let mut exports = answer(master.queries().list_exports(request)).await?.exports;
+            let added = list.output.as_deref().map_or(Some(""), |fields| fields.strip_prefix('+'));
+            if let Some(added) =
+                added.filter(|_| !list.json && exports.iter().any(|export| export.generation.is_some()))
+            {
+                let others =
+                    added.split_terminator(',').filter(|field| !render::OF_GENERATIONS.contains(field));
+                list.output = Some(format!(
+                    "+{}",
+                    Vec::from_iter(render::OF_GENERATIONS.into_iter().chain(others)).join(",")
+                ));
+                selection = table.open(connection, &list, &[]).await?.1;
+            }
+            exports.sort_by_key(|export| export.generation.as_ref().map(|it| it.number));
             exports.sort_by(|left, right| {
                 natural_order(&left.node, &right.node)
                     .then_with(|| natural_order(&left.instance, &right.instance))

@@ -1,15 +1,16 @@
-//! OP_BACKUP_EXPORT: exports an instance's disks to a node, replacing its previous export there.
+//! OP_BACKUP_EXPORT: exports an instance's disks to a node, in place of its previous plain export there or as a
+//! [generation].
 
 use serde::{Deserialize, Serialize};
 
-use super::manifest::manifest;
+use super::generation;
 use crate::{
     calls::{Call, Image, NodeCall},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
-    model::{Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams},
-    names::{InstanceName, NodeName},
+    model::{Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, backup::manifest},
+    names::{InstanceName, NodeName, ScheduleName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, guest, hooks, lookup,
@@ -30,14 +31,71 @@ pub struct BackupExport {
     /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_timeout_s: Option<u32>,
+    /// Adds a generation with only the changes since the last one, while the guest runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incremental: bool,
+    /// Adds a generation, and keeps so many of those that have no schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<u32>,
+    /// Adds an incremental generation that belongs to this schedule, and applies its retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ScheduleName>,
+}
+
+impl BackupExport {
+    /// Returns a plain export without options.
+    pub fn new(instance: InstanceName, node: NodeName) -> Self {
+        BackupExport {
+            instance,
+            node,
+            no_shutdown: false,
+            shutdown_timeout_s: None,
+            incremental: false,
+            keep: None,
+            schedule: None,
+        }
+    }
+
+    pub(super) fn is_incremental(&self) -> bool {
+        self.incremental || self.schedule.is_some()
+    }
+
+    fn stops(&self, instance: &Instance) -> bool {
+        instance.up && !self.no_shutdown && !self.is_incremental()
+    }
+
+    /// Adds the steps that read the disks, between a stop and a start of the guest if it may not run meanwhile.
+    pub(super) fn plan_read(
+        &self,
+        mut plan: Plan,
+        given: CheckInput<'_>,
+        instance: &Instance,
+        read: impl FnOnce(Plan) -> Plan,
+    ) -> Plan {
+        if !self.stops(instance) {
+            return read(plan);
+        }
+        plan = plan_parts::plan_elsewhere(plan, given, instance);
+        plan = plan_parts::plan_stop(
+            plan,
+            given.cluster,
+            instance,
+            plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
+        );
+        // The start is the stop's undo too, so there is nothing of its own to undo.
+        let how = StartOptions { force: false, undone: false, once: None };
+        plan = mirroring::plan_start(read(plan), given.cluster, Some(instance), instance, how);
+        let after = mirroring::started(given.cluster, Some(instance), instance);
+        if after == *instance { plan } else { plan.edit(Edit::InstancePut { instance: Box::new(after) }) }
+    }
 }
 
 #[derive(Debug)]
 pub struct Checked {
-    instance: Instance,
-    export: Export,
+    pub(super) instance: Instance,
+    pub(super) export: Export,
     /// Exports of the same instance on the same node, which this one takes the place of.
-    older: Vec<Export>,
+    pub(super) older: Vec<Export>,
 }
 
 /// Describes the NICs of an instance as an export saves them.
@@ -53,7 +111,7 @@ pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<Expor
     nics.collect()
 }
 
-fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
+pub(crate) fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
     let disks = instance.disks.iter().map(|disk| ExportedDisk {
         name: disk.name.clone(),
         slot: disk.slot,
@@ -140,12 +198,17 @@ impl Operation for BackupExport {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         lookup::node_with_disks(given.cluster, &self.node)?;
-        if instance.up && !self.no_shutdown {
+        if self.stops(instance) {
             guest::check(given.cluster, instance)?;
         }
-        let exports = given.cluster.exports.values();
-        let older = exports.filter(|export| export.instance == self.instance && export.node == self.node);
+        let (generation, older) = if self.is_incremental() || self.keep.is_some() {
+            generation::check(self, given, instance).map(|(new, pruned)| (Some(new), pruned))?
+        } else {
+            let exports = given.cluster.exports_of(self.instance.as_str(), &self.node).into_iter();
+            (None, exports.filter(|it| it.generation.is_none()).cloned().collect())
+        };
         let export = Export {
+            generation,
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             instance: self.instance.clone(),
             node: self.node.clone(),
@@ -154,13 +217,13 @@ impl Operation for BackupExport {
             params: exported_params(given.cluster, instance)?,
             os: instance.os.clone(),
             created_ms: given.context.now_ms,
-            did_shutdown: !instance.up || !self.no_shutdown,
+            did_shutdown: !instance.up || self.stops(instance),
             nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
             os_is_image: instance.os_is_image,
             cloud_init: instance.cloud_init.clone(),
         };
-        Ok(Checked { instance: instance.clone(), export, older: older.cloned().collect() })
+        Ok(Checked { instance: instance.clone(), export, older })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -189,40 +252,26 @@ impl Operation for BackupExport {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { instance, export, older } = checked;
+        if let Some(name) = export.generation_name() {
+            return generation::plan(self, given, checked, &name);
+        }
         let on_target = |call: NodeCall| Call::Node(self.node.clone(), call);
         let remove = |export: &Export| on_target(NodeCall::ExportRemove { export: export.uuid });
-        let stop = instance.up && !self.no_shutdown;
+
         let mut plan =
             Plan::new().step(on_target(NodeCall::ExportStage { export: export.uuid }), remove(export));
-        if stop {
-            plan = plan_parts::plan_elsewhere(plan, given, instance);
-            plan = plan_parts::plan_stop(
-                plan,
-                given.cluster,
-                instance,
-                plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
-            );
-        }
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
         let files = if live { snapshots(given, instance) } else { disk_files(instance) };
         if live {
             plan = plan_snapshot(plan, instance, &files);
         }
-        for (index, file) in files.iter().enumerate() {
+        let copies = files.iter().enumerate().map(|(index, file)| {
             let to = Image::Export { export: export.uuid, name: Export::image(index) };
-            plan =
-                plan.harmless(plan_parts::copy((&instance.primary, volumes::image(file)), (&self.node, to)));
-        }
-        if stop {
-            // As soon as all is copied. It is the stop's undo too, so there is nothing of its own to undo.
-            let how = StartOptions { force: false, undone: false, once: None };
-            plan = mirroring::plan_start(plan, given.cluster, Some(instance), instance, how);
-            let after = mirroring::started(given.cluster, Some(instance), instance);
-            if after != *instance {
-                plan = plan.edit(Edit::InstancePut { instance: Box::new(after) });
-            }
-        }
-        let publish = NodeCall::ExportPublish { export: export.uuid, manifest: manifest(export, instance) };
+            plan_parts::copy((&instance.primary, volumes::image(file)), (&self.node, to))
+        });
+        plan = self.plan_read(plan, given, instance, |plan| copies.fold(plan, Plan::harmless));
+        let publish =
+            NodeCall::ExportPublish { export: export.uuid, manifest: manifest::write(export, instance) };
         plan = plan
             .step(on_target(publish), remove(export))
             .edit(Edit::ExportPut { export: Box::new(export.clone()) });
@@ -243,11 +292,13 @@ impl Operation for BackupExport {
             (
                 examples::cluster(),
                 examples::context(),
-                BackupExport { instance, node, no_shutdown, shutdown_timeout_s: None },
+                BackupExport { no_shutdown, ..BackupExport::new(instance, node) },
             )
         };
         let (_, context, live) = export("mail1", "node2", true);
         let (_, _, shared) = export("web1", "node2", true);
+        let (_, _, plain) = export("web1", "node2", false);
+        let generation = |op| (examples::with_backups(), examples::context(), op);
         vec![
             export("web1", "node2", false),
             export("web1", "node3", true),
@@ -255,6 +306,13 @@ impl Operation for BackupExport {
             export("null1", "node1", false),
             (examples::in_sync("mail1"), context.clone(), live),
             (examples::shared(true), context, shared),
+            generation(BackupExport { keep: Some(1), ..plain.clone() }),
+            generation(BackupExport { incremental: true, keep: Some(2), ..plain.clone() }),
+            generation(BackupExport {
+                incremental: true,
+                schedule: Some(examples::schedule_name()),
+                ..plain
+            }),
         ]
     }
 }
@@ -265,7 +323,15 @@ mod tests {
 
     fn check(cluster: &Cluster, instance: &str, node: &str, text: &str) {
         let (instance, node) = (examples::instance_name(instance), examples::node_name(node));
-        let op = BackupExport { instance, node, no_shutdown: false, shutdown_timeout_s: None };
+        let op = BackupExport {
+            incremental: false,
+            keep: None,
+            schedule: None,
+            instance,
+            node,
+            no_shutdown: false,
+            shutdown_timeout_s: None,
+        };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 
@@ -300,7 +366,7 @@ mod tests {
                 hosts: None,
             };
             let checked = op.check(given).unwrap();
-            let text = manifest(&checked.export, &checked.instance);
+            let text = manifest::write(&checked.export, &checked.instance);
             let json: serde_json::Value = serde_json::from_str(&text).unwrap();
             assert_eq!(json["instance"], op.instance.as_str());
             assert_eq!(json["mac"], checked.instance.nics[0].mac.to_string());

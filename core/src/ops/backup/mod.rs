@@ -1,5 +1,6 @@
 //! Operations on exports of instances.
 
 pub(super) mod export;
-mod manifest;
+mod generation;
 pub(super) mod remove;
+pub(super) mod verify;

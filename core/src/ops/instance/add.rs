@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{draft::Draft, import, install, nics};
 use crate::{
-    calls::{Call, Image, NodeCall},
     cloud_init::CloudInitChange,
     devices::{DiskSettings, NicSettings},
     disk_template::DiskTemplate,
@@ -141,6 +140,7 @@ fn bare_instance(
         recovered_ms: Vec::new(),
         generation: 0,
         disks_active: false,
+        snapshots: Vec::new(),
     })
 }
 
@@ -218,22 +218,6 @@ fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>)
         draft.add_firmware_store(state)?;
     }
     draft.check_mirrorable()
-}
-
-/// Writes the export's images to the files that were made before; removing those undoes it.
-fn plan_copies(mut plan: Plan, export: &Export, instance: &Instance) -> Plan {
-    for (index, saved) in export.disks.iter().enumerate() {
-        let disk = instance
-            .disks
-            .iter()
-            .find(|disk| disk.slot == saved.slot)
-            .expect("exported disks keep their slots");
-        for (node, volume) in disk.volumes(&instance.primary) {
-            let from = Image::Export { export: export.uuid, name: Export::image(index) };
-            plan = plan.harmless(plan_parts::copy((&export.node, from), (node, volumes::image(volume))));
-        }
-    }
-    plan
 }
 
 /// Returns examples with several disks and NICs.
@@ -330,6 +314,7 @@ impl Operation for InstanceAdd {
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
         let mut instance = bare_instance(self, given, primary, export)?;
         set_up_os(self, cluster, &mut instance, export)?;
+        import::restore_hardware(cluster, &mut instance, export);
         let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
         let mut draft = Draft::new(given, instance, self.secondary.clone());
         add_devices(self, &mut draft, export)?;
@@ -368,7 +353,7 @@ impl Operation for InstanceAdd {
                             .set("INSTANCE_ADD_MODE", "import")
                             .set("SRC_NODE", export.node.as_str())
                             .set("SRC_PATH", export.path.as_str())
-                            .optional("SRC_IMAGE", export.disks.first().map(|_| Export::image(0))),
+                            .optional("SRC_IMAGE", export.disks.first().map(|_| export.image_file(0))),
                     }
                 };
                 Hooks::on(plan_parts::instance_nodes(given, &checked.instance)).with(env)
@@ -377,7 +362,8 @@ impl Operation for InstanceAdd {
                 let own = match &checked.export {
                     None => Env::new().set("ADD_MODE", "create"),
                     Some(export) => {
-                        let images: Vec<String> = (0..export.disks.len()).map(Export::image).collect();
+                        let images: Vec<String> =
+                            (0..export.disks.len()).map(|index| export.image_file(index)).collect();
                         Env::new()
                             .set("ADD_MODE", "import")
                             .set("SRC_NODE", export.node.as_str())
@@ -401,10 +387,8 @@ impl Operation for InstanceAdd {
         for disk in &instance.disks {
             plan = volumes::plan_disk(plan, instance, disk);
         }
-        if let Some(export) = &checked.export {
-            let check = NodeCall::ExportCheck { export: export.uuid };
-            plan = plan.harmless(Call::Node(export.node.clone(), check));
-            plan = plan_copies(plan, export, instance);
+        if let Some((source, export)) = self.source.as_ref().zip(checked.export.as_ref()) {
+            plan = source.plan_copies(plan, given.cluster, export, instance);
         }
         if installed {
             // What it leaves behind goes with the disks.

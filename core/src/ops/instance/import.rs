@@ -7,16 +7,20 @@ use uuid::Uuid;
 
 use super::{draft::Draft, nics};
 use crate::{
+    calls::{BackupImage, Call, Image, NodeCall},
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Export, ExportedNic},
+    model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance, backup::Generation},
     names::{NetworkName, NodeName},
+    node_access::FilePath,
     ops::{
-        Change, InstanceAdd, IpChange, Refusal,
+        Change, InstanceAdd, IpChange, Plan, Refusal,
         backup::{export::exported_nics, remove},
         lookup,
         network::allocation,
+        plan_parts, volumes,
     },
+    params::Params,
     tags::Tags,
     text,
 };
@@ -26,8 +30,14 @@ use crate::{
 pub struct ImportSource {
     /// The node that has the export.
     pub node: NodeName,
-    /// The exported instance's name, or the export's UUID.
+    /// The exported instance's name, the export's UUID, or the absolute path of a directory.
     pub export: String,
+    /// By default the newest export.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u32>,
+    /// The export at that path, which the master reads at submission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found: Option<Box<Export>>,
     #[serde(default)]
     pub omitted: Omitted,
     /// The NICs that the export may have when the job starts. Locks are taken before the export is read, so they come from here.
@@ -44,7 +54,7 @@ pub struct Omitted {
 }
 
 /// Gives an exported NIC the present name of its network.
-fn current(cluster: &Cluster, nic: &ExportedNic) -> ExportedNic {
+pub(crate) fn current(cluster: &Cluster, nic: &ExportedNic) -> ExportedNic {
     let renamed = |(uuid, name): &(Uuid, NetworkName)| {
         (*uuid, cluster.networks.get(uuid).map_or(name, |network| &network.name).clone())
     };
@@ -54,12 +64,19 @@ fn current(cluster: &Cluster, nic: &ExportedNic) -> ExportedNic {
 impl ImportSource {
     /// Names an export, of which everything is to be restored.
     pub fn new(node: NodeName, export: String) -> Self {
-        ImportSource { node, export, omitted: Omitted::default(), expected_nics: Vec::new() }
+        ImportSource {
+            node,
+            export,
+            generation: None,
+            found: None,
+            omitted: Omitted::default(),
+            expected_nics: Vec::new(),
+        }
     }
 
     /// Records the export's NICs at submission, and those of the instance, which an earlier job in the queue may export again.
     pub fn expect_nics(&mut self, cluster: &Cluster) {
-        let exported = self.find(cluster).and_then(|export| export.nics.as_ref());
+        let exported = self.find(cluster).ok().and_then(|export| export.nics.as_ref());
         self.expected_nics = exported.into_iter().flatten().map(|nic| current(cluster, nic)).collect();
         let instance = self.export.clone().try_into().ok().and_then(|name| cluster.instances.get(&name));
         for nic in instance.into_iter().flat_map(|instance| exported_nics(cluster, instance)) {
@@ -69,17 +86,83 @@ impl ImportSource {
         }
     }
 
-    fn find<'a>(&self, cluster: &'a Cluster) -> Option<&'a Export> {
-        let on_node = || cluster.exports.values().filter(|export| export.node == self.node);
-        let by_uuid =
-            Uuid::try_parse(&self.export).ok().and_then(|uuid| on_node().find(|it| it.uuid == uuid));
-        by_uuid.or_else(|| on_node().find(|export| export.instance.as_str() == self.export))
+    /// Returns the directory, if the export is named by one.
+    pub fn path(&self) -> Option<FilePath> {
+        self.export.parse().ok()
+    }
+
+    fn find<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+        if let Some(path) = self.path() {
+            return self.found.as_deref().ok_or_else(|| {
+                Refusal(format!("{path} is read only when the import is submitted: use --dry-run"))
+            });
+        }
+        let by_uuid = Uuid::try_parse(&self.export).ok().and_then(|uuid| cluster.exports.get(&uuid));
+        match by_uuid.filter(|export| export.node == self.node) {
+            Some(_) if self.generation.is_some() => {
+                Err(Refusal("a UUID names one export: omit the generation".to_owned()))
+            }
+            Some(export) => Ok(export),
+            None => {
+                // The plain export is the first, and the newest generation the last.
+                let all = remove::select(cluster, &self.export, &self.node, self.generation)?;
+                let (first, last) = (all[0], all[all.len() - 1]);
+                Ok(if first.generation.is_none() && first.created_ms > last.created_ms {
+                    first
+                } else {
+                    last
+                })
+            }
+        }
     }
 
     /// Returns the export, if its node can be used.
-    pub(crate) fn check<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+    pub(crate) fn check<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
         lookup::node_with_disks(cluster, &self.node)?;
-        self.find(cluster).ok_or_else(|| remove::no_export(cluster, &self.node, &self.export))
+        self.find(cluster)
+    }
+
+    /// Writes the export's images to the instance's new volumes; removing those undoes it.
+    pub(super) fn plan_copies(
+        &self,
+        mut plan: Plan,
+        cluster: &Cluster,
+        export: &Export,
+        instance: &Instance,
+    ) -> Plan {
+        match (self.path(), &export.generation) {
+            // All others are checked while they are read.
+            (None, None) => {
+                plan = plan
+                    .harmless(Call::Node(export.node.clone(), NodeCall::ExportCheck { export: export.uuid }))
+            }
+            (Some(_), None) => plan
+                .warnings
+                .push("the directory of a plain export has no user data or private OS parameters".to_owned()),
+            (_, Some(_)) => {}
+        }
+        for (index, &ExportedDisk { slot, size_mib, .. }) in export.disks.iter().enumerate() {
+            let from = match (self.path(), export.generation_name()) {
+                (Some(path), name) => {
+                    let roots = cluster.allowed.directories.iter().cloned().collect();
+                    Image::Backup(BackupImage::External { path, roots, name, index, size_mib })
+                }
+                (None, Some(name)) => {
+                    Image::Backup(BackupImage::Layer { directory: export.directory(), name, index, size_mib })
+                }
+                (None, None) => Image::Export { export: export.uuid, name: Export::image(index) },
+            };
+            let disk = instance
+                .disks
+                .iter()
+                .find(|disk| disk.slot == slot)
+                .expect("exported disks keep their slots");
+            for (node, volume) in disk.volumes(&instance.primary) {
+                plan = plan
+                    .harmless(plan_parts::copy((&export.node, from.clone()), (node, volumes::image(volume))));
+            }
+        }
+        plan
     }
 
     /// Returns the exported network, unless the user left it out.
@@ -113,6 +196,15 @@ impl ImportSource {
         }
         locks.shared(LockName::Exports(&self.node)).shared(LockName::Export(&self.export, &self.node))
     }
+}
+
+/// Sets the hardware of a generation on the instance, where it would now inherit other values.
+pub(super) fn restore_hardware(cluster: &Cluster, instance: &mut Instance, export: Option<&Export>) {
+    let Some(Generation { hardware, .. }) = export.and_then(|it| it.generation.as_ref()) else { return };
+    let now = cluster.hv_of(instance);
+    let is_same =
+        |name: &str| now.entries().any(|(def, value)| def.name == name && hardware.get(name) == Some(&value));
+    instance.params.hv = hardware.without(is_same).under(&instance.params.hv);
 }
 
 /// Adds the exported disks, with the settings that the user overrides.

@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup, plan_parts, volumes,
+        Submitter, examples, hooks, lookup, plan_parts, snapshot, volumes,
     },
 };
 
@@ -98,6 +98,11 @@ impl Operation for InstanceRemove {
             let left = Instance { primary: node.clone(), ..instance.clone() };
             plan = plan.cleanup(plan_parts::guest_stop(&left, 0));
         }
+        let names = snapshot::common::names(&instance.snapshots);
+        plan.warnings.extend(names.map(|names| format!("its snapshots are removed with it: {names}")));
+        for saved in &instance.snapshots {
+            plan = snapshot::common::plan_removal(plan, given.cluster, instance, saved);
+        }
         // Files on a node that is away are removed when it is back.
         instance.volumes().fold(plan, |plan, (node, volume)| plan.cleanup(volumes::remove(node, volume)))
     }
@@ -116,6 +121,7 @@ impl Operation for InstanceRemove {
             remove(examples::cluster(), "null1"),
             remove(examples::offline("node2"), "mail1"),
             remove(examples::shared(true), "web1"),
+            remove(examples::with_snapshot(examples::cluster(), "web1"), "web1"),
         ]
     }
 }

@@ -68,6 +68,12 @@ impl Operation for InstanceRename {
 
     fn plan(&self, given: CheckInput<'_>, after: &Instance) -> Plan {
         let mut plan = Plan::new();
+        if given.cluster.exports.values().any(|it| it.instance == self.instance && it.generation.is_some()) {
+            plan.warnings.push(format!(
+                "its backup generations keep the name {}, and are no longer pruned",
+                self.instance
+            ));
+        }
         let mut written = after.clone();
         if !after.os.is_none() && !after.os_is_image && !after.disks.is_empty() {
             // The system on the disks may know its own name.

@@ -63,7 +63,7 @@ fn is_candidate(cluster: &Cluster, node: &NodeName, uuid: Uuid) -> bool {
 }
 
 fn is_configured(cluster: &Cluster, volume: &VolumeRef) -> bool {
-    let mut all = cluster.instances.values().flat_map(|instance| instance.volumes());
+    let mut all = cluster.instances.values().flat_map(|instance| instance.owned_volumes());
     all.any(|(_, it)| it.name == volume.name || (it.is_adopted() && it.id() == volume.id()))
 }
 
@@ -117,6 +117,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         NodeCall::DiskRemove { disk } => !is_configured(cluster, disk),
         NodeCall::DiskClose { disk, .. } => !is_configured(cluster, &(*disk).into()),
         NodeCall::Volume(call) => volume_call_is_wanted(cluster, node, call),
+        NodeCall::Backup(call) => !call.copies().iter().any(|copy| is_configured(cluster, &copy.to)),
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
         NodeCall::ImageRemove { image } => cluster.images.values().all(|known| known.uuid != *image),
         NodeCall::DiskResize { disk, size_mib } => {

@@ -13,7 +13,7 @@ use crate::{
     names::{GroupName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        addresses, examples, lookup, plan_parts,
+        addresses, examples, lookup, plan_parts, snapshot,
     },
 };
 
@@ -76,6 +76,7 @@ impl NodeAdd {
 
 fn has_guest_data(cluster: &Cluster, node: &NodeName) -> bool {
     cluster.primaries_on(node).chain(cluster.secondaries_on(node)).next().is_some()
+        || snapshot::common::refuse_on(cluster, node).is_err()
         || cluster.exports.values().any(|export| export.node == *node)
 }
 

@@ -14,7 +14,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, backup::remove, examples, hooks, lookup, plan_parts,
+        Submitter, backup::remove, examples, hooks, lookup, plan_parts, snapshot,
     },
 };
 
@@ -99,6 +99,12 @@ impl Operation for NodeRemove {
             return Err(Refusal(format!(
                 "node {name} is the secondary of instances: {secondaries}; move their replicas first: \
                  gnt-node evacuate -s {name}"
+            )));
+        }
+        snapshot::common::refuse_on(given.cluster, name)?;
+        if let Some((schedule, _)) = given.cluster.backup_schedules.iter().find(|(_, it)| it.node == *name) {
+            return Err(Refusal(format!(
+                "backup schedule {schedule} uses node {name}: gnt-backup schedule modify -n NODE {schedule}"
             )));
         }
         if !node.offline {

@@ -48,6 +48,12 @@ impl Operation for StorageRemove {
         }
         let mut users = cluster.instances_in_pool(name);
         if let Some(first) = users.next() {
+            if let Some((snapshot, _)) = first.snapshot_disks().find(|(_, disk)| disk.volume.pool == *name) {
+                return Err(Refusal(format!(
+                    "pool {name} has snapshot {} of {}: remove it first",
+                    snapshot.name, first.name
+                )));
+            }
             let more = Some(users.count())
                 .filter(|count| *count > 0)
                 .map(|count| format!(" and {count} more"))

@@ -331,6 +331,9 @@ fn rows_without_hooks_run_none() {
         "OP_INSTANCE_REMOVE_MDDRBD",
         "OP_INSTANCE_REPLACE_DISKS",
         "OP_NODE_RECOVER",
+        "OP_INSTANCE_SNAPSHOT",
+        "OP_INSTANCE_ROLLBACK",
+        "OP_INSTANCE_SNAPSHOT_REMOVE",
     ];
     assert_eq!(with, expected);
     for (cluster, context, op) in all_examples() {

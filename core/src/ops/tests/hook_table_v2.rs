@@ -447,6 +447,25 @@ fn rows_of_copies() -> Vec<Row> {
     ]
 }
 
+fn rows_of_snapshots() -> Vec<Row> {
+    let of = |op_id, prefix| Row {
+        target: "web1",
+        variables: "SNAPSHOT_NAME=before",
+        ..row(op_id, op_id, prefix, Object::Instance)
+    };
+    vec![
+        Row { target: "mail1", pre: MAIL, post: MAIL, ..of("OP_INSTANCE_SNAPSHOT", "instance-snapshot") },
+        Row {
+            example: 1,
+            target: "db1",
+            pre: "node1 node3",
+            post: "node1 node3",
+            ..of("OP_INSTANCE_ROLLBACK", "instance-rollback")
+        },
+        of("OP_INSTANCE_SNAPSHOT_REMOVE", "instance-snapshot-remove"),
+    ]
+}
+
 fn rows_of_groups_and_networks() -> Vec<Row> {
     let group =
         |op_id, op_code, prefix| Row { target: "rack2", ..row(op_id, op_code, prefix, Object::Group) };
@@ -528,6 +547,7 @@ fn every_operation_with_hooks_does_what_its_rows_here_say() {
         rows_of_instances_that_run_and_change(),
         rows_of_instances_that_change_nodes(),
         rows_of_copies(),
+        rows_of_snapshots(),
         rows_of_groups_and_networks(),
     ];
     let mut without: BTreeSet<&str> =

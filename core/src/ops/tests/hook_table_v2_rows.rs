@@ -38,6 +38,10 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_STORAGE_REMOVE",
         "OP_INSTANCE_ACTIVATE_DISKS",
         "OP_INSTANCE_DEACTIVATE_DISKS",
+        "OP_BACKUP_VERIFY",
+        "OP_BACKUP_SCHEDULE_ADD",
+        "OP_BACKUP_SCHEDULE_MODIFY",
+        "OP_BACKUP_SCHEDULE_REMOVE",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

@@ -61,6 +61,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         images: Default::default(),
         roll: None,
         pools: Default::default(),
+        backup_schedules: Default::default(),
     }
 }
 

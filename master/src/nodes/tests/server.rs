@@ -540,6 +540,13 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("probe_host"))
     }
 
+    async fn read_manifest(
+        &self,
+        _: Request<v1::ReadManifestRequest>,
+    ) -> Result<Response<v1::ReadManifestResponse>, Status> {
+        Err(Status::unimplemented("no manifests"))
+    }
+
     async fn query_pool(&self, _: Request<v1::QueryPoolRequest>) -> Result<Response<v1::PoolReport>, Status> {
         Err(Status::unimplemented("query_pool"))
     }

@@ -1,6 +1,7 @@
 //! Checks that the nodes have what an operation needs before it becomes a job, so that no guard runs and no disk is
 //! created for an operation that cannot succeed. It does not wait for an unresponsive node: the job will report that.
 
+mod import;
 mod os;
 mod placement;
 mod protocol;
@@ -42,7 +43,11 @@ struct Needs {
 
 /// Refuses an operation for which a node lacks something. One that is submitted once more, since its answer was lost, is a job
 /// already.
-pub(super) async fn check(term: &LeaderState, op: &Op, request_id: &str) -> Result<PlacementInput, Status> {
+pub(super) async fn check(
+    term: &LeaderState,
+    op: &mut Op,
+    request_id: &str,
+) -> Result<PlacementInput, Status> {
     let is_known = || {
         let view = &term.handle.view;
         let present = || view.jobs().iter().any(|view| view.job.submission.request_id == request_id);
@@ -54,7 +59,7 @@ pub(super) async fn check(term: &LeaderState, op: &Op, request_id: &str) -> Resu
         .or_else(|refused| if is_known() { Ok(PlacementInput::default()) } else { Err(refused) })
 }
 
-async fn check_new(term: &LeaderState, op: &Op) -> Result<PlacementInput, Status> {
+async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, Status> {
     let LeaderState { handle, host_facts, .. } = term;
     handle.check_takes_jobs()?;
     let Some(cluster) = handle.view.cluster() else { return Ok(PlacementInput::default()) };
@@ -62,6 +67,8 @@ async fn check_new(term: &LeaderState, op: &Op) -> Result<PlacementInput, Status
         let text = format!("this host is already the master of cluster {}", cluster.name);
         return Err(Status::failed_precondition(text));
     }
+    import::read_source(handle, &cluster, op).await?;
+    let op = &*op;
     let children = follow_ups(term, &cluster, op);
     // Nodes that are still to be chosen cannot be checked: placement avoids those that would fail here.
     let named = Some(op).filter(|op| op.open_roles(&cluster).is_none());

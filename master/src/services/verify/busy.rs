@@ -64,7 +64,7 @@ impl Busy {
                 self.files.extend(files(instance));
             }
             let changed = one.exports.iter().filter(|(uuid, _)| !other.exports.contains_key(*uuid));
-            self.files.extend(changed.map(|(uuid, _)| uuid.to_string()));
+            self.files.extend(changed.map(|(_, export)| export.directory().to_string()));
         }
         self
     }
@@ -117,9 +117,7 @@ fn at(job: &Job) -> At {
 
 /// An instance's guest, disks and copies.
 fn files(instance: &Instance) -> impl Iterator<Item = String> {
-    let disks = instance.disks.iter();
-    let disks =
-        disks.flat_map(|disk| once(disk.volume.name).chain(disk.mirrors.iter().map(|copy| copy.volume.name)));
+    let disks = instance.owned_volumes().map(|(_, volume)| volume.name);
     once(instance.uuid).chain(disks).map(|uuid| uuid.to_string())
 }
 

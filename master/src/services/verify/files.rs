@@ -29,10 +29,15 @@ pub(super) fn file_findings(
     for instance in cluster.instances.values() {
         others.extend(
             instance
-                .volumes()
+                .owned_volumes()
                 .filter(|(on, it)| **on == node.name && it.info.is_some())
                 .map(|(_, it)| it.id().to_string()),
         );
+        let saved =
+            instance.snapshot_disks().filter(|(it, disk)| it.node == node.name && is_listed(&disk.volume));
+        wanted.extend(saved.map(|(it, disk)| {
+            (disk.volume.name.to_string(), format!("snapshot {} of {}", it.name, instance.name))
+        }));
         for (index, disk) in instance.disks.iter().enumerate() {
             let name = || disk_words(index, disk);
             if instance.primary == node.name && is_listed(&disk.volume) {
@@ -53,7 +58,7 @@ pub(super) fn file_findings(
     }
     let exports = cluster.exports.values().filter(|export| export.node == node.name);
     let exports: BTreeMap<String, &InstanceName> =
-        exports.map(|export| (export.uuid.to_string(), &export.instance)).collect();
+        exports.map(|export| (export.directory().to_string(), &export.instance)).collect();
     let missing = exports.iter().filter(|(uuid, _)| !state.exports.contains(uuid) && !busy.has_file(uuid));
     if let Some(text) = listed("missing exports", missing.map(|(_, instance)| instance)) {
         findings.error("node", &node.name, "ENODEEXPORT", text);

@@ -14,6 +14,7 @@
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod backlog;
+mod backups;
 mod busy;
 mod capacity;
 mod certificates;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use muster_core::{
-    model::Cluster,
+    model::{Cluster, Disk},
     names::NodeName,
     storage::{Pool, PoolName, VolumeRef},
 };
@@ -47,6 +47,17 @@ pub(super) struct PoolReports<'a>(Vec<Answer<'a>>);
 fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, Vec<Expected<'a>>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for instance in cluster.instances_in_pool(&pool.name) {
+        for (snapshot, disk @ Disk { volume, .. }) in instance.snapshot_disks() {
+            if volume.pool == pool.name && *volume != volume.name.into() {
+                let (size_mib, owner) =
+                    (disk.size_mib, format!("snapshot {} of {}", snapshot.name, instance.name));
+                all.entry(cluster.node_of_snapshot(instance, snapshot, disk)).or_default().push(Expected {
+                    volume,
+                    size_mib,
+                    disk: owner,
+                });
+            }
+        }
         for (index, disk) in
             instance.disks.iter().enumerate().filter(|(_, disk)| disk.volume.pool == pool.name)
         {
@@ -122,8 +133,11 @@ impl<'a> PoolReports<'a> {
     }
 
     pub(super) fn findings(&self, cluster: &Cluster, busy: &Busy, findings: &mut Findings) {
-        let volumes =
-            cluster.instances.values().filter(|_| !self.0.is_empty()).flat_map(|instance| instance.volumes());
+        let volumes = cluster
+            .instances
+            .values()
+            .filter(|_| !self.0.is_empty())
+            .flat_map(|instance| instance.owned_volumes());
         let known = BTreeSet::from_iter(volumes.map(|(_, volume)| volume.id().to_string()));
         for answer in &self.0 {
             answer.health(findings);

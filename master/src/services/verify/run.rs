@@ -8,6 +8,7 @@ use tonic::Status;
 
 use super::{
     backlog::backlog_findings,
+    backups::backup_findings,
     busy::Busy,
     capacity::capacity_findings,
     cluster::{advice, cluster_findings},
@@ -58,6 +59,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     cluster_findings(term, &cluster, &mut findings);
     watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
     host_failure_findings(term, &cluster, &mut findings);
+    backup_findings(term, &cluster, &mut findings);
     hook_set_findings(&cluster, &sets, &mut findings);
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
     for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {

@@ -26,6 +26,13 @@ pub(crate) struct GuestFiles {
     pub(crate) host_shutdown: PathBuf,
     /// The NICs that the guest was asked to release.
     pub(crate) nic_requests: PathBuf,
+    /// There while a capture may have frozen the guest's file systems, and paused the guest.
+    pub(crate) frozen: PathBuf,
+    pub(crate) paused: PathBuf,
+    /// Locked by whoever may still undo either.
+    pub(crate) thaw_lock: PathBuf,
+    /// The socket of a capture's NBD server.
+    pub(crate) capture: PathBuf,
     pub(crate) log: PathBuf,
     /// What the guest wrote to its serial console.
     pub(crate) console_log: PathBuf,
@@ -59,6 +66,10 @@ impl GuestFiles {
             moved: folder.join("moved.json"),
             host_shutdown: folder.join("host_shutdown"),
             nic_requests: folder.join("nic_requests.json"),
+            frozen: folder.join("frozen"),
+            paused: folder.join("paused"),
+            thaw_lock: folder.join("thaw_lock"),
+            capture: socket("n"),
             log: folder.join("qemu.log"),
             console_log: folder.join("console.log"),
             control: socket("q"),

@@ -22,15 +22,16 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use muster_core::calls::MigrationLimits;
 use uuid::Uuid;
 
-pub(super) use self::receive::{receiver_output, resume};
 use self::switchover::give_up;
 use super::{
     super::{Destination, HypervisorError, LiveMigration, StartRequest},
     Qemu,
     guest::Guest,
-    machine, snapshot,
+    machine,
 };
 use crate::{cancel::Cancel, program_log::tail, progress::ProgressFn};
+
+pub(super) use self::receive::{receiver_output, resume};
 
 /// Between two looks at a state that is on its way: short for a guest that stands still meanwhile.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
@@ -55,7 +56,7 @@ impl Qemu {
         })
     }
 
-    fn guest_up(&self, instance: Uuid) -> Result<Arc<Guest>, HypervisorError> {
+    pub(super) fn guest_up(&self, instance: Uuid) -> Result<Arc<Guest>, HypervisorError> {
         let guest = self.guest(instance).filter(|guest| !guest.has_ended());
         guest.ok_or(HypervisorError::NotRunning(instance))
     }
@@ -108,21 +109,5 @@ impl LiveMigration for Qemu {
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError> {
         let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) else { return Ok(()) };
         self.until_told(instance, cancel, async { give_up(&guest, &*Self::control(&guest).await?).await })
-    }
-
-    fn snapshot(
-        &self,
-        instance: Uuid,
-        disks: &[(Uuid, Uuid)],
-        tell: ProgressFn<'_>,
-        cancel: &Cancel,
-    ) -> Result<(), HypervisorError> {
-        let guest = self.guest_up(instance)?;
-        let filled = self.until_told(instance, cancel, self.fill(&guest, disks, tell));
-        // However it ended, nothing of it may stay in the guest.
-        let cleared =
-            self.runtime.block_on(async { snapshot::clear(&guest, &*Self::control(&guest).await?).await });
-        filled.and(cleared)?;
-        self.sync_filled(instance, disks)
     }
 }

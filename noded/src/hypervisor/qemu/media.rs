@@ -9,8 +9,8 @@ use super::{
     super::{Boot, HypervisorError, StartRequest},
     Qemu, argv, file_error,
     files::GuestFiles,
-    host_files,
 };
+use crate::host_files;
 
 impl Qemu {
     /// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.

@@ -12,7 +12,7 @@ mod firmware;
 mod graph;
 mod guest;
 mod guest_agents;
-mod host_files;
+
 mod host_shutdown;
 mod hotplug;
 mod io_errors;
@@ -24,6 +24,7 @@ mod media;
 mod migration;
 mod mirror;
 mod probe;
+mod quiesce;
 mod reboot;
 mod record;
 mod released;
@@ -51,7 +52,6 @@ use tokio::{
 };
 use uuid::Uuid;
 
-pub use self::agent::parse_agent_interfaces;
 use self::{
     argv::StartMode,
     files::GuestFiles,
@@ -67,10 +67,13 @@ use super::{
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
+    hypervisor::Captures,
     program_log::tail,
     qmp::{Qmp, QmpError},
     storage::{DiskStores, file_uuid, names},
 };
+
+pub use self::{agent::parse_agent_interfaces, quiesce::thaw_guard_main};
 
 const PROGRAM: &str = "qemu-system-x86_64";
 /// How long QEMU may take to serve its control socket: it opens the disks before.
@@ -186,6 +189,7 @@ impl Qemu {
             tokio::spawn(hotplug::watch(Arc::clone(&guest), Arc::clone(&self.changed)));
             tokio::spawn(io_errors::auto_resume(Arc::clone(&guest), self.disks.clone()));
             tokio::spawn(stats::watch(Arc::clone(&guest)));
+            quiesce::recover(&guest);
         }
         self.lock().insert(instance, Arc::clone(&guest));
         guest
@@ -295,7 +299,7 @@ impl Qemu {
         if let Err(error) = self.logs.save(instance, &files) {
             tracing::warn!(guest = %instance, error = error_chain(&error), "cannot archive a guest's logs");
         }
-        for socket in files.sockets() {
+        for socket in files.sockets().into_iter().chain([&*files.capture]) {
             gone(fs::remove_file(socket)).map_err(|source| file_error("remove", socket, source))?;
         }
         gone(fs::remove_dir_all(&files.folder))
@@ -458,6 +462,10 @@ impl Hypervisor for Qemu {
 
     fn moves(&self) -> Result<&dyn LiveMigration, HypervisorError> {
         Ok(self)
+    }
+
+    fn captures(&self) -> Option<&dyn Captures> {
+        Some(self)
     }
 
     fn disk_moves(&self) -> &dyn DiskMoves {

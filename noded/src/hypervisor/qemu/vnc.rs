@@ -18,8 +18,8 @@ use muster_host::{MODE_PUBLIC, OpenFiles, remove_file, write_whole};
 use rustix::fs::{MemfdFlags, memfd_create};
 use uuid::Uuid;
 
-use super::{super::HypervisorError, argv::screen::VncPort, files::GuestFiles, host_files};
-use crate::{guest_users::GuestUserError, network};
+use super::{super::HypervisorError, argv::screen::VncPort, files::GuestFiles};
+use crate::{guest_users::GuestUserError, host_files, network};
 
 /// The range from which Ganeti takes VNC ports, which sites' firewalls know.
 const PORTS: Range<u16> = 11_000..15_000;

@@ -10,7 +10,7 @@ use crate::{
     image::{CHUNK_BYTES_MAX, read_data},
 };
 
-pub(super) const CHECKSUMS: &str = "SHA256SUMS";
+pub(crate) const CHECKSUMS: &str = "SHA256SUMS";
 
 /// An error computing a file's digest.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ pub(super) fn text(digests: &BTreeMap<String, String>) -> String {
 }
 
 /// Reads the file: the digest of each image. `None` where a line is not as [`text`] writes it.
-pub(super) fn parse(text: &str) -> Option<BTreeMap<String, String>> {
+pub(crate) fn parse(text: &str) -> Option<BTreeMap<String, String>> {
     let line = |line: &str| {
         let (digest, name) = line.split_once("  ")?;
         let is_digest = digest.len() == 64 && digest.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io,
+    io::{self, Write},
     ops::ControlFlow,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -10,6 +10,7 @@ use std::{
 
 use muster_core::storage::VolumeRef;
 use muster_proto::v1;
+use rustix::fs::ioctl_ficlone;
 use uuid::Uuid;
 
 use super::super::{
@@ -17,7 +18,10 @@ use super::super::{
     driver::{PoolDriver, Task},
     file_uuid, names, sync_dir,
 };
-use crate::{image, storage::failed};
+use crate::{
+    image,
+    storage::{driver::Cloning, failed},
+};
 
 /// The unit of `st_blocks`, whatever the filesystem's block size.
 const STAT_BLOCK_BYTES: u64 = 512;
@@ -94,10 +98,32 @@ impl FileDisks {
     }
 
     pub(crate) fn space(&self) -> Result<Space, StorageError> {
-        let space = rustix::fs::statvfs(&self.folder)
-            .map_err(|errno| failed("query the free space in", &self.folder)(errno.into()))?;
-        let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
-        Ok(Space { total: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+        Space::of(&self.folder)
+    }
+
+    pub(crate) fn check_reserve(&self) -> Result<(), StorageError> {
+        Space::check_reserve(&self.folder)
+    }
+
+    /// Creates a file that is gone once it is closed.
+    pub(crate) fn unnamed_file(&self) -> Result<File, StorageError> {
+        tempfile::tempfile_in(&self.folder).map_err(failed("create a file in", &self.folder))
+    }
+
+    /// Creates a volume's file. Under its final name it is always complete, so a crash leaves none that a repeat would refuse.
+    fn add(
+        &self,
+        volume: &VolumeRef,
+        bytes: u64,
+        fill: impl FnOnce(&File) -> io::Result<()>,
+    ) -> Result<(), StorageError> {
+        let new = self.path_new(volume.name);
+        let file =
+            File::create(&new).and_then(|file| fill(&file).map(|()| file)).map_err(failed("create", &new))?;
+        file.set_len(bytes).map_err(failed("resize", &new))?;
+        file.sync_all().map_err(failed("sync", &new))?;
+        fs::rename(&new, self.file(volume)).map_err(failed("rename", &new))?;
+        sync_dir(&self.folder).map_err(failed("sync", &self.folder))
     }
 }
 
@@ -117,13 +143,7 @@ impl PoolDriver for FileDisks {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(source) => return Err(failed("inspect", &path)(source)),
         }
-        // Under the final name a file always has its size: a crash in between leaves none that a repeat would refuse.
-        let new = self.path_new(disk);
-        let file = File::create(&new).map_err(failed("create", &new))?;
-        file.set_len(bytes).map_err(failed("resize", &new))?;
-        file.sync_all().map_err(failed("sync", &new))?;
-        fs::rename(&new, &path).map_err(failed("rename", &new))?;
-        sync_dir(&self.folder).map(|()| Vec::new()).map_err(failed("sync", &self.folder))
+        self.add(volume, bytes, |_| Ok(())).map(|()| Vec::new())
     }
 
     fn resize(&self, volume: &VolumeRef, size_mib: u64, _task: Task<'_>) -> Result<(), StorageError> {
@@ -201,8 +221,26 @@ impl PoolDriver for FileDisks {
         Ok(report)
     }
 
+    fn cloning(&self) -> Option<&dyn Cloning> {
+        Some(self)
+    }
+
     fn directory(&self) -> Option<&FileDisks> {
         Some(self)
+    }
+}
+
+/// Reflinks, which XFS, Btrfs and some NFS 4.2 servers have.
+impl Cloning for FileDisks {
+    fn is_available(&self) -> bool {
+        let (Ok(mut from), Ok(to)) = (self.unnamed_file(), self.unnamed_file()) else { return false };
+        from.write_all(&[1; 4096]).is_ok() && ioctl_ficlone(&to, &from).is_ok()
+    }
+
+    fn start(&self, from: &VolumeRef, to: &VolumeRef, size_mib: u64) -> Result<(), StorageError> {
+        self.check_reserve()?;
+        let origin = File::open(self.file(from)).map_err(failed("open", &self.file(from)))?;
+        self.add(to, file_bytes(size_mib)?, |file| Ok(ioctl_ficlone(file, &origin)?))
     }
 }
 

@@ -17,7 +17,7 @@ use super::{
 use crate::{cancel::Cancel, storage::failed};
 
 /// The file that describes an export.
-const MANIFEST: &str = "manifest.json";
+pub(crate) const MANIFEST: &str = "manifest.json";
 /// The master writes the manifest. Its version covers the whole export.
 const MANIFEST_FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// Ends the name of an export that is not whole.

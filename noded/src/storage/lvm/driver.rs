@@ -14,7 +14,7 @@ use crate::{
     progress::Progress,
     storage::{
         MIB, StorageError, device,
-        driver::{Context, DiskAddress, PoolDriver, Task},
+        driver::{Cloning, Context, DiskAddress, PoolDriver, Task},
         failed,
         tool::{Tool, while_busy},
     },
@@ -290,6 +290,11 @@ impl PoolDriver for Lvm {
         Err(StorageError::Refused(format!("logical volume {} {why}", self.full_name(volume))))
     }
 
+    fn cloning(&self) -> Option<&dyn Cloning> {
+        // A thick snapshot slows down every write to its origin, and is removed with it.
+        self.0.pool.param("thinpool").and(Some(self))
+    }
+
     fn disown(&self, volume: &VolumeRef) -> Result<(), StorageError> {
         let Some(found) =
             self.find(volume)?.filter(|it| it.tags.contains(&format!("{ADOPTED}={}", volume.name)))
@@ -300,5 +305,14 @@ impl PoolDriver for Lvm {
         self.activate(volume, &found)?;
         let tags = found.tags.iter().filter(|tag| tag.starts_with("muster."));
         self.change(volume, "lvchange", &Vec::from_iter(tags.flat_map(|tag| ["--deltag", tag])))
+    }
+}
+
+impl Cloning for Lvm {
+    fn start(&self, from: &VolumeRef, to: &VolumeRef, _size_mib: u64) -> Result<(), StorageError> {
+        let tool = self.tool(Some(to), "lvcreate").args(&["--snapshot", "--setactivationskip", "y"]);
+        tool.args(&["--name", to.id().as_str(), "--addtag", &self.cluster_tag(), &self.full_name(from)])
+            .run()
+            .map(drop)
     }
 }

@@ -12,12 +12,12 @@ use uuid::Uuid;
 use super::conf::Identity;
 use crate::storage::{
     MIB, Space, StorageError,
-    driver::{Context, DiskAddress, Fencing, PoolDriver, Task},
+    driver::{Cloning, Context, DiskAddress, Fencing, PoolDriver, Task},
     tool::{Tool, while_busy},
 };
 
 /// The exit statuses of `rbd`, which are error numbers.
-const MISSING: u8 = 2;
+pub(super) const MISSING: u8 = 2;
 const BUSY: u8 = 16;
 const EXISTS: u8 = 17;
 /// Ceph drops the watch of a killed client after 30 s.
@@ -191,7 +191,8 @@ impl PoolDriver for Rbd {
     }
 
     fn remove(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError> {
-        let tool = self.on(volume, &["rm", "--no-progress"])?;
+        // An image that has clones waits in the trash, and Ceph deletes it with the last one.
+        let tool = self.on(volume, &["rm", "--no-progress", "--rbd-move-parent-to-trash-on-remove=true"])?;
         self.unless_absent(
             volume,
             while_busy(BUSY_LIMIT.min(self.0.limit), |code, _| code == BUSY, || tool.run()),
@@ -232,6 +233,10 @@ impl PoolDriver for Rbd {
             }
             None => Ok(()),
         }
+    }
+
+    fn cloning(&self) -> Option<&dyn Cloning> {
+        Some(self)
     }
 
     fn fencing(&self) -> Option<&dyn Fencing> {

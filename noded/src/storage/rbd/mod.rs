@@ -1,5 +1,6 @@
 //! Pools of Ceph RBD images, which QEMU opens itself. Keys stay in files on the nodes.
 
+mod clone;
 mod conf;
 mod driver;
 mod fence;

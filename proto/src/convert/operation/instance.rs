@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use muster_core::{
     devices::{DeviceChange, DeviceRef, DiskSettings, NicSettings},
     names::NetworkName,
+    node_access::FilePath,
     ops::{
         Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove, InstanceStart,
         IpChange, Omitted, OsModify,
@@ -66,10 +67,11 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
     let export = match fields::uuid("source.export", &wire.export) {
         // One spelling, so that locks on it meet.
         Ok(uuid) => uuid.to_string(),
+        Err(_) if wire.export.starts_with('/') => FilePath::read("source.export", wire.export)?.into(),
         Err(_) => fields::instance("source.export", &wire.export)?.into(),
     };
     let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
-    Ok(ImportSource { omitted, ..ImportSource::new(node, export) })
+    Ok(ImportSource { omitted, generation: wire.generation, ..ImportSource::new(node, export) })
 }
 
 impl Message for InstanceAdd {
@@ -153,6 +155,7 @@ impl Message for InstanceAdd {
             source: op.source.map(|source| v1::ImportSource {
                 node: source.node.into(),
                 export: source.export,
+                generation: source.generation,
                 omit_network: source.omitted.network,
                 omit_ip: source.omitted.ip,
                 omit_tags: source.omitted.tags,

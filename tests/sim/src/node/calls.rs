@@ -313,6 +313,7 @@ impl SimNode {
             | NodeCall::GuestResume { .. }
             | NodeCall::DisksSnapshot { .. }
             | NodeCall::Volume(_)
+            | NodeCall::Backup(_)
             | NodeCall::Mirror(_)
             | NodeCall::Migration(_) => false,
         };

@@ -93,6 +93,7 @@ impl SimNode {
                 | NodeCall::ImagePublish { .. }
                 | NodeCall::ImageRemove { .. }
                 | NodeCall::Volume(_)
+                | NodeCall::Backup(_)
                 | NodeCall::Mirror(_)
                 | NodeCall::Migration(_),
                 fate,

@@ -173,13 +173,15 @@ impl Simulation {
         if draw == 97 && !exports.is_empty() {
             let export = self.context.random.pick(&exports);
             return Op::BackupRemove(BackupRemove {
+                generation: None,
+                all: false,
                 instance: export.instance.clone(),
                 node: export.node.clone(),
             });
         }
         let no_shutdown = self.context.random.permille(500);
         let node = self.any_node(cluster);
-        Op::BackupExport(BackupExport { instance, node, no_shutdown, shutdown_timeout_s: None })
+        Op::BackupExport(BackupExport { no_shutdown, ..BackupExport::new(instance, node) })
     }
 
     fn any_instance(&mut self, cluster: &Cluster) -> Option<Instance> {

@@ -150,6 +150,9 @@ pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refus
     params.only_flag("zero_free_space", false, "free space cannot be zeroed")?;
     params.alias("destination", "target_node");
     Ok(Operation::BackupExport(BackupExport {
+        incremental: false,
+        keep: None,
+        schedule: None,
         instance: name.to_owned(),
         node: params.required_text("destination")?,
         no_shutdown: params.flag("shutdown")? == Some(false),

@@ -16,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Take},
@@ -24,8 +25,9 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-pub use self::reply::parse_agent_interfaces;
 use crate::hypervisor::{AgentError, GuestInterface};
+
+pub use self::reply::parse_agent_interfaces;
 
 /// The most that one exchange reads, including stale bytes: enough for a container host with a thousand interfaces.
 const EXCHANGE_KIB_MAX: u64 = 512;
@@ -68,6 +70,28 @@ impl AgentClient {
             Err(AgentError::Timeout | AgentError::Closed) if is_sent => Ok(()),
             answered => answered,
         }
+    }
+
+    pub(crate) async fn is_frozen(&self, limit: Duration) -> Result<bool, AgentError> {
+        Ok(self.execute::<String>("guest-fsfreeze-status", limit).await? == "frozen")
+    }
+
+    /// Flushes and freezes the guest's file systems, and returns their number. After a timeout, they may still get frozen.
+    pub(crate) async fn freeze(&self, limit: Duration) -> Result<u64, AgentError> {
+        self.execute("guest-fsfreeze-freeze", limit).await
+    }
+
+    /// Thaws them, and returns how many were frozen.
+    pub(crate) async fn thaw(&self, limit: Duration) -> Result<u64, AgentError> {
+        self.execute("guest-fsfreeze-thaw", limit).await
+    }
+
+    async fn execute<T: DeserializeOwned>(&self, command: &str, limit: Duration) -> Result<T, AgentError> {
+        self.exchange(limit, async |connection| {
+            connection.send(&json!({ "execute": command })).await?;
+            reply::parse(&connection.line().await?)
+        })
+        .await
     }
 
     /// Runs commands on a new, synchronized connection. The limit includes the wait for other users.

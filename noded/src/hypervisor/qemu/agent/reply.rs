@@ -41,7 +41,7 @@ struct WireAddress {
     prefix: i64,
 }
 
-fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, AgentError> {
+pub(super) fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, AgentError> {
     // The parser's error is dropped, because it quotes the input.
     let reply: Reply<T> = serde_json::from_slice(line).map_err(|_| AgentError::Invalid)?;
     match reply.error {

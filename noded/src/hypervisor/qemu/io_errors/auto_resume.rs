@@ -14,7 +14,7 @@ use super::{
     super::{super::IoError, guest::Guest},
     retry,
 };
-use crate::storage::{DiskStores, Space};
+use crate::storage::DiskStores;
 
 /// The C library's text for ESHUTDOWN, Ceph's error for a blocklisted client. No retry of that process can succeed.
 const BLOCKLISTED: &str = "transport endpoint shutdown";
@@ -23,12 +23,6 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The intervals start anew for a guest that has run for this long.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 const SPACE_PERIOD: Duration = Duration::from_secs(1);
-const RESERVE_BYTES_MAX: u64 = 256 * 1024 * 1024;
-
-/// Returns the free space with which guests can go on for a while. With less, a resumed guest would soon pause again.
-pub(in super::super) fn reserve_bytes(space: Space) -> u64 {
-    RESERVE_BYTES_MAX.min(space.total / 10)
-}
 
 /// Retries the failed requests of a guest until it ends.
 pub(in super::super) async fn auto_resume(guest: Arc<Guest>, disks: DiskStores) {
@@ -97,5 +91,5 @@ fn has_room(disks: &DiskStores, volume: Option<Uuid>) -> bool {
     let Some(files) = volume.as_ref().map_or(Some(disks.own()), |volume| volume.directory()) else {
         return false;
     };
-    files.space().is_ok_and(|space| space.free >= reserve_bytes(space))
+    files.space().is_ok_and(|space| space.free >= space.reserve())
 }

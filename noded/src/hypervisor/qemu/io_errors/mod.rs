@@ -26,7 +26,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-pub(super) use self::auto_resume::{auto_resume, reserve_bytes};
+pub(super) use self::auto_resume::auto_resume;
 use self::cause::Failures;
 pub(super) use self::cause::is_pause_event;
 use super::{

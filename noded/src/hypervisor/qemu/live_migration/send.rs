@@ -23,6 +23,7 @@ use super::{
     switchover::give_up,
 };
 use crate::{
+    hypervisor::qemu::quiesce,
     progress::{Progress, ProgressFn},
     qmp::{Qmp, objects::End},
 };
@@ -38,6 +39,12 @@ const CREDENTIALS_OUT: &str = "move-out";
 impl Qemu {
     /// Begins to send a guest.
     async fn begin(&self, guest: &Guest, client: &Qmp, to: &Destination) -> Result<(), HypervisorError> {
+        if quiesce::is_marked(&guest.files) {
+            return Err(refused(
+                guest,
+                "it may still be frozen after a snapshot or backup, and only this node would thaw it",
+            ));
+        }
         let disks = mirrored(guest, client, to).await?;
         let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
         let is_ready = |job: &&Value| job["type"] == "mirror" && job["ready"] == true;

@@ -1,46 +1,44 @@
-//! Copies a point-in-time snapshot of all disks of a guest into other files while the guest keeps running.
+//! Holds a point-in-time view of a guest's disks while the guest keeps running.
 //!
 //! A copy-before-write filter saves the old data of each write in a scratch file. If that fails, QEMU gives up the
-//! snapshot and lets the write proceed, with or without this daemon. A job copies the snapshot to the target:
+//! snapshot and lets the write proceed, with or without this daemon, which reads the view by NBD:
 //!
 //! ```text
 //! device -> root -> filter -> disk, or the filters of its mirrors
 //!                    ^  `---> scratch
 //!                    |
-//!                   view ==job==> target
+//!                   view <--- NBD export
 //! ```
 //!
-//! The job is a mirror job, because a backup job allocates space for every hole. All names are distinct from those of a
-//! replica's mirror, so that the leftovers of a failed attempt can be found and removed.
+//! No block job can do the reading: a backup job fails the guest's writes with its target, and a mirror job gets wrong data
+//! from QEMU 7.2 (see [`crate::backup`]'s `view`). All names are distinct from those of a replica's mirror, so that the
+//! leftovers of a failed attempt can be found and removed.
 
-mod jobs;
+mod capture;
 mod nodes;
 
-use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
+use std::{fs::File, sync::Arc};
 
-use muster_core::storage::VolumeRef;
 use muster_host::error_chain;
-use tokio::{task::spawn_blocking, time::Instant};
+use serde_json::Value;
+use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::{
     super::HypervisorError,
-    Qemu, file_error,
+    Qemu, block_jobs,
     graph::{self, DiskNode},
     guest::Guest,
-    io_errors,
 };
 use crate::{
     cancel::Cancel,
-    progress::{ProgressFn, copied},
     qmp::Qmp,
-    storage::{DiskAddress, DiskStores, FileDisks, StorageError, Task, Volume},
+    storage::{DiskStores, StorageError, Task, Volume},
 };
 
 const MIB: u64 = 1024 * 1024;
-/// The unit of `st_blocks`.
-const STAT_BLOCK_BYTES: u64 = 512;
-const REPORT_PERIOD: Duration = Duration::from_millis(500);
+/// The block jobs with which release 0.1.0 copied disks.
+const RELEASED_JOBS: &str = "snap-job";
 
 fn failed(guest: &Guest, why: impl Into<String>) -> HypervisorError {
     HypervisorError::Snapshot { instance: guest.instance, why: why.into() }
@@ -53,104 +51,26 @@ fn scratch_of(disk: Uuid) -> Uuid {
 }
 
 impl Qemu {
-    /// Fills files with what a guest's disks hold now. What it leaves in the guest, [`clear`] removes.
-    pub(super) async fn fill(
-        &self,
-        guest: &Guest,
-        disks: &[(Uuid, Uuid)],
-        tell: ProgressFn<'_>,
-    ) -> Result<(), HypervisorError> {
-        let client = Self::control(guest).await?;
-        let _turn = guest.snapshot_turn.lock().await;
-        clear(guest, &client).await?;
-        io_errors::retry(guest, &client).await?;
-        let open = graph::disks(guest, &client).await?;
-        let mut sources = Vec::new();
-        for (disk, _) in disks {
-            let node = open.iter().find(|node| node.is(*disk));
-            sources.push(node.ok_or_else(|| failed(guest, format!("it is running without disk {disk}")))?);
-        }
-        // All copies are files in one pool.
-        let first = disks
-            .first()
-            .map(|(_, snapshot)| self.disks.of(*snapshot))
-            .transpose()
-            .map_err(disk_error(guest))?;
-        let store = first.as_ref().and_then(Volume::directory).unwrap_or(self.disks.own());
-        if disks.is_empty() {
-            return Ok(());
-        }
-        check_space(guest, store, self.needed_bytes(guest, disks)?)?;
-        for (node, (disk, snapshot)) in sources.iter().zip(disks) {
-            self.prepare_disk(guest, &client, node, (*disk, *snapshot)).await?;
-        }
-        nodes::activate(guest, &client, &sources).await?;
-        jobs::start(guest, &client, &sources).await?;
-        let (started, mut reported) = (Instant::now(), None::<Instant>);
-        let on_progress = |done: u64, total: u64| {
-            if done == total || reported.is_none_or(|at| at.elapsed() > REPORT_PERIOD) {
-                reported = Some(Instant::now());
-                tell(copied(done, total, done / started.elapsed().as_secs().max(1)));
-            }
-            check_space(guest, store, 0)
-        };
-        jobs::wait(guest, &client, on_progress).await?;
-        jobs::check_intact(guest, &client, &sources).await?;
-        io_errors::retry(guest, &client).await
-    }
-
-    /// Returns the space that the copies need, besides what an interrupted attempt has already written to them.
-    fn needed_bytes(&self, guest: &Guest, disks: &[(Uuid, Uuid)]) -> Result<u64, HypervisorError> {
-        let used = |volume: Uuid| {
-            let address = self.disks.of(volume).and_then(|it| it.address()).map_err(disk_error(guest))?;
-            // Other volumes do not tell, so only the check during the copy applies to them.
-            let DiskAddress::File(_) = address else { return Ok(0) };
-            let metadata = address.path().metadata();
-            let metadata = metadata.map_err(|error| file_error("inspect", address.path(), error))?;
-            Ok::<_, HypervisorError>(metadata.blocks() * STAT_BLOCK_BYTES)
-        };
-        disks.iter().map(|(disk, snapshot)| Ok(used(*disk)?.saturating_sub(used(*snapshot)?))).sum()
-    }
-
-    /// Adds the nodes of one disk's snapshot, which is not taken yet.
-    async fn prepare_disk(
+    /// Adds the nodes of one disk's snapshot, which is not taken yet. Returns its scratch file.
+    async fn add_filter(
         &self,
         guest: &Guest,
         client: &Qmp,
         node: &DiskNode,
-        (disk, snapshot): (Uuid, Uuid),
-    ) -> Result<(), HypervisorError> {
-        let target = self.disks.of(snapshot).map_err(disk_error(guest))?;
-        let scratch = self
-            .disks
-            .exactly(&VolumeRef { name: scratch_of(disk), ..target.reference.clone() })
-            .map_err(disk_error(guest))?;
-        let give = |volume: &Volume| {
-            let address = volume.address().map_err(disk_error(guest))?;
-            self.users.give(guest.instance, address.path())?;
-            Ok::<_, HypervisorError>(address)
-        };
+        disk: Uuid,
+    ) -> Result<File, HypervisorError> {
+        let scratch = self.disks.exactly(&scratch_of(disk).into()).map_err(disk_error(guest))?;
         // First, because a later daemon looks for a scratch volume only if it finds nodes.
-        nodes::add_target(guest, client, node, &give(&target)?).await?;
+        let top = nodes::add_root(guest, client, node).await?;
         let _scratch = ScratchVolume(scratch.clone());
-        let size_mib = target.size().map_err(disk_error(guest))?.div_ceil(MIB);
-        scratch
+        let size_mib = graph::size(guest, client, &node.key.node()).await?.div_ceil(MIB);
+        let created = scratch
             .remove()
-            .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }))
-            .map_err(disk_error(guest))?;
-        nodes::add_filter(guest, client, node, &give(&scratch)?).await
-    }
-
-    /// Makes durable what was filled.
-    pub(super) fn sync_filled(&self, instance: Uuid, disks: &[(Uuid, Uuid)]) -> Result<(), HypervisorError> {
-        for (_, snapshot) in disks {
-            let failed = |source| HypervisorError::Disk { instance, source };
-            let store = self.disks.of(*snapshot).map_err(failed)?;
-            let address = store.address().map_err(failed)?;
-            let file = store.open_write().map_err(failed)?;
-            file.sync_all().map_err(|source| file_error("sync", address.path(), source))?;
-        }
-        Ok(())
+            .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }));
+        let address = created.and_then(|_| scratch.address()).map_err(disk_error(guest))?;
+        self.users.give(guest.instance, address.path())?;
+        nodes::add_filter(guest, client, node, &top, &address).await?;
+        scratch.open_read().map_err(disk_error(guest))
     }
 }
 
@@ -170,29 +90,10 @@ fn disk_error(guest: &Guest) -> impl Fn(StorageError) -> HypervisorError {
     move |source| HypervisorError::Disk { instance, source }
 }
 
-/// Fails unless `needed` more bytes leave a reserve. The copy shares its storage with the disks of running guests, which
-/// would pause if it took the last space.
-fn check_space(guest: &Guest, store: &FileDisks, needed: u64) -> Result<(), HypervisorError> {
-    let space = store.space().map_err(disk_error(guest))?;
-    let reserve = io_errors::reserve_bytes(space);
-    if space.free >= needed.saturating_add(reserve) {
-        return Ok(());
-    }
-    let (free, reserve) = (space.free / MIB, reserve.div_ceil(MIB));
-    let needs = match needed.div_ceil(MIB) {
-        0 => String::new(),
-        needed => format!(", the temporary copy needs {needed} MiB"),
-    };
-    let why = format!(
-        "not enough space: the node's storage has {free} MiB free{needs}, and {reserve} MiB are reserved for running \
-         guests; free some space, or export without --noshutdown"
-    );
-    Err(failed(guest, why))
-}
-
 /// Removes all that a snapshot put into a guest; where there is nothing, nothing is done.
-pub(super) async fn clear(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    jobs::end(guest, client).await?;
+async fn clear(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    let _refused_without_a_capture = client.execute("nbd-server-stop", Value::Null).await;
+    block_jobs::end(guest, client, RELEASED_JOBS).await?;
     nodes::remove(guest, client).await
 }
 

@@ -18,18 +18,14 @@ use crate::{
 
 /// The start of all names.
 const PREFIX: &str = "snap-";
-const FILE: &str = "snap-file";
-pub(super) const TARGET: &str = "snap-raw";
+/// The targets of the copies that release 0.1.0 made.
+const RELEASED: [&str; 2] = ["snap-raw", "snap-file"];
 const ROOT: &str = "snap-root";
 const GROUP: &str = "snap-group";
 const FILTER: &str = "snap-cbw";
 /// Inside the filter, and deleted with it.
 const SCRATCH: &str = "snap-old";
 pub(super) const VIEW: &str = "snap-view";
-/// The source and the target of the job that checks a snapshot.
-pub(super) const PROBE: &str = "snap-probe";
-pub(super) const SINK: &str = "snap-sink";
-const PROBE_BYTES: u64 = 512;
 
 pub(super) fn name(prefix: &str, disk: &DiskNode) -> String {
     format!("{prefix}{}", disk.key)
@@ -44,30 +40,24 @@ async fn add(guest: &Guest, client: &Qmp, node: Value) -> Result<(), HypervisorE
     ask(guest, client, "blockdev-add", node).await.map(drop)
 }
 
-pub(super) async fn add_target(
+/// Puts a root on top of a disk, and returns the node below it.
+pub(super) async fn add_root(
     guest: &Guest,
     client: &Qmp,
     disk: &DiskNode,
-    address: &DiskAddress,
-) -> Result<(), HypervisorError> {
-    add(guest, client, objects::disk(&name(FILE, disk), address)).await?;
-    // What reads as zeros stays a hole.
-    let target = json!({
-        "driver": "raw", "node-name": name(TARGET, disk), "file": name(FILE, disk), "detect-zeroes": "unmap",
-        "discard": "unmap",
-    });
-    add(guest, client, target).await
+) -> Result<String, HypervisorError> {
+    let top = graph::top(guest, client, disk).await?;
+    graph::raise(guest, client, disk, &name(ROOT, disk), &name(GROUP, disk)).await.map(|()| top)
 }
 
-/// Puts a root on top of a disk, and adds the filter beside it.
+/// Adds the filter beside that root.
 pub(super) async fn add_filter(
     guest: &Guest,
     client: &Qmp,
     disk: &DiskNode,
+    top: &str,
     scratch: &DiskAddress,
 ) -> Result<(), HypervisorError> {
-    let top = graph::top(guest, client, disk).await?;
-    graph::raise(guest, client, disk, &name(ROOT, disk), &name(GROUP, disk)).await?;
     let filter = json!({
         "driver": "copy-before-write", "node-name": name(FILTER, disk), "file": top, "discard": "unmap",
         "target": objects::disk(&name(SCRATCH, disk), scratch), "on-cbw-error": "break-snapshot",
@@ -82,6 +72,10 @@ pub(super) async fn activate(
     client: &Qmp,
     disks: &[&DiskNode],
 ) -> Result<(), HypervisorError> {
+    // QEMU aborts if it is to reopen nothing.
+    if disks.is_empty() {
+        return Ok(());
+    }
     let root = |disk: &&DiskNode| {
         json!({
             "driver": "throttle", "node-name": name(ROOT, disk), "throttle-group": name(GROUP, disk),
@@ -98,14 +92,6 @@ pub(super) async fn activate(
     Ok(())
 }
 
-/// Adds a node for the first sector of a snapshot, and one that discards what is written to it.
-pub(super) async fn add_probe(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
-    let probe = json!({ "driver": "raw", "node-name": name(PROBE, disk), "file": name(VIEW, disk), "size": PROBE_BYTES });
-    add(guest, client, probe).await?;
-    add(guest, client, json!({ "driver": "null-co", "node-name": name(SINK, disk), "size": PROBE_BYTES }))
-        .await
-}
-
 /// Whether a guest has any node of a snapshot.
 pub(super) async fn exist(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
     Ok(!named(&graph::nodes(guest, client).await?, "node-name", PREFIX).is_empty())
@@ -113,7 +99,7 @@ pub(super) async fn exist(guest: &Guest, client: &Qmp) -> Result<bool, Hyperviso
 
 /// Removes the nodes of a snapshot at any stage, including those of release 0.1.0. No job uses them.
 pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    delete_all(guest, client, &[SINK, PROBE, VIEW]).await?;
+    delete_all(guest, client, &[VIEW]).await?;
     // An interruption can leave a filter beside its root, or a root above the device's node. Either is in the way below.
     let nodes = graph::nodes(guest, client).await?;
     for node in [ROOT, FILTER].map(|prefix| named(&nodes, "node-name", prefix)).concat() {
@@ -131,8 +117,7 @@ pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), Hypervisor
     for group in named(&ask(guest, client, "qom-list", json!({ "path": "/objects" })).await?, "name", GROUP) {
         ask(guest, client, "object-del", json!({ "id": group })).await?;
     }
-    // Last, so that a daemon that finds no node has nothing to remove.
-    delete_all(guest, client, &[TARGET, FILE]).await
+    delete_all(guest, client, &RELEASED).await
 }
 
 async fn delete_all(guest: &Guest, client: &Qmp, prefixes: &[&str]) -> Result<(), HypervisorError> {
@@ -151,7 +136,7 @@ mod tests {
 
     #[test]
     fn names_fit_into_qemu_and_no_prefix_contains_another() {
-        let prefixes = [FILE, TARGET, ROOT, FILTER, SCRATCH, VIEW, PROBE, SINK];
+        let prefixes = [ROOT, FILTER, SCRATCH, VIEW];
         let key = graph::DiskKey::of(Uuid::nil());
         let nodes: Value =
             prefixes.iter().map(|prefix| json!({ "node-name": format!("{prefix}{key}") })).collect();

@@ -1,4 +1,4 @@
-//! Opens the node's files that hypervisor parameters name, confined to the directories that an admin has allowed.
+//! Opens the node's files that hypervisor parameters and imports name, confined to the directories that an admin has allowed.
 
 use std::{
     fs::{self, File},
@@ -9,11 +9,11 @@ use std::{
 
 use muster_core::node_access::FilePath;
 
-/// Opens a regular file whose real path is below one of `roots`.
+/// Opens a file or a directory whose real path is below one of `roots`.
 ///
 /// The checks apply to the descriptor, so a link that changes meanwhile cannot evade them. It is opened with `O_PATH`,
 /// which neither blocks on a FIFO nor touches a device; QEMU reopens it through `/proc/self/fd`.
-pub(super) fn open(path: &Path, roots: &[FilePath]) -> io::Result<File> {
+pub(crate) fn resolve(path: &Path, roots: &[FilePath]) -> io::Result<File> {
     let file = File::options().read(true).custom_flags(libc::O_PATH).open(path)?;
     let real = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
     if !roots
@@ -27,6 +27,12 @@ pub(super) fn open(path: &Path, roots: &[FilePath]) -> io::Result<File> {
             real.display()
         )));
     }
+    Ok(file)
+}
+
+/// Does the same for a regular file.
+pub(crate) fn open(path: &Path, roots: &[FilePath]) -> io::Result<File> {
+    let file = resolve(path, roots)?;
     if !file.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }

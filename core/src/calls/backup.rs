@@ -1,0 +1,136 @@
+//! The node calls and the images of snapshots and backup generations.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{names::GenerationName, node_access::FilePath, storage::VolumeRef};
+
+/// A new volume, and the one in the same pool whose content it gets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeCopy {
+    pub from: VolumeRef,
+    pub to: VolumeRef,
+    pub size_mib: u64,
+}
+
+/// A call about snapshots or backup generations.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "action")]
+pub enum BackupCall {
+    /// Creates volumes with the content that an instance's disks have at one moment, whether or not its guest runs.
+    Snapshot { instance: Uuid, snapshot: Uuid, copies: Vec<VolumeCopy> },
+    /// Creates volumes for an instance from those of a snapshot.
+    Restore { instance: Uuid, copies: Vec<VolumeCopy> },
+    /// Removes the volumes of either, and whatever they have left at their origins.
+    Discard { instance: Uuid, copies: Vec<VolumeCopy> },
+    /// Holds an instance's disks as they are now, for [`BackupImage::Changes`], and starts to track later writes.
+    Capture {
+        instance: Uuid,
+        export: Uuid,
+        volumes: Vec<Uuid>,
+        /// The previous generation. It is cleared if `Stage` has found its chain broken.
+        since: Option<Uuid>,
+        /// The earlier generations whose dirty bitmaps are still needed.
+        tracked: Vec<Uuid>,
+    },
+    /// Ends an instance's capture, if it has one.
+    Release { instance: Uuid },
+    /// Starts a generation. It builds on `parent` if that is intact, and otherwise warns.
+    Stage { directory: Uuid, name: GenerationName, parent: Option<GenerationName> },
+    /// Completes a generation by writing its manifest.
+    Publish { directory: Uuid, name: GenerationName, manifest: String },
+    /// Removes generations, staged or published. Their successors inherit the data that they need.
+    Prune { directory: Uuid, names: Vec<GenerationName> },
+    /// Reads generations, from the oldest, and compares them with their checksums.
+    Verify { directory: Uuid, names: Vec<GenerationName> },
+}
+
+fn numbers(names: &[GenerationName]) -> String {
+    let numbers =
+        Vec::from_iter(names.iter().filter_map(GenerationName::parts).map(|(_, number)| number.to_string()));
+    format!("generation{} {}", if names.len() == 1 { "" } else { "s" }, numbers.join(", "))
+}
+
+impl BackupCall {
+    pub(super) fn text(&self) -> String {
+        match self {
+            BackupCall::Snapshot { instance, .. } => format!("snapshot the disks of {instance}"),
+            BackupCall::Restore { instance, .. } => format!("restore the disks of {instance}"),
+            BackupCall::Discard { instance, .. } => format!("remove the new volumes of {instance}"),
+            BackupCall::Capture { instance, .. } => format!("capture the disks of {instance}"),
+            BackupCall::Release { instance } => format!("release the disks of {instance}"),
+            BackupCall::Stage { name, .. } => format!("prepare {}", numbers(std::slice::from_ref(name))),
+            BackupCall::Publish { name, .. } => format!("publish {}", numbers(std::slice::from_ref(name))),
+            BackupCall::Prune { names, .. } => format!("prune {}", numbers(names)),
+            BackupCall::Verify { names, .. } => format!("verify {}", numbers(names)),
+        }
+    }
+
+    /// Returns the instance or the backup directory.
+    pub(super) fn object(&self) -> Uuid {
+        match self {
+            BackupCall::Snapshot { instance, .. }
+            | BackupCall::Restore { instance, .. }
+            | BackupCall::Discard { instance, .. }
+            | BackupCall::Capture { instance, .. }
+            | BackupCall::Release { instance } => *instance,
+            BackupCall::Stage { directory, .. }
+            | BackupCall::Publish { directory, .. }
+            | BackupCall::Prune { directory, .. }
+            | BackupCall::Verify { directory, .. } => *directory,
+        }
+    }
+
+    pub fn copies(&self) -> &[VolumeCopy] {
+        if let BackupCall::Snapshot { copies, .. }
+        | BackupCall::Restore { copies, .. }
+        | BackupCall::Discard { copies, .. } = self
+        {
+            copies
+        } else {
+            &[]
+        }
+    }
+}
+
+/// An image that a backup or a restore transfers. `index` is the position of its disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "kind")]
+pub enum BackupImage {
+    /// Reads the whole disk of a published generation, or writes `Changes` to a staged one.
+    Layer { directory: Uuid, name: GenerationName, index: usize, size_mib: u64 },
+    /// Reads the checksum of every chunk in the parent of a staged generation.
+    Checksums { directory: Uuid, name: GenerationName, index: usize, size_mib: u64 },
+    /// Writes those checksums to a capture.
+    Baseline { instance: Uuid, volume: Uuid },
+    /// Reads the chunks of a captured disk that differ from its baseline, which by default is all zeros.
+    Changes { instance: Uuid, disk: VolumeRef, size_mib: u64 },
+    /// Reads a disk from a directory below one of `roots`: of a generation, or else of a plain export.
+    External {
+        path: FilePath,
+        roots: Vec<FilePath>,
+        name: Option<GenerationName>,
+        index: usize,
+        size_mib: u64,
+    },
+}
+
+impl BackupImage {
+    /// Returns the volume that it reads.
+    pub fn volume(&self) -> Option<&VolumeRef> {
+        if let BackupImage::Changes { disk, .. } = self { Some(disk) } else { None }
+    }
+
+    /// Describes a copy from this image.
+    pub(super) fn text(&self) -> String {
+        match self {
+            BackupImage::Layer { index, .. } | BackupImage::External { index, .. } => {
+                format!("import disk {index}")
+            }
+            BackupImage::Checksums { .. } | BackupImage::Baseline { .. } => {
+                "copy the previous checksums".to_owned()
+            }
+            BackupImage::Changes { disk, .. } => format!("back up disk {}", disk.name),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Chooses the generations to keep.
+
+use std::collections::BTreeSet;
+
+use super::DAY_MS;
+
+/// 1 January 1970 was so many days after a Monday.
+const EPOCH_WEEKDAY: u64 = 3;
+
+/// A retention policy. A generation stays if any rule keeps it, and the newest always stays.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Retention {
+    pub last: u32,
+    /// The number of days whose last generation stays. Days without one do not count, so an outage prunes nothing.
+    pub daily: u32,
+    /// The same for weeks, which start on Monday.
+    pub weekly: u32,
+}
+
+impl Retention {
+    /// Returns the positions of the generations to keep, given their times from the newest.
+    pub fn kept(self, times_ms: &[u64]) -> BTreeSet<usize> {
+        let firsts = |count: u32, period: fn(u64) -> u64| {
+            let mut seen = BTreeSet::new();
+            let firsts = times_ms.iter().enumerate().filter(move |(_, ms)| seen.insert(period(*ms / DAY_MS)));
+            firsts.map(|(index, _)| index).zip(0..count)
+        };
+        let last = (0..times_ms.len()).zip(0..self.last.max(1));
+        let weekly = firsts(self.weekly, |day| (day + EPOCH_WEEKDAY) / 7);
+        last.chain(firsts(self.daily, |day| day)).chain(weekly).map(|(index, _)| index).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Backs up on each of these days, prunes each time, and returns the days that are left.
+    fn survivors(retention: Retention, days: impl IntoIterator<Item = u64>) -> Vec<u64> {
+        let mut times = Vec::new();
+        for day in days {
+            times.insert(0, day * DAY_MS + 7_200_000);
+            times = retention.kept(&times).into_iter().map(|index| times[index]).collect();
+        }
+        times.into_iter().map(|ms| ms / DAY_MS).collect()
+    }
+
+    #[test]
+    fn nightly_pruning_leaves_the_last_days_and_sundays() {
+        let policy = Retention { last: 0, daily: 3, weekly: 4 };
+        // Day 3 was a Sunday.
+        assert_eq!(survivors(policy, 0..=70), [70, 69, 68, 66, 59, 52]);
+        assert_eq!(survivors(policy, [1, 2, 500]), [500, 2, 1]);
+        assert_eq!(survivors(policy, [1, 2, 2, 2, 2]), [2, 1]);
+        assert_eq!(survivors(Retention { last: 2, ..Retention::default() }, [1, 2, 2]), [2, 2]);
+        assert_eq!(survivors(Retention::default(), 0..5), [4]);
+    }
+}

@@ -1,0 +1,154 @@
+//! Backup schedules, and the times at which they are due.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::DAY_MS;
+use crate::{
+    model::{Cluster, Instance, backup::Retention},
+    names::{InstanceName, NodeName, ScheduleName},
+    tags::Tags,
+};
+
+pub type BackupSchedules = BTreeMap<ScheduleName, BackupSchedule>;
+
+/// A time of day in UTC.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct TimeOfDay {
+    seconds: u64,
+}
+
+impl TimeOfDay {
+    pub const EXPECTED: &'static str = "expected HH:MM or HH:MM:SS in UTC, such as 02:30";
+
+    pub fn parse(text: &str) -> Option<Self> {
+        let number = |(index, part): (usize, &str)| {
+            let is_padded = part.len() == 2 || (index == 0 && part.len() == 1);
+            part.parse::<u64>().ok().filter(|_| is_padded && !part.starts_with('+'))
+        };
+        match text.split(':').enumerate().map(number).collect::<Option<Vec<_>>>()?[..] {
+            [hour @ ..24, minute @ ..60] => Some(TimeOfDay { seconds: hour * 3600 + minute * 60 }),
+            [hour @ ..24, minute @ ..60, second @ ..60] => {
+                Some(TimeOfDay { seconds: hour * 3600 + minute * 60 + second })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns its first occurrence after a time.
+    pub fn next_ms(self, after_ms: u64) -> u64 {
+        let same_day = after_ms / DAY_MS * DAY_MS + self.seconds * 1000;
+        if same_day > after_ms { same_day } else { same_day + DAY_MS }
+    }
+}
+
+impl From<TimeOfDay> for String {
+    fn from(TimeOfDay { seconds }: TimeOfDay) -> String {
+        let minutes = format!("{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
+        if seconds % 60 == 0 { minutes } else { format!("{minutes}:{:02}", seconds % 60) }
+    }
+}
+
+impl TryFrom<String> for TimeOfDay {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, &'static str> {
+        TimeOfDay::parse(&text).ok_or(TimeOfDay::EXPECTED)
+    }
+}
+
+/// A daily incremental backup of some instances.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSchedule {
+    /// The node that stores the generations.
+    pub node: NodeName,
+    pub at: TimeOfDay,
+    /// The UUID follows an instance that is renamed, and the name one that is restored.
+    pub instances: BTreeMap<InstanceName, Uuid>,
+    /// Also selects the instances that have any of these.
+    pub tags: Tags,
+    pub keep_daily: u32,
+    pub keep_weekly: u32,
+    /// Most jobs at a time.
+    pub parallel: u32,
+    /// A backup is missed once it has been due for so long.
+    pub window_ms: u64,
+    /// When its time or its node was last set. Nothing was due before.
+    pub since_ms: u64,
+}
+
+impl BackupSchedule {
+    /// Returns the defaults, which select nothing.
+    pub fn new(node: NodeName, now_ms: u64) -> Self {
+        BackupSchedule {
+            node,
+            at: TimeOfDay { seconds: 2 * 3600 },
+            instances: BTreeMap::new(),
+            tags: Tags::default(),
+            keep_daily: 7,
+            keep_weekly: 4,
+            parallel: 2,
+            window_ms: 6 * 3_600_000,
+            since_ms: now_ms,
+        }
+    }
+
+    pub fn retention(&self) -> Retention {
+        Retention { last: 1, daily: self.keep_daily, weekly: self.keep_weekly }
+    }
+
+    /// Iterates over the instances that it selects.
+    pub fn selected<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Instance> {
+        let uuids = BTreeSet::from_iter(self.instances.values());
+        cluster.instances.values().filter(move |it| {
+            uuids.contains(&it.uuid)
+                || self.instances.contains_key(&it.name)
+                || self.tags.iter().any(|tag| it.tags.contains(tag))
+        })
+    }
+
+    /// Returns when an instance's next backup is due, given the time of its last one. That may be long ago.
+    pub fn due_ms(&self, instance: &Instance, last_ms: Option<u64>, now_ms: u64) -> u64 {
+        // A time from a clock that was far ahead must not suspend the backups.
+        let times = [self.since_ms, instance.created_ms]
+            .into_iter()
+            .chain(last_ms)
+            .filter(|ms| *ms < now_ms + DAY_MS);
+        self.at.next_ms(times.max().unwrap_or(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::examples;
+
+    #[test]
+    fn times_are_parsed_strictly() {
+        for (text, shown) in [("2:05", "02:05"), ("00:00:00", "00:00"), ("23:59:59", "23:59:59")] {
+            assert_eq!(String::from(TimeOfDay::parse(text).unwrap()), shown);
+        }
+        for text in ["", "2", "24:00", "2:5", "02:60", "+2:00", "2:00pm", "1:00:00:00", "02:00Z"] {
+            assert_eq!(TimeOfDay::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_backup_is_due_at_the_first_occurrence_after_the_last_one() {
+        let cluster = examples::with_backups();
+        let schedule = BackupSchedule {
+            since_ms: 10 * DAY_MS,
+            ..cluster.backup_schedules.values().next().unwrap().clone()
+        };
+        let instance = Instance { created_ms: 0, ..schedule.selected(&cluster).next().unwrap().clone() };
+        let at = |day| day * DAY_MS + 7_200_000;
+        for (last, due) in
+            [(None, 10), (Some(at(3)), 10), (Some(at(12)), 13), (Some(at(12) - 1), 12), (Some(at(900)), 10)]
+        {
+            assert_eq!(schedule.due_ms(&instance, last, at(20)), at(due), "{last:?}");
+        }
+    }
+}

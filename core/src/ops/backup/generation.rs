@@ -1,0 +1,180 @@
+//! The check and the plan of an export that adds a generation.
+
+use std::collections::BTreeMap;
+
+use uuid::Uuid;
+
+use super::export::{BackupExport, Checked};
+use crate::{
+    calls::{BackupCall, BackupImage, Image},
+    edit::Edit,
+    model::{
+        Cluster, Export, ExportedDisk, Instance,
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
+    },
+    names::{GenerationName, InstanceName},
+    ops::{CheckInput, Plan, Refusal, lookup, plan_parts},
+    params::{Overrides, Params},
+    text,
+};
+
+/// The hypervisor parameters that an installed system needs unchanged to boot and to find its devices.
+const HARDWARE: [&str; 7] = [
+    "disk_type",
+    "firmware",
+    "kvm_pci_reservations",
+    "machine_version",
+    "nic_type",
+    "scsi_controller_type",
+    "use_localtime",
+];
+
+fn generations<'a>(op: &BackupExport, cluster: &'a Cluster) -> Vec<&'a Export> {
+    let mut all = cluster.exports_of(op.instance.as_str(), &op.node);
+    all.retain(|export| export.generation.is_some());
+    all
+}
+
+fn retention(op: &BackupExport, cluster: &Cluster) -> Result<Retention, Refusal> {
+    match (&op.schedule, op.keep) {
+        (Some(name), Some(_)) => Err(Refusal(format!("schedule {name} has its own retention: omit --keep"))),
+        (Some(name), None) => match lookup::schedule(cluster, name)? {
+            schedule if schedule.node == op.node => Ok(schedule.retention()),
+            schedule => Err(Refusal(format!(
+                "schedule {name} stores its backups on {}, not on {}",
+                schedule.node, op.node
+            ))),
+        },
+        (None, Some(keep)) if !usize::try_from(keep).is_ok_and(|it| (1..=GENERATIONS_MAX).contains(&it)) => {
+            Err(Refusal(format!(
+                "the number of generations to keep must be from 1 to {GENERATIONS_MAX}, not {keep}"
+            )))
+        }
+        (None, keep) => Ok(Retention { last: keep.unwrap_or(u32::MAX), ..Retention::default() }),
+    }
+}
+
+/// Returns the new generation, and those that it prunes.
+pub(super) fn check(
+    op: &BackupExport,
+    given: CheckInput<'_>,
+    instance: &Instance,
+) -> Result<(Generation, Vec<Export>), Refusal> {
+    if let Some(index) = instance.disks.iter().position(|disk| disk.size_mib > BACKUP_DISK_MIB_MAX) {
+        return Err(Refusal(format!(
+            "disk {index} has more than {}: use a plain export",
+            text::size(BACKUP_DISK_MIB_MAX)
+        )));
+    }
+    let all = generations(op, given.cluster);
+    let own = all
+        .iter()
+        .rev()
+        .filter(|export| export.generation.as_ref().is_some_and(|it| it.schedule == op.schedule));
+    let times = Vec::from_iter(
+        std::iter::once(given.context.now_ms).chain(own.clone().map(|export| export.created_ms)),
+    );
+    let kept = retention(op, given.cluster)?.kept(&times);
+    let mut pruned = Vec::from_iter(
+        own.zip(1..).filter(|(_, index)| !kept.contains(index)).map(|(export, _)| Export::clone(export)),
+    );
+    pruned.reverse();
+    if all.len() - pruned.len() >= GENERATIONS_MAX {
+        return Err(Refusal(format!(
+            "{} has {GENERATIONS_MAX} generations of it already: prune with --keep N or gnt-backup remove",
+            op.node
+        )));
+    }
+    let hv = given.cluster.hv_of(instance);
+    let generation = Generation {
+        directory: all
+            .last()
+            .map_or(plan_parts::fresh_uuid(given, plan_parts::FILES), |last| last.directory()),
+        number: all.last().and_then(|last| last.number()).unwrap_or(0).saturating_add(1),
+        schedule: op.schedule.clone(),
+        is_incremental: false,
+        stored_bytes: 0,
+        was_frozen: false,
+        hardware: Overrides::from_pairs(
+            hv.entries().map(|(def, value)| (def.name, value)).filter(|(name, _)| HARDWARE.contains(name)),
+        )?,
+    };
+    Ok((generation, pruned))
+}
+
+/// Returns the generation on which an incremental backup builds, or why there is none.
+fn parent<'a>(op: &BackupExport, cluster: &'a Cluster, new: &Export) -> Result<&'a Export, String> {
+    let last = generations(op, cluster)
+        .pop()
+        .ok_or_else(|| format!("{} has no earlier generation of {}", op.node, op.instance))?;
+    let shape = |disk: &ExportedDisk| (disk.slot, disk.size_mib);
+    match last.disks.iter().map(shape).eq(new.disks.iter().map(shape)) {
+        true => Ok(last),
+        false => Err("a disk was added, removed or resized since the last generation".to_owned()),
+    }
+}
+
+/// Lists the newest generation of an instance on each node.
+fn newest(cluster: &Cluster, instance: &InstanceName) -> Vec<Uuid> {
+    let mut all = Vec::from_iter(
+        cluster.exports.values().filter(|it| it.instance == *instance && it.generation.is_some()),
+    );
+    all.sort_by_key(|export| export.number());
+    BTreeMap::from_iter(all.into_iter().map(|export| (&export.node, export.uuid))).into_values().collect()
+}
+
+/// Forgets generations of one directory at the commit, and prunes their files afterwards.
+pub(super) fn plan_prune(plan: Plan, generations: &[Export]) -> Plan {
+    let Some(first) = generations.first() else { return plan };
+    let names = generations.iter().filter_map(Export::generation_name).collect();
+    let edits = generations.iter().map(|export| Edit::ExportRemove { export: export.uuid });
+    edits
+        .fold(plan, Plan::edit)
+        .cleanup(plan_parts::backup(&first.node, BackupCall::Prune { directory: first.directory(), names }))
+}
+
+pub(super) fn plan(
+    op: &BackupExport,
+    given: CheckInput<'_>,
+    checked: &Checked,
+    name: &GenerationName,
+) -> Plan {
+    let Checked { instance, export, older } = checked;
+    let (primary, directory, mut plan) = (&instance.primary, export.directory(), Plan::new());
+    let parent = op.is_incremental().then(|| parent(op, given.cluster, export));
+    let parent = parent.and_then(|found| {
+        found.map_err(|why| plan.warnings.push(format!("making a full backup: {why}"))).ok()
+    });
+    let stage =
+        BackupCall::Stage { directory, name: name.clone(), parent: parent.and_then(Export::generation_name) };
+    let discard = BackupCall::Prune { directory, names: vec![name.clone()] };
+    plan = plan.step(plan_parts::backup(&op.node, stage), plan_parts::backup(&op.node, discard));
+    plan = op.plan_read(plan, given, instance, |mut plan| {
+        let capture = BackupCall::Capture {
+            instance: instance.uuid,
+            export: export.uuid,
+            volumes: instance.disks.iter().map(|disk| disk.volume.name).collect(),
+            since: parent.map(|it| it.uuid),
+            tracked: newest(given.cluster, &instance.name),
+        };
+        let release = plan_parts::backup(primary, BackupCall::Release { instance: instance.uuid });
+        plan = plan.step(plan_parts::backup(primary, capture), release.clone());
+        for (index, disk) in instance.disks.iter().enumerate() {
+            let (instance, size_mib) = (instance.uuid, disk.size_mib);
+            if parent.is_some() {
+                let from =
+                    Image::Backup(BackupImage::Checksums { directory, name: name.clone(), index, size_mib });
+                let to = Image::Backup(BackupImage::Baseline { instance, volume: disk.volume.name });
+                plan = plan.harmless(plan_parts::copy((&op.node, from), (primary, to)));
+            }
+            let from = Image::Backup(BackupImage::Changes { instance, disk: disk.volume.clone(), size_mib });
+            let to = Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib });
+            plan = plan.harmless(plan_parts::copy((primary, from), (&op.node, to)));
+        }
+        plan.harmless(release)
+    });
+    let publish =
+        BackupCall::Publish { directory, name: name.clone(), manifest: manifest::write(export, instance) };
+    plan = plan.harmless(plan_parts::backup(&op.node, publish));
+    plan_prune(plan.edit(Edit::ExportPut { export: Box::new(export.clone()) }), older)
+}

@@ -1,0 +1,83 @@
+//! OP_BACKUP_VERIFY: reads an instance's exports on a node, and compares them with their checksums.
+
+use serde::{Deserialize, Serialize};
+
+use super::remove;
+use crate::{
+    calls::{BackupCall, Call, NodeCall},
+    locks::{LockName, Locks},
+    model::{Cluster, Export},
+    names::{InstanceName, NodeName},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
+        lookup,
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupVerify {
+    /// The instance that was exported; it may be gone.
+    pub instance: InstanceName,
+    pub node: NodeName,
+    /// By default all generations, and the plain export.
+    pub generation: Option<u32>,
+}
+
+impl Operation for BackupVerify {
+    const ROW: Row = Row {
+        op_id: "OP_BACKUP_VERIFY",
+        title: "verification of the backups of",
+        action: "verify the backups of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-backup verify",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Vec<Export>;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        vec![KnownName::Exported(&mut self.instance), KnownName::Node(&mut self.node)]
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster()
+            .shared(LockName::Node(&self.node))
+            .shared(LockName::Exports(&self.node))
+            .shared(LockName::Export(self.instance.as_str(), &self.node))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Vec<Export>, Refusal> {
+        lookup::node_with_disks(given.cluster, &self.node)?;
+        Ok(remove::select(given.cluster, self.instance.as_str(), &self.node, self.generation)?
+            .into_iter()
+            .cloned()
+            .collect())
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, exports: &Vec<Export>) -> Plan {
+        let (plain, generations) = exports.split_at(exports.partition_point(|it| it.generation.is_none()));
+        let names = generations.iter().filter_map(Export::generation_name).collect();
+        let verify = generations
+            .first()
+            .map(|it| NodeCall::Backup(BackupCall::Verify { directory: it.directory(), names }));
+        let calls =
+            verify.into_iter().chain(plain.iter().map(|it| NodeCall::ExportCheck { export: it.uuid }));
+        calls.map(|call| Call::Node(self.node.clone(), call)).fold(Plan::new(), Plan::harmless)
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let verify = |generation| BackupVerify {
+            instance: examples::instance_name("web1"),
+            node: examples::node_name("node2"),
+            generation,
+        };
+        [None, Some(2)]
+            .map(|generation| (examples::with_backups(), examples::context(), verify(generation)))
+            .into()
+    }
+}

@@ -1,0 +1,7 @@
+//! Operations on snapshots of instances.
+
+pub(super) mod common;
+pub(super) mod create;
+pub(super) mod remove;
+pub(super) mod rollback;
+mod rollback_nics;

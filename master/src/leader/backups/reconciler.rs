@@ -1,0 +1,119 @@
+//! The loop that submits scheduled backups, and notes their failures.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use muster_core::{
+    engine::Job,
+    model::Cluster,
+    ops::{BackupExport, Op},
+};
+use muster_host::{lock, wall_clock_ms};
+use tokio::time::sleep;
+
+use super::decide::{BackupStatus, Entry, Failure, Key, Observed, decide};
+use crate::leader::{
+    cluster_handle::ClusterHandle,
+    reconcile::{Backoff, BusyInstances, Schedule, Submitter, fresh_states, outcome},
+    watcher::Watcher,
+};
+
+const PERIOD: Duration = Duration::from_secs(1);
+/// In a large cluster, a longer period keeps the passes to a twentieth of one core.
+const PERIOD_PER_PASS_TIME: u32 = 19;
+/// Every attempt may freeze the guest and read its disks.
+const RETRIES: Schedule = Schedule { first: Duration::from_secs(300), max: Duration::from_secs(4 * 3600) };
+
+#[derive(Debug, Default)]
+struct Attempts {
+    /// The jobs whose outcome has not been seen yet.
+    jobs: BTreeMap<Key, u64>,
+    failures: BTreeMap<Key, Failure>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Scheduler(Mutex<Attempts>);
+
+/// Lists the unfinished jobs of schedules, whoever has submitted them.
+fn unfinished(handle: &ClusterHandle) -> BTreeMap<Key, (u64, bool)> {
+    let jobs = handle
+        .view
+        .jobs()
+        .into_iter()
+        .map(|view| view.job)
+        .filter(|job| !job.is_unlocked() && !job.submission.dry_run);
+    let entry = |job: Arc<Job>| {
+        let Op::BackupExport(op) = &job.submission.op else { return None };
+        Some(((op.schedule.clone()?, op.instance.clone()), (job.id(), job.is_deferred())))
+    };
+    jobs.filter_map(entry).collect()
+}
+
+impl Scheduler {
+    /// Returns the state of every scheduled backup.
+    pub(crate) fn survey<'a>(
+        &self,
+        handle: &ClusterHandle,
+        watcher: &Watcher,
+        cluster: &'a Cluster,
+    ) -> Vec<Entry<'a>> {
+        let Attempts { jobs: followed, failures } = &mut *lock(&self.0);
+        let (jobs, now) = (unfinished(handle), Instant::now());
+        followed.extend(jobs.iter().map(|(key, (job, _))| (key.clone(), *job)));
+        followed.retain(|key, job| {
+            let ended = outcome(&handle.view, *job).filter(|_| !jobs.contains_key(key));
+            if let Some(Err(error)) = &ended {
+                let backoff = Backoff::after(RETRIES, failures.get(key).map(|it| it.backoff), now);
+                failures.insert(key.clone(), Failure { error: format!("job {job}: {error}"), backoff });
+            }
+            ended.is_none()
+        });
+        let paused = watcher.paused_for().map(|_| "the watcher is paused".to_owned());
+        let observed = Observed {
+            jobs,
+            failures,
+            busy: BusyInstances::of(&handle.view.locks(|_| false)),
+            reachable: fresh_states(&handle.nodes, cluster).into_keys().collect(),
+            hold: paused.or_else(|| handle.why_no_jobs()),
+            now,
+            now_ms: wall_clock_ms(),
+        };
+        decide(cluster, &observed)
+    }
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
+    let (mut submitter, mut period) = (Submitter::default(), PERIOD);
+    loop {
+        sleep(period).await;
+        // Before the configuration: a job that ends in between has a generation which this pass does not see.
+        let (begun, running) = (Instant::now(), unfinished(&handle));
+        let Some(cluster) = handle.view.cluster().filter(|cluster| !cluster.backup_schedules.is_empty())
+        else {
+            *lock(&scheduler.0) = Attempts::default();
+            continue;
+        };
+        let entries = scheduler.survey(&handle, &watcher, &cluster);
+        let settled = |entry: &&Entry<'_>| matches!(entry.status, BackupStatus::Ok | BackupStatus::New);
+        let due = BTreeSet::from_iter(entries.iter().filter(|entry| !settled(entry)).map(Entry::key));
+        lock(&scheduler.0).failures.retain(|key, _| due.contains(key));
+        period = PERIOD.max(begun.elapsed() * PERIOD_PER_PASS_TIME);
+        for entry in entries.iter().filter(|entry| entry.starts && !running.contains_key(&entry.key())) {
+            let export = BackupExport::new(
+                entry.instance.name.clone(),
+                cluster.backup_schedules[entry.name].node.clone(),
+            );
+            let op = BackupExport { incremental: true, schedule: Some(entry.name.clone()), ..export };
+            if submitter.refusal(Instant::now()).is_none()
+                && let Some(job) =
+                    submitter.submit(&handle, op.into(), format!("backup schedule {}", entry.name)).await
+            {
+                lock(&scheduler.0).jobs.insert(entry.key(), job);
+            }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Reads the manifest of an import from a path, so that the job can lock and check what it describes.
+
+use muster_core::{
+    model::{Cluster, backup::manifest},
+    ops::{InstanceAdd, Op},
+    text::visible_line,
+};
+use muster_proto::v1;
+use tonic::Status;
+
+use crate::leader::cluster_handle::ClusterHandle;
+
+pub(super) async fn read_source(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    op: &mut Op,
+) -> Result<(), Status> {
+    let Op::InstanceAdd(InstanceAdd { source: Some(source), .. }) = op else { return Ok(()) };
+    // The job reports a node that cannot be used.
+    let is_usable = cluster.nodes.get(&source.node).is_some_and(|node| !node.offline && !node.hooks_only);
+    let Some(path) = source.path().filter(|_| is_usable) else { return Ok(()) };
+    let refuse = |why: &str| {
+        Status::failed_precondition(format!("cannot import from {}: {}", source.node, visible_line(why)))
+    };
+    let roots = cluster.allowed.directories.iter().map(ToString::to_string).collect();
+    let request = v1::ReadManifestRequest {
+        context: None,
+        path: path.to_string(),
+        roots,
+        generation: source.generation,
+    };
+    let text = async { handle.nodes.node(&source.node)?.read_manifest(request).await }.await;
+    let export =
+        manifest::parse(&text.map_err(|error| refuse(&error.to_string()))?, &source.node, path.as_str());
+    source.found =
+        Some(Box::new(export.map_err(|why| refuse(&format!("invalid manifest in {path}: {why}")))?));
+    source.expect_nics(cluster);
+    Ok(())
+}

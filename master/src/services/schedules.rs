@@ -1,0 +1,41 @@
+//! The service that lists backup schedules.
+
+use std::sync::Arc;
+
+use muster_host::wall_clock_ms;
+use muster_proto::{
+    convert::backup::schedule_settings,
+    v1::{self, schedule_service_server::ScheduleService},
+};
+use tonic::{Request, Response, Status};
+
+use crate::leader::state::LeaderState;
+
+pub(super) struct Schedules(pub(super) Arc<LeaderState>);
+
+#[tonic::async_trait]
+impl ScheduleService for Schedules {
+    async fn list_schedules(
+        &self,
+        _: Request<v1::ListSchedulesRequest>,
+    ) -> Result<Response<v1::ListSchedulesResponse>, Status> {
+        let cluster = self.0.handle.cluster()?;
+        let entries = self.0.backups.survey(&self.0.handle, &self.0.watcher, &cluster);
+        let schedules = cluster.backup_schedules.iter().map(|(name, schedule)| {
+            let backups =
+                entries.iter().filter(|entry| entry.name == name).map(|entry| v1::ScheduledBackup {
+                    instance: entry.instance.name.to_string(),
+                    status: entry.status.as_str().to_owned(),
+                    last_ms: entry.last_ms,
+                    detail: entry.detail.clone(),
+                });
+            v1::ScheduleInfo {
+                name: name.to_string(),
+                settings: Some(schedule_settings(schedule)),
+                next_ms: schedule.at.next_ms(wall_clock_ms()),
+                backups: backups.collect(),
+            }
+        });
+        Ok(Response::new(v1::ListSchedulesResponse { schedules: schedules.collect() }))
+    }
+}

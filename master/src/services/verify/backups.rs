@@ -1,0 +1,42 @@
+//! Reports scheduled backups that have failed or are overdue.
+
+use std::collections::BTreeSet;
+
+use muster_core::{hooks::timestamp, model::Cluster};
+
+use super::findings::{Findings, listed};
+use crate::leader::{backups::BackupStatus, state::LeaderState};
+
+pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
+    for entry in term.backups.survey(&term.handle, &term.watcher, cluster) {
+        let problem = match entry.status {
+            BackupStatus::Failed => "has failed".to_owned(),
+            BackupStatus::Missed => {
+                format!("has been due since {}", timestamp(entry.due_ms).replace(".000", ""))
+            }
+            BackupStatus::Ok | BackupStatus::New | BackupStatus::Waiting | BackupStatus::Running => continue,
+        };
+        findings.error(
+            "instance",
+            &entry.instance.name,
+            "EINSTANCEBACKUP",
+            format!("the backup of schedule {} {problem}: {}", entry.name, entry.detail),
+        );
+    }
+    for (name, schedule) in cluster.backup_schedules.iter() {
+        let uuids = BTreeSet::from_iter(schedule.selected(cluster).map(|instance| instance.uuid));
+        let gone = schedule
+            .instances
+            .iter()
+            .filter(|(name, uuid)| !uuids.contains(uuid) && !cluster.instances.contains_key(*name));
+        let gone = listed(
+            &format!("backup schedule {name} names instances that do not exist"),
+            gone.map(|(name, _)| name),
+        );
+        if let Some(text) =
+            gone.or_else(|| uuids.is_empty().then(|| format!("backup schedule {name} selects no instance")))
+        {
+            findings.warning("cluster", &cluster.name, "ECLUSTERBACKUP", text);
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Finds the chunks of a disk that differ from a baseline of checksums.
+//!
+//! A dirty bitmap only saves reading. Without one, as after a migration or a restart, the result is the same.
+
+use std::{
+    fs::File,
+    io,
+    ops::{ControlFlow, Range},
+    os::unix::fs::FileExt,
+};
+
+use rustix::fs::SeekFrom;
+
+use super::{
+    CHUNK, CHUNK_LEN, Result, Sink,
+    sums::{CHECKSUM_BYTES, OF_ZEROS, checksum},
+    view::View,
+};
+use crate::{
+    backup::BackupError,
+    image::{CHUNK_BYTES_MAX, bytes_u64, read_data_from, seek},
+    nbd_client::Extent,
+};
+
+/// The short form of a chunk of zeros.
+const ZEROS: &[u8] = &[0];
+
+/// A disk whose content does not change.
+#[derive(Debug)]
+pub(super) enum Source {
+    Volume(File),
+    Guest(View),
+}
+
+impl Source {
+    /// Returns the kind and the end of the extent at an offset.
+    fn extent(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
+        match self {
+            Source::Guest(view) => view.extent(offset),
+            Source::Volume(file) => Ok(match seek(file, SeekFrom::Data(offset))?.unwrap_or(u64::MAX) {
+                data if data > offset => (Extent::Zeros, data),
+                _ => (Extent::Data, seek(file, SeekFrom::Hole(offset))?.unwrap_or(u64::MAX)),
+            }),
+        }
+    }
+
+    fn read(&mut self, offset: u64, buffer: &mut [u8]) -> Result<()> {
+        match self {
+            Source::Guest(view) => view.read(offset, buffer),
+            Source::Volume(file) => file.read_exact_at(buffer, offset),
+        }
+        .map_err(BackupError::Read)
+    }
+
+    /// Passes on the chunks among the first `size` bytes that differ from the baseline, or without one from zeros.
+    pub(super) fn changes(mut self, size: u64, baseline: Option<&File>, sink: Sink<'_>) -> Result<()> {
+        let (mut position, mut buffer) = (0, vec![0; CHUNK_BYTES_MAX]);
+        while position < size {
+            sink(position, &[])?;
+            let (extent, end) = self.extent(position).map_err(BackupError::Read)?;
+            let end = end.clamp(position + 1, size);
+            if extent != Extent::Data && end - position >= CHUNK {
+                if let (Extent::Zeros, Some(baseline)) = (extent, baseline) {
+                    zeroed(position / CHUNK..end / CHUNK, baseline, sink)?;
+                }
+                position = end / CHUNK * CHUNK;
+                continue;
+            }
+            while position < end {
+                let length = usize::try_from(end.next_multiple_of(CHUNK) - position)
+                    .unwrap_or(usize::MAX)
+                    .min(CHUNK_BYTES_MAX);
+                self.read(position, &mut buffer[..length])?;
+                compare(position / CHUNK, &buffer[..length], baseline, sink)?;
+                position += bytes_u64(length);
+            }
+        }
+        // A read during which QEMU gives up the capture succeeds, and may return newer data. All later ones fail.
+        self.read(0, &mut buffer[..CHUNK_LEN])
+    }
+}
+
+fn compare(first: u64, data: &[u8], baseline: Option<&File>, sink: Sink<'_>) -> Result<()> {
+    for (chunk, data) in (first..).zip(data.chunks(CHUNK_LEN)) {
+        let mut before = OF_ZEROS;
+        baseline
+            .map_or(Ok(()), |file| file.read_exact_at(&mut before, chunk * CHECKSUM_BYTES))
+            .map_err(BackupError::Read)?;
+        let changed = match (before == OF_ZEROS, crate::image::is_zero(data)) {
+            (true, true) => &[],
+            (false, true) => ZEROS,
+            (false, false) if checksum(data) == before => &[],
+            (_, false) => data,
+        };
+        sink(chunk * CHUNK, changed)?;
+    }
+    Ok(())
+}
+
+/// Passes on those chunks of a hole that had data before.
+fn zeroed(chunks: Range<u64>, baseline: &File, sink: Sink<'_>) -> Result<()> {
+    let mut result = Ok(());
+    let read = read_data_from(
+        baseline,
+        chunks.start * CHECKSUM_BYTES,
+        chunks.end * CHECKSUM_BYTES,
+        |offset, table| {
+            let mut had_data =
+                (offset / CHECKSUM_BYTES..).zip(table.as_chunks().0).filter(|(_, sum)| **sum != OF_ZEROS);
+            result = had_data.try_for_each(|(chunk, _)| sink(chunk * CHUNK, ZEROS));
+            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        },
+    );
+    read.map_err(BackupError::Read).and(result)
+}

@@ -1,0 +1,37 @@
+//! Snapshots and backup generations on a node. `docs/backup-format.md` describes the files.
+//!
+//! On the primary, a `capture` holds the disks at one moment, and `changes` finds the chunks that differ from the previous
+//! generation. On the backup node, a `directory` has a `layer` and a list of `sums` for each disk of each generation. A `chain`
+//! reads them as one disk, and `prune` merges them.
+
+pub(crate) mod calls;
+mod capture;
+mod chain;
+mod changes;
+mod directory;
+mod error;
+pub(crate) mod external;
+mod generations;
+mod layer;
+mod layer_writer;
+mod prune;
+mod receiver;
+mod snapshots;
+pub(crate) mod streams;
+mod sums;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use self::external::read_backup_disk;
+pub(crate) use self::{error::BackupError, receiver::Receiver, snapshots::copy_for_export};
+
+/// The unit of checksums and of an image's clusters.
+const CHUNK: u64 = 64 * 1024;
+const CHUNK_LEN: usize = 64 * 1024;
+const _: () = assert!(CHUNK == crate::hypervisor::CAPTURE_GRANULARITY);
+
+type Result<T> = std::result::Result<T, BackupError>;
+
+/// A receiver of data at ascending offsets. A call without data reports progress, and lets it end the work.
+type Sink<'a> = &'a mut dyn FnMut(u64, &[u8]) -> Result<()>;

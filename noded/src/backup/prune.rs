@@ -1,0 +1,168 @@
+//! Removes generations without breaking their descendants.
+//!
+//! A generation is first marked as pruned. Its child's chunks are then written into its image, which the child cannot notice
+//! because it covers them, and that image is renamed to the child's. The cost follows the size of the child, and every kept
+//! generation is readable after an interruption at any point. What is left to do is read from the directory alone.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use muster_core::{devices::DISKS_MAX, model::Export, names::GenerationName};
+use muster_host::{failed, remove_dir, remove_file};
+
+use super::{
+    CHUNK_LEN, Result,
+    directory::{Directory, IMAGE, LOCK, MANIFEST, PRUNED, STAGED, SUMS},
+    generations::SUSPECT,
+    layer::{Layer, data_of, windows},
+    layer_writer::LayerWriter,
+    sums::{END, SumsReader, SumsWriter},
+};
+use crate::backup::BackupError;
+
+/// A function that is called before each change, and fails to interrupt the work.
+type Proceed<'a> = &'a dyn Fn() -> Result<()>;
+
+/// Removes generations, and the directory with the last one.
+pub(super) fn prune(path: &Path, names: &[GenerationName], proceed: Proceed<'_>) -> Result<()> {
+    if !path.try_exists().map_err(failed("inspect", path))? {
+        return Ok(());
+    }
+    let directory = Directory::own(path)?;
+    remove(&directory, names, proceed)?;
+    if directory.entries()?.iter().all(|file| [LOCK, SUSPECT].contains(&file.as_str())) {
+        remove_dir(path)?;
+    }
+    Ok(())
+}
+
+/// Removes generations, and completes earlier removals. A merge that fails does not hold up the others.
+pub(super) fn remove(directory: &Directory, names: &[GenerationName], proceed: Proceed<'_>) -> Result<()> {
+    let _lock = directory.lock_exclusive()?;
+    for name in names {
+        proceed()?;
+        // The manifest goes first, which also makes room on a full file system.
+        [MANIFEST, STAGED].into_iter().try_for_each(|state| remove_file(&directory.path_of(name, state)))?;
+        directory.create(&format!("{name}.{PRUNED}"))?;
+    }
+    directory.sync()?;
+    let (pruned, mut result) = (directory.generations(PRUNED)?, Ok(()));
+    for index in 0..=DISKS_MAX {
+        result = result.and(compact(directory, &pruned, index, proceed));
+    }
+    let entries = directory.entries()?;
+    for name in &pruned {
+        // Temporary files have the name inside theirs.
+        let mut files = Vec::from_iter(entries.iter().filter(|file| file.contains(&format!("{name}."))));
+        files.sort_by_key(|file| file.ends_with(PRUNED));
+        if !files.iter().any(|file| file.ends_with(IMAGE)) {
+            files
+                .iter()
+                .try_for_each(|file| proceed().and_then(|()| Ok(remove_file(&directory.path.join(file))?)))?;
+        }
+    }
+    result.and(directory.sync())
+}
+
+/// Returns the parent of each image of a disk. The checksums stand in for a damaged header, which could still be repaired.
+fn parents(directory: &Directory, index: usize) -> Result<BTreeMap<GenerationName, Option<GenerationName>>> {
+    let parent = |name: &GenerationName| match Layer::open(directory, name, index) {
+        Err(BackupError::Damaged { .. }) => {
+            Ok(SumsReader::open(directory, name, index).ok().and_then(|it| it.parent))
+        }
+        opened => opened.map(|layer| layer.parent),
+    };
+    let names = directory.generations(&format!("{}.{IMAGE}", Export::disk_name(index)))?;
+    names.into_iter().map(|name| parent(&name).map(|parent| (name, parent))).collect()
+}
+
+/// Deletes the pruned images of a disk that have no child, and merges those that have one. Several children exist only while
+/// the files of a failed backup do.
+fn compact(
+    directory: &Directory,
+    pruned: &BTreeSet<GenerationName>,
+    index: usize,
+    proceed: Proceed<'_>,
+) -> Result<()> {
+    let mut parents = parents(directory, index)?;
+    let children = |parents: &BTreeMap<_, Option<_>>, name: &GenerationName| {
+        parents.values().flatten().filter(|it| *it == name).count()
+    };
+    while let Some(leaf) =
+        pruned.iter().find(|name| parents.contains_key(name) && children(&parents, name) == 0)
+    {
+        proceed()?;
+        remove_file(&directory.path.join(leaf.file(index, IMAGE)))?;
+        parents.remove(leaf);
+    }
+    let mut result = Ok(());
+    for child in directory.generations(MANIFEST)? {
+        while let Some(Some(parent)) = parents.get(&child).cloned()
+            && pruned.contains(&parent)
+            && children(&parents, &parent) == 1
+            && let Some(grandparent) = parents.get(&parent).cloned()
+        {
+            let merged = merge_sums(directory, &parent, &child, index, proceed)
+                .and_then(|()| merge_images(directory, &parent, &child, index, proceed));
+            if merged.is_err() {
+                result = result.and(merged);
+                break;
+            }
+            parents.remove(&parent);
+            parents.insert(child.clone(), grandparent);
+        }
+    }
+    result
+}
+
+fn merge_sums(
+    directory: &Directory,
+    parent: &GenerationName,
+    child: &GenerationName,
+    index: usize,
+    proceed: Proceed<'_>,
+) -> Result<()> {
+    let mut newer = SumsReader::open(directory, child, index)?;
+    if newer.parent.as_ref() != Some(parent) {
+        return Ok(());
+    }
+    proceed()?;
+    let (mut older, temporary) =
+        (SumsReader::open(directory, parent, index)?, parent.file(index, &format!("{SUMS}.new")));
+    let mut merged = SumsWriter::new(directory.create(&temporary)?, child, index, older.parent.as_ref())?;
+    loop {
+        let next = newer.next_before(END)?;
+        while let Some(record) = older.next_before(next.map_or(END, |(chunk, _)| chunk))? {
+            merged.put(record)?;
+        }
+        let Some(record) = next else { break };
+        let _replaced = older.next_before(record.0 + 1)?;
+        merged.put(record)?;
+    }
+    merged.finish()?;
+    proceed()?;
+    directory.rename(&directory.path.join(temporary), &newer.path)
+}
+
+fn merge_images(
+    directory: &Directory,
+    parent: &GenerationName,
+    child: &GenerationName,
+    index: usize,
+    proceed: Proceed<'_>,
+) -> Result<()> {
+    let (older, newer) = (Layer::open(directory, parent, index)?, Layer::open(directory, child, index)?);
+    let (path, mut merged, mut data) = (older.path.clone(), LayerWriter::reopen(older)?, vec![0; CHUNK_LEN]);
+    for window in 0..windows(newer.size) {
+        for (chunk, entry) in newer.entries(window)? {
+            proceed()?;
+            let read = data_of(entry).map(|offset| newer.read(offset, &mut data)).transpose()?;
+            merged.put(chunk, read.map(|()| &data[..]))?;
+        }
+    }
+    merged.finish()?;
+    proceed()?;
+    directory.rename(&path, &newer.path)
+}

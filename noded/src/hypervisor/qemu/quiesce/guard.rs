@@ -1,0 +1,72 @@
+//! The process that thaws and resumes a guest if the daemon does not.
+
+use std::{
+    ffi::OsString,
+    io,
+    os::{fd::AsFd, unix::process::parent_id},
+    path::Path,
+    process::ExitCode,
+    time::Duration,
+};
+
+use muster_host::{LogFormat, OpenFiles, init_logging, spawn_detached};
+use tokio::time::{Instant, sleep};
+
+use super::undo;
+use crate::{
+    hypervisor::qemu::{Qemu, agent::AgentClient, files::GuestFiles, guest::Guest},
+    qmp::Qmp,
+};
+
+const ARGUMENT: &str = "thaw-guard";
+/// The longest that a daemon may keep a guest frozen or paused.
+pub(super) const HOLD_LIMIT: Duration = Duration::from_secs(60);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
+
+/// Starts the guard of a guest that is marked already. It exits when the marks are gone.
+pub(super) fn spawn(qemu: &Qemu, guest: &Guest) -> io::Result<()> {
+    let mut files = OpenFiles::default();
+    files.add(undo::share_lock(&guest.files)?.file().try_clone()?);
+    let arguments = [
+        ARGUMENT.to_owned(),
+        qemu.state.display().to_string(),
+        qemu.run.display().to_string(),
+        guest.instance.to_string(),
+        std::process::id().to_string(),
+    ];
+    spawn_detached("/proc/self/exe", &arguments, &files, &io::stderr().as_fd().try_clone_to_owned()?.into())
+        .map(drop)
+}
+
+/// Runs as a guard, if the arguments say so.
+pub fn thaw_guard_main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
+    let [word, state, run, instance, daemon] = <[OsString; 5]>::try_from(Vec::from_iter(arguments)).ok()?;
+    let daemon: u32 = daemon.to_str().filter(|_| word == ARGUMENT)?.parse().ok()?;
+    let files = GuestFiles::of(Path::new(&state), Path::new(&run), instance.to_str()?.parse().ok()?);
+    let _only_a_name = std::fs::write("/proc/self/comm", ARGUMENT);
+    let _without_log = init_logging(LogFormat::default(), None);
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
+        return Some(ExitCode::FAILURE);
+    };
+    runtime.block_on(guard(&files, daemon));
+    Some(ExitCode::SUCCESS)
+}
+
+async fn guard(files: &GuestFiles, daemon: u32) {
+    let (begun, agent) = (Instant::now(), AgentClient::new(files.agent.clone()));
+    while undo::is_marked(files) && parent_id() == daemon && begun.elapsed() < HOLD_LIMIT {
+        sleep(POLL_PERIOD).await;
+    }
+    let attempt = || async {
+        if files.paused.exists() {
+            // A person may have the one socket, and a daemon the other.
+            let client = match Qmp::connect(&files.operator).await {
+                Err(_) => Qmp::connect(&files.control).await?,
+                Ok(client) => client,
+            };
+            undo::resume(files, &client).await?;
+        }
+        undo::thaw(files, &agent).await
+    };
+    undo::persist(files, attempt).await;
+}

@@ -1,0 +1,121 @@
+//! The daemon's side of a freeze and a pause.
+
+use std::{fmt::Display, fs::File, sync::Arc, time::Duration};
+
+use muster_host::{FileLock, remove_file};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    guard::{self, HOLD_LIMIT},
+    undo::{self, Failure},
+};
+use crate::{
+    hypervisor::{
+        AgentError, CaptureRequest,
+        qemu::{Qemu, guest::Guest, guest_agents::check_port, status},
+    },
+    qmp::Qmp,
+};
+
+const STATUS_LIMIT: Duration = Duration::from_secs(10);
+/// Leaves half of [`HOLD_LIMIT`] to the storage.
+const FREEZE_LIMIT: Duration = Duration::from_secs(30);
+const IDLE_LIMIT: Duration = Duration::from_secs(30);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
+
+/// A hold on a guest. [`Hold::end`] must follow [`Hold::begin`], even a failed one.
+pub(in crate::hypervisor::qemu) struct Hold<'a> {
+    guest: &'a Arc<Guest>,
+    client: &'a Qmp,
+    /// Before the guard's own time starts; `None` without a guard.
+    begun: Option<Instant>,
+    /// The number of file systems that were frozen.
+    frozen: u64,
+    pub(in crate::hypervisor::qemu) warnings: Vec<String>,
+}
+
+impl<'a> Hold<'a> {
+    /// Waits until nobody can thaw or resume the guest on behalf of an earlier hold.
+    pub(in crate::hypervisor::qemu) async fn new(
+        guest: &'a Arc<Guest>,
+        client: &'a Qmp,
+    ) -> Result<Self, Failure> {
+        let deadline = Instant::now() + IDLE_LIMIT;
+        while FileLock::exclusive(File::create(&guest.files.thaw_lock)?)?.is_none() {
+            if Instant::now() > deadline {
+                return Err("its agent has not confirmed the thaw after an earlier snapshot or backup".into());
+            }
+            sleep(POLL_PERIOD).await;
+        }
+        Ok(Hold { guest, client, begun: None, frozen: 0, warnings: Vec::new() })
+    }
+
+    fn warn(&mut self, why: impl Display) {
+        self.warnings
+            .push(format!("the disks are only crash-consistent, because the guest was not frozen: {why}"));
+    }
+
+    async fn can_freeze(&mut self) -> bool {
+        if !matches!(check_port(self.guest, STATUS_LIMIT).await, Some(Ok(()))) {
+            return false;
+        }
+        match self.guest.agent.is_frozen(STATUS_LIMIT).await {
+            Ok(false) => return true,
+            Ok(true) => self.warn("another freeze is in progress"),
+            Err(error) => self.warn(error),
+        }
+        false
+    }
+
+    /// Freezes the file systems if an agent answers, and then pauses the guest, as far as the request wants that.
+    pub(in crate::hypervisor::qemu) async fn begin(
+        &mut self,
+        qemu: &Qemu,
+        request: &CaptureRequest<'_>,
+    ) -> Result<(), Failure> {
+        let (files, freezes) = (&self.guest.files, request.freezes && self.can_freeze().await);
+        let pauses = request.pauses && status(self.guest, self.client).await? == "running";
+        for marker in freezes.then_some(&files.frozen).into_iter().chain(pauses.then_some(&files.paused)) {
+            File::create(marker)?;
+        }
+        if freezes || pauses {
+            self.begun = Some(Instant::now());
+            guard::spawn(qemu, self.guest)
+                .map_err(|error| format!("cannot start the thaw guard: {error}"))?;
+        }
+        if freezes {
+            match self.guest.agent.freeze(FREEZE_LIMIT).await {
+                Ok(count) => self.frozen = count,
+                // An agent that fails thaws what it has frozen.
+                Err(error @ AgentError::Refused) => remove_file(&files.frozen).map(|()| self.warn(error))?,
+                Err(error) => self.warn(error),
+            }
+        }
+        if pauses {
+            self.client.execute("stop", Value::Null).await?;
+        }
+        Ok(())
+    }
+
+    /// Resumes and thaws the guest. Returns whether its file systems were frozen until now.
+    pub(in crate::hypervisor::qemu) async fn end(&mut self) -> Result<bool, Failure> {
+        let is_late = self.begun.is_some_and(|begun| begun.elapsed() >= HOLD_LIMIT);
+        let resumed = undo::resume(&self.guest.files, self.client).await;
+        let thawed = undo::thaw(&self.guest.files, &self.guest.agent).await;
+        undo::recover(self.guest);
+        resumed?;
+        if is_late {
+            return Err(format!(
+                "the storage took longer than the {} s for which a guest may be held",
+                HOLD_LIMIT.as_secs()
+            )
+            .into());
+        }
+        let warn = |error| {
+            self.warnings
+                .push(format!("the guest may still be frozen, and the node keeps trying to thaw it: {error}"))
+        };
+        Ok(thawed.map_err(warn).is_ok_and(|count| count > 0) && self.frozen > 0)
+    }
+}

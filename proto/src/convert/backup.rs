@@ -1,0 +1,194 @@
+//! Converts snapshots, backup generations and schedules between protobuf and core types.
+
+use muster_core::{
+    calls::{BackupCall, BackupImage, VolumeCopy},
+    devices::DISKS_MAX,
+    model::{
+        Export, Snapshot,
+        backup::{BackupSchedule, Generation},
+    },
+    node_access::FilePath,
+    ops::{ScheduleSettings, SnapshotRollback},
+    storage::VolumeRef,
+};
+
+use super::{
+    WireError,
+    message::{Field, Message, read_list, write_list},
+};
+use crate::v1;
+
+impl Field for VolumeRef {
+    type Wire = Option<v1::Volume>;
+
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        wire.ok_or(WireError::Missing { field })?.try_into()
+    }
+
+    fn write(self) -> Self::Wire {
+        Some(self.into())
+    }
+}
+
+impl Field for VolumeCopy {
+    type Wire = v1::VolumeCopy;
+
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(VolumeCopy {
+            from: Field::read(field, wire.from)?,
+            to: Field::read(field, wire.to)?,
+            size_mib: wire.size_mib,
+        })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::VolumeCopy { from: self.from.write(), to: self.to.write(), size_mib: self.size_mib }
+    }
+}
+
+/// The index of a disk, or of the UEFI variable store after the last one.
+impl Field for usize {
+    type Wire = u32;
+
+    fn read(field: &'static str, wire: u32) -> Result<Self, WireError> {
+        usize::try_from(wire)
+            .ok()
+            .filter(|it| *it <= DISKS_MAX)
+            .ok_or_else(|| WireError::wrong(field, &wire.to_string(), "expected 0 to 16"))
+    }
+
+    fn write(self) -> u32 {
+        u32::try_from(self).unwrap_or(u32::MAX)
+    }
+}
+
+/// Converts an enum whose variants are the messages of a `oneof`, with the same fields.
+macro_rules! variants {
+    ($name:ident, $oneof:ident: $module:ident::$wire:ident; $($variant:ident { $($field:ident),+ })+) => {
+        impl From<$name> for v1::$name {
+            fn from(value: $name) -> Self {
+                v1::$name { $oneof: Some(match value {
+                    $($name::$variant { $($field),+ } => {
+                        v1::$module::$wire::$variant(v1::$module::$variant { $($field: $field.write()),+ })
+                    })+
+                }) }
+            }
+        }
+
+        impl TryFrom<v1::$name> for $name {
+            type Error = WireError;
+
+            fn try_from(wire: v1::$name) -> Result<Self, WireError> {
+                Ok(match wire.$oneof.ok_or(WireError::Missing { field: stringify!($oneof) })? {
+                    $(v1::$module::$wire::$variant(wire) => {
+                        $name::$variant { $($field: Field::read(stringify!($field), wire.$field)?),+ }
+                    })+
+                })
+            }
+        }
+    };
+}
+
+variants! {
+    BackupCall, call: backup_call::Call;
+    Snapshot { instance, snapshot, copies }
+    Restore { instance, copies }
+    Discard { instance, copies }
+    Capture { instance, export, volumes, since, tracked }
+    Release { instance }
+    Stage { directory, name, parent }
+    Publish { directory, name, manifest }
+    Prune { directory, names }
+    Verify { directory, names }
+}
+
+variants! {
+    BackupImage, image: backup_image::Image;
+    Layer { directory, name, index, size_mib }
+    Checksums { directory, name, index, size_mib }
+    Baseline { instance, volume }
+    Changes { instance, disk, size_mib }
+    External { path, roots, name, index, size_mib }
+}
+
+impl Message for SnapshotRollback {
+    type Wire = v1::SnapshotRollback;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        let op =
+            SnapshotRollback::new(Field::read("instance", wire.instance)?, Field::read("name", wire.name)?);
+        Ok(SnapshotRollback { placement: Field::read("placement", wire.placement)?, ..op })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::SnapshotRollback {
+            instance: self.instance.write(),
+            name: self.name.write(),
+            placement: self.placement.write(),
+        }
+    }
+}
+
+impl Field for ScheduleSettings {
+    type Wire = Option<v1::ScheduleSettings>;
+
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        let v1::ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms } =
+            wire.unwrap_or_default();
+        let (node, at) = (Field::read("settings.node", node)?, Field::read("settings.at", at)?);
+        let (instances, tags) =
+            (read_list("settings.instances", instances)?, read_list("settings.tags", tags)?);
+        Ok(ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms })
+    }
+
+    fn write(self) -> Self::Wire {
+        let ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms } =
+            self;
+        let (node, at, instances, tags) = (node.write(), at.write(), write_list(instances), write_list(tags));
+        Some(v1::ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms })
+    }
+}
+
+pub fn schedule_settings(schedule: &BackupSchedule) -> v1::ScheduleSettings {
+    v1::ScheduleSettings {
+        node: Some(schedule.node.to_string()),
+        at: Some(schedule.at.into()),
+        instances: write_list(Some(schedule.instances.keys().cloned().collect())),
+        tags: Some(v1::TextList { items: schedule.tags.to_texts() }),
+        keep_daily: Some(schedule.keep_daily),
+        keep_weekly: Some(schedule.keep_weekly),
+        parallel: Some(schedule.parallel),
+        window_ms: Some(schedule.window_ms),
+    }
+}
+
+/// Reads the path and the roots of a request.
+///
+/// # Errors
+/// If one of them is not an absolute path.
+pub fn manifest_paths(request: v1::ReadManifestRequest) -> Result<(FilePath, Vec<FilePath>), WireError> {
+    Ok((Field::read("path", request.path)?, Field::read("roots", request.roots)?))
+}
+
+pub(super) fn generation_info(export: &Export) -> Option<v1::GenerationInfo> {
+    let Generation { number, is_incremental, stored_bytes, ref schedule, .. } =
+        *export.generation.as_ref()?;
+    let (schedule, name) = (schedule.clone().write(), export.generation_name()?.into());
+    Some(v1::GenerationInfo { number, incremental: is_incremental, stored_bytes, schedule, name })
+}
+
+pub(super) fn snapshot_info(snapshot: &Snapshot) -> v1::SnapshotInfo {
+    v1::SnapshotInfo {
+        name: snapshot.name.to_string(),
+        uuid: snapshot.uuid.to_string(),
+        created_ms: snapshot.created_ms,
+        consistency: snapshot.consistency.as_str().to_owned(),
+        node: snapshot.local_node().map(ToString::to_string),
+        size_mib: snapshot.disks.iter().map(|disk| disk.size_mib).sum(),
+        volumes: snapshot
+            .disks
+            .iter()
+            .map(|disk| format!("{}/{}", disk.volume.pool, disk.volume.id()))
+            .collect(),
+    }
+}
