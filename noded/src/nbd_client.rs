@@ -49,7 +49,7 @@ pub struct NbdExport {
     pub bitmap: Option<String>,
 }
 
-/// What is known of a range without reading it.
+/// The block status of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
     Data,

@@ -128,7 +128,11 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
     shell.write("second", last);
     export.finish().exits(1).says(&["not enough space"]);
     exporter.assert_nothing_is_left();
+    cluster.gnt(EXPORT).exits(1).says(&["not enough space"]);
+    let filler = fs::OpenOptions::new().write(true).open(cluster.node_dir(2).join("storage/filler")).unwrap();
+    filler.set_len(filler.metadata().unwrap().len() - 6 * MIB).unwrap();
     cluster.gnt(EXPORT).exits(1).says(&["not enough space", "the temporary copy needs 13 MiB"]);
+    exporter.assert_nothing_is_left();
     storage.make_room();
 
     // Without a daemon, QEMU gives up. The next daemon cleans up and takes a new snapshot.

@@ -55,7 +55,7 @@ pub(super) struct Observed<'a> {
     pub(super) failures: &'a BTreeMap<Key, Failure>,
     pub(super) busy: BusyInstances,
     pub(super) reachable: BTreeSet<NodeName>,
-    /// What holds all backups.
+    /// The reason why no backup may start, if any.
     pub(super) hold: Option<String>,
     pub(super) now: Instant,
     pub(super) now_ms: u64,
