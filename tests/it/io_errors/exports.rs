@@ -29,7 +29,7 @@ struct Exporter<'a> {
 impl<'a> Exporter<'a> {
     fn new(cluster: &'a Cluster) -> Self {
         // The first disk is larger than the file system, so its copy must be sparse.
-        cluster.ok("instance add -t file -n node2 --disk 0:size=48M --disk 1:size=32M -m 96M -o tiny --no-start web1");
+        cluster.ok("instance add -t file -n node2 --disk 0:size=48M --disk 1:size=32M -m 96M -o tiny --no-start --ignore-capacity web1");
         let file = fs::OpenOptions::new().write(true).open(first_disk(cluster)).unwrap();
         (0..DATA_MIB).for_each(|at_mib| file.write_all_at(&pattern("old"), at_mib * MIB).unwrap());
         let second = disk_file(cluster, "node2", &cluster.instance("web1").disks[1].uuid);
@@ -131,6 +131,7 @@ fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest
     cluster.gnt(EXPORT).exits(1).says(&["not enough space"]);
     let filler = fs::OpenOptions::new().write(true).open(cluster.node_dir(2).join("storage/filler")).unwrap();
     filler.set_len(filler.metadata().unwrap().len() - 6 * MIB).unwrap();
+    drop(filler);
     cluster.gnt(EXPORT).exits(1).says(&["not enough space", "the temporary copy needs 13 MiB"]);
     exporter.assert_nothing_is_left();
     storage.make_room();
