@@ -3,7 +3,9 @@
 use super::{
     Accel, BootOrder, CdromType, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, Firmware,
     HostPath, Keymap, KvmFlag, Line, MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior,
-    ScsiController, Support, UsbMouse, Vga, VncBind, hv_values::KvmExtra, table::params,
+    ScsiController, Support, UsbMouse, Vga, VncBind,
+    hv_values::{KvmExtra, MachineLayout},
+    table::params,
 };
 use crate::amounts::VCPUS_MAX;
 
@@ -17,6 +19,9 @@ params! {
     kvm_flag: Option<KvmFlag> = "", AtStart;
     /// QEMU machine type. `q35` and `pc` stand for the node's newest version, which a running guest then keeps.
     machine_version: MachineVersion = "q35", AtStart;
+    /// Onboard devices. `ganeti` gives a `pc` machine those of a Ganeti guest, without disk serials or Muster's SMBIOS
+    /// strings; `ganeti-rng` adds a random number generator. Ganeti does not have this parameter.
+    machine_layout: MachineLayout = "muster", AtStart;
     /// First PCI slot for disks and NICs on `pc` machine types.
     kvm_pci_reservations: Count<12, 30> = "12", AtStart;
     /// CPU model, optionally with flags. `auto` is `host` with KVM and `qemu64` with TCG; `host` with TCG is `max`.
@@ -110,7 +115,11 @@ const OTHERS: &[ParamDef] = &[
     ignored::<bool>("user_shutdown", "False", "a shutdown from within the guest is always detected"),
     ignored::<Count<1, 65_535>>("migration_port", "8102", "each migration uses a free port"),
     ignored::<Line>("migration_caps", "", "migration capabilities are not configurable"),
-    ignored::<KvmExtra>("kvm_extra", "", "every guest has a random number generator"),
+    ignored::<KvmExtra>(
+        "kvm_extra",
+        "",
+        "machine_layout decides whether a guest has a random number generator",
+    ),
     fixed::<bool>("acpi", "True", "a clean shutdown needs ACPI"),
     fixed::<bool>("vnet_hdr", "True", "tap devices always use virtio headers"),
     fixed::<Line>("migration_mode", "live", "migrations are always live"),

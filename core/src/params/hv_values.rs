@@ -23,6 +23,17 @@ choice! {
 }
 
 choice! {
+    /// The onboard devices of a guest.
+    MachineLayout { Muster = "muster", Ganeti = "ganeti", GanetiRng = "ganeti-rng" }
+}
+
+impl MachineLayout {
+    pub fn is_ganeti(self) -> bool {
+        self != MachineLayout::Muster
+    }
+}
+
+choice! {
     /// The firmware of a guest.
     Firmware { Bios = "bios", Uefi = "uefi" }
 }

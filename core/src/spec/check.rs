@@ -19,7 +19,7 @@ fn wrong(name: &str, value: &str, accepted: &str) -> Result<(), ParamError> {
 
 impl HvParams {
     /// Returns the parameters that name a file on the node, with their values.
-    fn paths(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn paths(&self) -> Vec<(&'static str, String)> {
         let paths = self.entries().filter(|(def, path)| def.kind == ValueKind::Path && !path.is_empty());
         paths.map(|(def, path)| (def.name, path)).collect()
     }
@@ -31,6 +31,13 @@ impl HvParams {
         }
         if self.vnc_bind_address.is_some() && self.display() == Vga::None {
             return wrong("vga", "none", "a display adapter, because vnc_bind_address is set");
+        }
+        if self.machine_layout.is_ganeti() && self.machine_version.chipset() != Chipset::Pc {
+            return wrong(
+                "machine_layout",
+                self.machine_layout.as_str(),
+                "muster, unless machine_version is a pc type",
+            );
         }
         for (name, path) in self.paths() {
             if !roots.clone().any(|root| std::path::Path::new(&path).starts_with(root.as_str())) {

@@ -14,7 +14,7 @@ use super::{
 
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, layout: &Layout, volumes: &[Volume]) {
     if guest.hv.disk_type == DiskType::ScsiHd {
-        line.json("-device", &scsi_controller(guest.hv.scsi_controller_type));
+        line.json("-device", &scsi_controller(&guest.hv));
     }
     for (disk, volume) in guest.disks.iter().zip(volumes) {
         let is_flash = disk.is_firmware_store() && guest.hv.firmware == Firmware::Uefi;
@@ -31,13 +31,13 @@ pub(in super::super) fn attached(guest: &GuestSpec) -> impl Iterator<Item = (&Di
     guest.data_disks().filter_map(|disk| Some((disk, disk.slot?)))
 }
 
-fn scsi_controller(model: ScsiController) -> Value {
-    let driver = match model {
+fn scsi_controller(hv: &HvParams) -> Value {
+    let driver = match hv.scsi_controller_type {
         ScsiController::Lsi => "lsi53c895a",
         ScsiController::Megasas => "megasas",
         ScsiController::Virtio => "virtio-scsi-pci",
     };
-    pci::on_root_bus(json!({ "driver": driver, "id": "scsi" }), pci::SCSI_CONTROLLER_SLOT)
+    pci::onboard(json!({ "driver": driver, "id": "scsi" }), pci::Onboard::Scsi, hv)
 }
 
 /// Describes a device at a position of the chipset's IDE or AHCI controller.
@@ -69,7 +69,11 @@ pub(in super::super) fn device(
     // A guest that sees a write error remounts its file system read-only, whereas a paused one can retry the request. Read
     // errors are reported, or one bad sector would stop the guest for good.
     device["werror"] = json!("stop");
-    if !disk.serial.is_empty() {
+    if hv.machine_layout.is_ganeti() {
+        if hv.disk_type == DiskType::ScsiHd {
+            device["device_id"] = json!(super::ganeti::disk_id(disk.id));
+        }
+    } else if !disk.serial.is_empty() {
         device["serial"] = json!(disk.serial);
     }
     match hv.disk_cache {

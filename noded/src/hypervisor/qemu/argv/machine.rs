@@ -23,6 +23,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         serial_console,
         use_localtime,
         reboot_behavior,
+        machine_layout,
         // Resolved into `machine`.
         accel: _,
         kvm_flag: _,
@@ -69,8 +70,10 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     let name = escaped(guest.name.as_str());
     line.option("-name", format!("guest={name},debug-threads=on"));
     line.option("-uuid", guest.uuid.to_string());
-    // Lets a guest read its name (`product_serial`), since several may boot the same system.
-    line.option("-smbios", format!("type=1,manufacturer=Muster,serial={name}"));
+    if !machine_layout.is_ganeti() {
+        // Lets a guest read its name (`product_serial`), since several may boot the same system.
+        line.option("-smbios", format!("type=1,manufacturer=Muster,serial={name}"));
+    }
     let (machine_type, firmware) =
         (escaped(&machine.machine_type), firmware::machine_properties(guest, resources));
     line.option("-machine", format!("{machine_type},accel={}{firmware}", machine.accel.as_str()));
@@ -127,8 +130,9 @@ fn console(line: &mut Line, resources: &Resources<'_>) {
 
 fn agent_port(line: &mut Line, hv: &HvParams, fd: RawFd) {
     line.option("-chardev", format!("socket,id=agent,fd={fd},server=on,wait=off"));
-    // Port 0 is reserved for a console. Each further port would cost the guest two queues.
-    let controller = json!({ "driver": "virtio-serial-pci", "id": "agent-serial", "max_ports": 2 });
+    // Port 0 is reserved for a console. Each further port would cost the guest two queues. Ganeti keeps QEMU's default.
+    let ports = if hv.machine_layout.is_ganeti() { 31 } else { 2 };
+    let controller = json!({ "driver": "virtio-serial-pci", "id": "agent-serial", "max_ports": ports });
     line.json("-device", &pci::onboard(controller, Onboard::AgentSerial, hv));
     let port = json!({
         "driver": "virtserialport", "id": "agent-port", "bus": "agent-serial.0", "nr": 1, "chardev": "agent",

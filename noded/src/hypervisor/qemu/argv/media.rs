@@ -17,7 +17,7 @@ use super::{
 };
 
 /// The customary position of a CD-ROM drive: on `pc`, the master of the second channel.
-const IDE_POSITION_FIRST: usize = 2;
+pub(super) const IDE_POSITION_FIRST: usize = 2;
 
 /// A CD-ROM drive.
 #[derive(Debug, Clone, Copy)]
@@ -37,7 +37,7 @@ pub(in super::super) fn drives(hv: &HvParams) -> impl Iterator<Item = Drive<'_>>
     })
 }
 
-fn ide_disks(guest: &GuestSpec) -> usize {
+pub(super) fn ide_disks(guest: &GuestSpec) -> usize {
     match guest.hv.disk_type {
         DiskType::Ide => disks::attached(guest).count(),
         DiskType::Paravirtual | DiskType::ScsiHd => 0,

@@ -11,6 +11,7 @@ pub(super) mod block;
 pub(super) mod boot;
 pub(super) mod disks;
 pub(super) mod firmware;
+mod ganeti;
 pub(super) mod layout;
 pub(super) mod machine;
 pub(super) mod media;
@@ -91,9 +92,11 @@ pub(super) fn arguments(
     }
     disks::add(&mut line, guest, &layout, &resources.disks);
     nics::add(&mut line, guest, &layout, &resources.taps);
-    line.json("-object", &json!({ "qom-type": "rng-random", "id": "rng0", "filename": "/dev/urandom" }));
-    let rng = json!({ "driver": "virtio-rng-pci", "rng": "rng0" });
-    line.json("-device", &pci::on_root_bus(rng, guest.rng_slot().into()));
+    if let Some(slot) = pci::rng_slot(guest) {
+        line.json("-object", &json!({ "qom-type": "rng-random", "id": "rng0", "filename": "/dev/urandom" }));
+        line.json("-device", &pci::on_root_bus(json!({ "driver": "virtio-rng-pci", "rng": "rng0" }), slot));
+    }
+    ganeti::add(&mut line, guest);
     firmware::add(&mut line, guest, resources);
     screen::add(&mut line, &guest.hv, resources.vnc);
     media::add(&mut line, guest, resources);

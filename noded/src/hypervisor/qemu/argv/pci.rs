@@ -19,29 +19,31 @@ use std::collections::BTreeSet;
 
 use muster_core::{
     devices::{PORTS_MAX, Slot},
-    params::{Chipset, Firmware, HvParams, NicType},
+    params::{Chipset, Firmware, HvParams, MachineLayout, NicType},
     spec::{GuestSpec, Layout},
 };
 use serde_json::{Value, json};
 
-use super::Line;
+use super::{Line, ganeti::Slots};
 
-pub(super) const SCSI_CONTROLLER_SLOT: u32 = 11;
 /// The root ports that have a slot each, as in releases before 0.2.0.
 const SINGLE_PORTS: u8 = 4;
 const MULTIFUNCTION_SLOT_FIRST: u8 = 16;
 const FUNCTIONS_PER_SLOT: u8 = 8;
 const MEDIA_PORT_SLOT_FIRST: u8 = 20;
 const MEDIA_BRIDGE_SLOT: u32 = 4;
+/// In Ganeti's layout, which has its own slots up to 6: see `ganeti.rs`.
+const GANETI_MEDIA_BRIDGE_SLOT: u32 = 10;
 /// The I/O windows that root ports get with OVMF: enough for the most NICs of an instance.
 const UEFI_IO_PORTS_MAX: usize = 8;
 
 /// A device with a slot of its own on the root bus.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Onboard {
     Display,
     AgentSerial,
     Usb,
+    Scsi,
 }
 
 /// The address of a read-only virtio device, in the order of enumeration.
@@ -94,15 +96,27 @@ pub(super) fn io_ports(guest: &GuestSpec) -> BTreeSet<u8> {
     }
 }
 
+/// Returns the slot of the random number generator, if the guest has one.
+pub(super) fn rng_slot(guest: &GuestSpec) -> Option<u32> {
+    match guest.hv.machine_layout {
+        MachineLayout::Muster => Some(guest.rng_slot().into()),
+        MachineLayout::Ganeti => None,
+        MachineLayout::GanetiRng => Some(Slots::of(&guest.hv).rng),
+    }
+}
+
 /// Places an onboard device.
 pub(super) fn onboard(device: Value, kind: Onboard, hv: &HvParams) -> Value {
-    let (q35, pc) = match kind {
-        Onboard::Display => (12, 2),
-        Onboard::AgentSerial => (13, 3),
-        Onboard::Usb => (10, 10),
+    let slots = Slots::of(hv);
+    let (q35, pc, ganetis) = match kind {
+        Onboard::Display => (12, 2, 2),
+        Onboard::AgentSerial => (13, 3, slots.agent),
+        Onboard::Usb => (10, 10, 10),
+        Onboard::Scsi => (11, 11, slots.scsi),
     };
     match hv.machine_version.chipset() {
         Chipset::Q35 => on_root_bus(device, q35),
+        Chipset::Pc if hv.machine_layout.is_ganeti() => on_root_bus(device, ganetis),
         Chipset::Pc => on_root_bus(device, pc),
     }
 }
@@ -113,7 +127,9 @@ pub(super) fn add_media_bridge(line: &mut Line, hv: &HvParams) {
         Chipset::Q35 => {}
         Chipset::Pc => {
             let bridge = json!({ "driver": "pci-bridge", "id": "media", "chassis_nr": 1, "shpc": false });
-            line.json("-device", &on_root_bus(bridge, MEDIA_BRIDGE_SLOT));
+            let slot =
+                if hv.machine_layout.is_ganeti() { GANETI_MEDIA_BRIDGE_SLOT } else { MEDIA_BRIDGE_SLOT };
+            line.json("-device", &on_root_bus(bridge, slot));
         }
     }
 }

@@ -35,14 +35,21 @@ pub(super) fn add(line: &mut Line, hv: &HvParams, port: Option<VncPort>) {
             line.option("-k", keymap.show());
         }
     }
-    let expects_viewer = hv.vnc_bind_address.is_some() || hv.cdrom_image_path.is_some();
+    let is_ganeti = hv.machine_layout.is_ganeti();
+    let expects_viewer = hv.vnc_bind_address.is_some() || (hv.cdrom_image_path.is_some() && !is_ganeti);
     if let Some(mouse) = hv.usb_mouse.or(expects_viewer.then_some(UsbMouse::Tablet)) {
         let driver = match mouse {
             UsbMouse::Tablet => "usb-tablet",
             UsbMouse::Mouse => "usb-mouse",
         };
-        line.json("-device", &pci::onboard(json!({ "driver": "qemu-xhci", "id": "usb" }), Onboard::Usb, hv));
-        line.json("-device", &json!({ "driver": driver, "id": "mouse", "bus": "usb.0", "port": "1" }));
+        if !is_ganeti {
+            line.json(
+                "-device",
+                &pci::onboard(json!({ "driver": "qemu-xhci", "id": "usb" }), Onboard::Usb, hv),
+            );
+        }
+        let bus = if is_ganeti { "usb-bus.0" } else { "usb.0" };
+        line.json("-device", &json!({ "driver": driver, "id": "mouse", "bus": bus, "port": "1" }));
     }
 }
 
