@@ -2,6 +2,7 @@
 //! `gnt-hooks lint` uses it on one host, and a hook set can be checked in the same way before it is distributed.
 
 mod first_line;
+mod ganeti;
 mod line_ends;
 mod location;
 mod python;
@@ -17,6 +18,7 @@ use crate::{
 use location::Location;
 
 pub use first_line::Interpreter;
+pub use ganeti::{GanetiPresence, ganeti_findings};
 pub use line_ends::{carriage_return_line, is_shell_script, library_finding};
 pub use set::{SetFiles, SetFindings, set_findings};
 
@@ -62,10 +64,12 @@ pub enum Rule {
     Unreadable,
     /// The directory has more scripts than a node runs.
     TooManyScripts,
+    /// It uses a Python module, a file or a command of Ganeti.
+    NeedsGaneti,
 }
 
 impl Rule {
-    pub const ALL: [Rule; 16] = [
+    pub const ALL: [Rule; 17] = [
         Rule::BadName,
         Rule::NotExecutable,
         Rule::NoExecMount,
@@ -82,6 +86,7 @@ impl Rule {
         Rule::TimeLimit,
         Rule::Unreadable,
         Rule::TooManyScripts,
+        Rule::NeedsGaneti,
     ];
 
     /// Its stable name.
@@ -103,6 +108,7 @@ impl Rule {
             Rule::TimeLimit => "time-limit",
             Rule::Unreadable => "unreadable",
             Rule::TooManyScripts => "too-many-scripts",
+            Rule::NeedsGaneti => "needs-ganeti",
         }
     }
 
@@ -124,6 +130,7 @@ impl Rule {
             | Rule::MaybeUnset
             | Rule::Writable
             | Rule::Owner
+            | Rule::NeedsGaneti
             | Rule::TimeLimit => false,
         }
     }

@@ -8,8 +8,11 @@ use std::{
 };
 
 use muster_core::{
-    hooks::{SET_BYTES_MAX, SET_ENTRIES_MAX},
-    lint::{CONTENT_BYTES_MAX, Finding, carriage_return_line, is_script, library_finding},
+    hooks::{SET_BYTES_MAX, SET_ENTRIES_MAX, SkipReason, skipped_by_name},
+    lint::{
+        CONTENT_BYTES_MAX, Finding, GanetiPresence, carriage_return_line, ganeti_findings, is_script,
+        library_finding,
+    },
 };
 
 use crate::hook_scan::{ListedDirectory, shown};
@@ -38,7 +41,28 @@ pub fn read_script(path: &Path) -> io::Result<Option<Vec<u8>>> {
 
 /// Checks the files below `lib/` of a hooks directory; paths are relative to that directory. Unreadable files are left out.
 pub fn library_findings(root: &Path) -> Vec<(PathBuf, Finding)> {
-    let (mut found, mut pending) = (Vec::new(), vec![PathBuf::from(LIB)]);
+    findings_below(root, LIB, |path, content| {
+        Vec::from_iter(library_finding(path.as_os_str().as_bytes(), content))
+    })
+}
+
+/// Finds the scripts of a hooks directory, and the modules that they share, that depend on Ganeti.
+pub fn ganeti_dependencies(root: &Path, ganeti: GanetiPresence) -> Vec<(PathBuf, Finding)> {
+    findings_below(root, "", |path, content| {
+        let name = path.file_name().unwrap_or_default().as_bytes();
+        let is_code = is_script(name, content) || name.ends_with(b".py");
+        let is_skipped = path.as_os_str().as_bytes().starts_with(b".")
+            || skipped_by_name(name) == Some(SkipReason::Disabled);
+        if is_code && !is_skipped { ganeti_findings(content, ganeti) } else { Vec::new() }
+    })
+}
+
+fn findings_below(
+    root: &Path,
+    start: &str,
+    check: impl Fn(&Path, &[u8]) -> Vec<Finding>,
+) -> Vec<(PathBuf, Finding)> {
+    let (mut found, mut pending) = (Vec::new(), vec![PathBuf::from(start)]);
     let mut entries_left = SET_ENTRIES_MAX;
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten().take(entries_left) {
@@ -48,9 +72,8 @@ pub fn library_findings(root: &Path) -> Vec<(PathBuf, Finding)> {
                 pending.push(path);
             } else if entry.path().is_file()
                 && let Ok(Some(content)) = read_script(&entry.path())
-                && let Some(finding) = library_finding(path.as_os_str().as_bytes(), &content)
             {
-                found.push((path, finding));
+                found.extend(check(&path, &content).into_iter().map(|finding| (path.clone(), finding)));
             }
         }
     }
