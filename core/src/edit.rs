@@ -13,7 +13,7 @@ use crate::{
     master_address::MasterAddress,
     model::{
         CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
-        NodeMode, Roll, backup::BackupSchedules,
+        NodeMode, Roll, Tracked, Transition, backup::BackupSchedules,
     },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
@@ -93,6 +93,14 @@ pub enum Edit {
     },
     BackupSchedulesSet {
         schedules: Arc<BackupSchedules>,
+    },
+    /// A move from Ganeti begins, is brought up to date, or ends.
+    TransitionSet {
+        transition: Option<Arc<Transition>>,
+    },
+    /// An instance passes between Ganeti and Muster.
+    TrackedPut {
+        tracked: Tracked,
     },
     /// A node is gone.
     NodeRemove {
@@ -207,6 +215,7 @@ pub enum ConfigPart {
     Roll,
     Pools,
     BackupSchedules,
+    Transition,
     /// Everything: the cluster came to be.
     All,
     Destroyed,
@@ -229,6 +238,7 @@ impl ConfigPart {
             | ConfigPart::Roll
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
+            | ConfigPart::Transition
             | ConfigPart::All
             | ConfigPart::Destroyed => None,
         }
@@ -276,6 +286,8 @@ impl Edit {
             | Edit::RollSet { .. }
             | Edit::PoolsSet { .. }
             | Edit::BackupSchedulesSet { .. }
+            | Edit::TransitionSet { .. }
+            | Edit::TrackedPut { .. }
             | Edit::ExportRemove { .. }
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
@@ -309,6 +321,7 @@ impl Edit {
             Edit::RollSet { .. } => ConfigPart::Roll,
             Edit::PoolsSet { .. } => ConfigPart::Pools,
             Edit::BackupSchedulesSet { .. } => ConfigPart::BackupSchedules,
+            Edit::TransitionSet { .. } | Edit::TrackedPut { .. } => ConfigPart::Transition,
             Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeRemove { node } => {
                 ConfigPart::Node(node.clone())
             }
@@ -377,11 +390,7 @@ impl Edit {
                     .filter(|copy| copy.id == mirror)
                     .for_each(|copy| copy.state = state);
             }
-            Edit::CopiesSettle { instance, mirrors } => {
-                for copy in replicas(cluster, &instance) {
-                    copy.state = settled(copy.state, mirrors.get(&copy.volume.name).copied());
-                }
-            }
+            Edit::CopiesSettle { instance, mirrors } => settle(cluster, &instance, &mirrors),
             Edit::GuardSet { instance, replica, record } => {
                 cluster.instances.get_mut(&instance).map_or((), |it| it.record_guard(replica, record))
             }
@@ -391,6 +400,8 @@ impl Edit {
             Edit::RollSet { roll } => cluster.roll = roll,
             Edit::PoolsSet { pools } => cluster.pools = pools,
             Edit::BackupSchedulesSet { schedules } => cluster.backup_schedules = schedules,
+            Edit::TransitionSet { transition } => cluster.transition = transition,
+            Edit::TrackedPut { tracked } => track(cluster, tracked),
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
             Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
@@ -412,6 +423,18 @@ impl Edit {
             Edit::CleanupPut { id, cleanup } => drop(cluster.cleanups.insert(id, cleanup)),
             Edit::CleanupRemove { id } => drop(cluster.cleanups.remove(&id)),
         }
+    }
+}
+
+fn track(cluster: &mut Cluster, tracked: Tracked) {
+    if let Some(transition) = &mut cluster.transition {
+        Arc::make_mut(transition).instances.insert(tracked.record.uuid, tracked);
+    }
+}
+
+fn settle(cluster: &mut Cluster, instance: &InstanceName, mirrors: &BTreeMap<Uuid, MirrorStatus>) {
+    for copy in replicas(cluster, instance) {
+        copy.state = settled(copy.state, mirrors.get(&copy.volume.name).copied());
     }
 }
 

@@ -15,6 +15,7 @@ pub mod engine;
 pub mod explain;
 pub mod facts;
 pub mod filter;
+pub mod ganeti;
 pub mod groups;
 pub mod history;
 pub mod hooks;

@@ -75,6 +75,8 @@ pub enum LockName<'a> {
     Subnets,
     /// The progress of `gnt-cluster roll`.
     Roll,
+    /// The spare memory of a node, which a live import from Ganeti needs.
+    Handover(&'a NodeName),
 }
 
 impl fmt::Display for LockName<'_> {
@@ -100,6 +102,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Groups => f.write_str("groups"),
             LockName::Subnets => f.write_str("subnets"),
             LockName::Roll => f.write_str("roll"),
+            LockName::Handover(node) => write!(f, "handover:{node}"),
         }
     }
 }

@@ -11,6 +11,7 @@ mod node_mode;
 mod policy;
 mod roll;
 mod snapshot;
+mod transition;
 mod volumes;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
@@ -43,6 +44,7 @@ pub use self::{
     node_mode::{NodeMode, OutOfService},
     roll::{Roll, RollStage},
     snapshot::{Consistency, Snapshot},
+    transition::{Custody, Leftover, Origin, Tracked, Transition},
 };
 
 /// The cluster configuration. Cloning is cheap, because large collections are shared.
@@ -89,6 +91,9 @@ pub struct Cluster {
     pub pools: Arc<Pools>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub backup_schedules: Arc<BackupSchedules>,
+    /// Set during a move from Ganeti.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transition: Option<Arc<Transition>>,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.

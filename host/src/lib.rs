@@ -7,6 +7,7 @@ mod config;
 mod config_changes;
 mod error_chain;
 mod files;
+pub mod ganeti;
 mod hex;
 pub mod hook_scan;
 pub mod hook_scripts;

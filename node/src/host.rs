@@ -53,6 +53,11 @@ pub(crate) fn facts() -> BTreeMap<String, String> {
     facts
 }
 
+/// Returns the memory that new processes can get without swapping, in MiB.
+pub fn available_memory_mib() -> u64 {
+    memory_now().map_or(0, |memory| memory.available_mib)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -62,6 +62,7 @@ pub use credentials::{Checked, CredentialError, Credentials, Keys, Requests, Sig
 pub use enrolment::{Enrolment, EnrolmentError};
 pub use facts::{FactStore, Facts};
 pub use forward::{Events, GOING_INTERVAL, call_status, forward, only};
+pub use host::available_memory_mib;
 pub use host_qemu::kvm_is_usable;
 pub use host_read::cpu_model;
 pub use job_calls::{Ended, JobCalls};

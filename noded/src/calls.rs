@@ -21,6 +21,7 @@ use uuid::Uuid;
 use crate::{
     backup,
     cancel::Cancel,
+    ganeti,
     hypervisor::{
         Destination, HypervisorError, HypervisorKind, LiveMigration, MirrorTarget, Mirrors, StartRequest,
     },
@@ -96,11 +97,7 @@ fn dispatch(
             start(on, guest, *force, *paused, cancel)
         }
         NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
-        NodeCall::GuestStop { instance, timeout_ms, .. } => {
-            let limit = Duration::from_millis(*timeout_ms);
-            let stopped = on.hypervisors.of_guest(*instance).stop(*instance, limit, cancel);
-            Ok(Output { warnings: stopped.map_err(|error| error_chain(&error))?, ..Output::default() })
-        }
+        NodeCall::GuestStop { instance, timeout_ms, .. } => stop(on, *instance, *timeout_ms, cancel),
         NodeCall::GuestReboot { instance, timeout_ms, .. } => {
             may_resume(on, *instance)?;
             let limit = Duration::from_millis(*timeout_ms);
@@ -138,9 +135,15 @@ fn dispatch(
             done(backup::copy_for_export(on, job, *instance, disks, task))
         }
         NodeCall::Backup(call) => backup::calls::perform(call, on, job, task).map_err(|it| error_chain(&it)),
+        NodeCall::Ganeti(call) => ganeti::perform(call, on, task).map(warned).map_err(|it| error_chain(&*it)),
         NodeCall::Mirror(call) => mirror(on, call, tell, cancel),
         NodeCall::Migration(call) => migrate(on, call, tell, cancel),
     }
+}
+
+fn stop(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
+    let stopped = on.hypervisors.of_guest(instance).stop(instance, Duration::from_millis(timeout_ms), cancel);
+    stopped.map(warned).map_err(|error| error_chain(&error))
 }
 
 fn create(on: &Node, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Result<Output, String> {

@@ -10,6 +10,7 @@ mod checksums;
 mod console;
 mod console_sessions;
 mod faults;
+mod ganeti;
 mod guest_users;
 mod host_files;
 mod host_shutdown;

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use muster_host::Config;
+use muster_host::{Config, ganeti::GanetiHost};
 use muster_node::{CallError, CallRegistry};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -65,6 +65,7 @@ pub(crate) struct Node {
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
     pub(crate) faults: Faults,
+    pub(crate) ganeti: GanetiHost,
     pub(crate) calls: NodeCalls,
     /// One call of a job at a time.
     pub(crate) turns: JobLocks,
@@ -112,6 +113,7 @@ impl Node {
             exports: file_exports(&config.export_dir)?,
             export_dir: config.export_dir.clone(),
             captures: ActiveCaptures::default(),
+            ganeti: GanetiHost(config.host_root.clone()),
             faults: Faults::new(folder.join("faults.toml")),
             turns: JobLocks::default(),
             guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),

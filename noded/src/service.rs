@@ -359,6 +359,15 @@ impl NodeService for NodeGrpc {
         manifests::read(request.into_inner()).await.map(Response::new)
     }
 
+    async fn read_ganeti(
+        &self,
+        request: Request<v1::ReadGanetiRequest>,
+    ) -> Result<Response<v1::ReadGanetiResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        crate::ganeti::read(self.node.ganeti.clone(), request.into_inner()).await.map(Response::new)
+    }
+
     async fn probe_host(
         &self,
         request: Request<v1::ProbeHostRequest>,

@@ -9089,7 +9089,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -9235,6 +9235,14 @@ pub mod operation {
         ScheduleModify(super::ScheduleModify),
         #[prost(message, tag = "88")]
         ScheduleRemove(super::ScheduleRemove),
+        #[prost(message, tag = "91")]
+        GanetiClusterImport(super::GanetiClusterImport),
+        #[prost(message, tag = "92")]
+        GanetiInstanceImport(super::GanetiInstanceImport),
+        #[prost(message, tag = "93")]
+        GanetiGiveBack(super::GanetiGiveBack),
+        #[prost(message, tag = "94")]
+        GanetiFinish(super::GanetiFinish),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -10367,6 +10375,44 @@ pub struct ScheduleModify {
 pub struct ScheduleRemove {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+}
+/// Takes over the defaults, groups, networks, pools and tags of a Ganeti cluster, and reserves its addresses. May be repeated.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiClusterImport {
+    /// Any node that is also in the Ganeti cluster; by default the master.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Takes over an instance of Ganeti, with its disks in place.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiInstanceImport {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Keeps the guest running, or else fails.
+    #[prost(bool, tag = "2")]
+    pub live: bool,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "3")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Returns an imported instance to Ganeti, with a reboot.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiGiveBack {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "2")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Closes the way back, and deletes the links and volumes that only Ganeti would use.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiFinish {
+    /// Empty for all, which also ends the move.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Ends the move without asking Ganeti, and deletes nothing.
+    #[prost(bool, tag = "2")]
+    pub abandon: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12763,7 +12809,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 29"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -12823,6 +12869,8 @@ pub mod node_call {
         Volume(super::VolumeCall),
         #[prost(message, tag = "26")]
         Backup(super::BackupCall),
+        #[prost(message, tag = "29")]
+        Ganeti(super::GanetiCall),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -13923,6 +13971,166 @@ pub struct ReadManifestResponse {
     #[prost(string, tag = "1")]
     pub manifest: ::prost::alloc::string::String,
 }
+/// A step of a move between Ganeti and Muster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GanetiCall {
+    #[prost(oneof = "ganeti_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    pub call: ::core::option::Option<ganeti_call::Call>,
+}
+/// Nested message and enum types in `GanetiCall`.
+pub mod ganeti_call {
+    /// Ganeti's record of an instance. The digest covers its nodes, disks and MAC addresses.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Record {
+        #[prost(string, tag = "1")]
+        pub uuid: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(string, tag = "3")]
+        pub digest: ::prost::alloc::string::String,
+    }
+    /// A volume, with Ganeti's path of a file or its DRBD device.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Source {
+        #[prost(message, optional, tag = "1")]
+        pub volume: ::core::option::Option<super::Volume>,
+        #[prost(string, optional, tag = "2")]
+        pub link: ::core::option::Option<::prost::alloc::string::String>,
+        #[prost(uint32, optional, tag = "3")]
+        pub drbd_minor: ::core::option::Option<u32>,
+    }
+    /// Fails unless Ganeti responds and has this record.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Verify {
+        #[prost(message, optional, tag = "1")]
+        pub record: ::core::option::Option<Record>,
+        #[prost(bool, tag = "2")]
+        pub asks_hooks: bool,
+    }
+    /// Shuts the instance down in Ganeti, and marks it offline.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Retire {
+        #[prost(message, optional, tag = "1")]
+        pub record: ::core::option::Option<Record>,
+        #[prost(uint64, tag = "2")]
+        pub timeout_s: u64,
+    }
+    /// Marks it online in Ganeti.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Restore {
+        #[prost(message, optional, tag = "1")]
+        pub record: ::core::option::Option<Record>,
+        #[prost(bool, tag = "2")]
+        pub start: bool,
+    }
+    /// Replaces its DRBD secondary.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Resync {
+        #[prost(message, optional, tag = "1")]
+        pub record: ::core::option::Option<Record>,
+    }
+    /// Fails if volumes clearly cannot be taken.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Probe {
+        #[prost(message, repeated, tag = "1")]
+        pub volumes: ::prost::alloc::vec::Vec<Source>,
+    }
+    /// Links or adopts volumes.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Take {
+        #[prost(message, repeated, tag = "1")]
+        pub volumes: ::prost::alloc::vec::Vec<Source>,
+        #[prost(bool, tag = "2")]
+        pub in_use: bool,
+    }
+    /// Undoes that, and keeps the data.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Return {
+        #[prost(message, repeated, tag = "1")]
+        pub volumes: ::prost::alloc::vec::Vec<Source>,
+    }
+    /// Deletes a volume that only Ganeti has used.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Discard {
+        #[prost(message, optional, tag = "1")]
+        pub volume: ::core::option::Option<super::Volume>,
+    }
+    /// Removes Ganeti's link to a file.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Unlink {
+        #[prost(string, tag = "1")]
+        pub path: ::prost::alloc::string::String,
+    }
+    /// Migrates Ganeti's guest into a new, paused process.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Receive {
+        #[prost(message, optional, tag = "1")]
+        pub guest: ::core::option::Option<super::Guest>,
+    }
+    /// Ends that process, and resumes Ganeti's guest.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Abort {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(message, tag = "1")]
+        Verify(Verify),
+        #[prost(message, tag = "2")]
+        Retire(Retire),
+        #[prost(message, tag = "3")]
+        Restore(Restore),
+        #[prost(message, tag = "4")]
+        Resync(Resync),
+        #[prost(message, tag = "5")]
+        Probe(Probe),
+        #[prost(message, tag = "6")]
+        Take(Take),
+        #[prost(message, tag = "7")]
+        Return(Return),
+        #[prost(message, tag = "8")]
+        Discard(Discard),
+        #[prost(message, tag = "9")]
+        Receive(Receive),
+        #[prost(message, tag = "10")]
+        Abort(Abort),
+        #[prost(message, tag = "11")]
+        Unlink(Unlink),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadGanetiRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    /// Without a part, the answer is the name of Ganeti's master node.
+    #[prost(oneof = "read_ganeti_request::Part", tags = "2, 3, 4")]
+    pub part: ::core::option::Option<read_ganeti_request::Part>,
+}
+/// Nested message and enum types in `ReadGanetiRequest`.
+pub mod read_ganeti_request {
+    /// Without a part, the answer is the name of Ganeti's master node.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Part {
+        /// On that node: the cluster's settings.
+        #[prost(bool, tag = "2")]
+        Cluster(bool),
+        /// On that node: the instance with this name.
+        #[prost(string, tag = "3")]
+        Instance(::prost::alloc::string::String),
+        /// On a primary node: the running guest with this name, or null.
+        #[prost(string, tag = "4")]
+        Guest(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadGanetiResponse {
+    /// The translation in the form in which jobs store it. It holds no secrets.
+    #[prost(string, tag = "1")]
+    pub json: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum MirrorSync {
@@ -14344,6 +14552,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ReadManifest"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads the files of a Ganeti on this host.
+        pub async fn read_ganeti(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadGanetiRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadGanetiResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ReadGaneti",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ReadGaneti"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -14460,6 +14693,14 @@ pub mod node_service_server {
             request: tonic::Request<super::ReadManifestRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReadManifestResponse>,
+            tonic::Status,
+        >;
+        /// Reads the files of a Ganeti on this host.
+        async fn read_ganeti(
+            &self,
+            request: tonic::Request<super::ReadGanetiRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadGanetiResponse>,
             tonic::Status,
         >;
     }
@@ -15074,6 +15315,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadManifestSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ReadGaneti" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadGanetiSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ReadGanetiRequest>
+                    for ReadGanetiSvc<T> {
+                        type Response = super::ReadGanetiResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadGanetiRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::read_ganeti(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadGanetiSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -16298,6 +16584,9 @@ pub struct ClusterInfo {
     /// The disk templates for which there is a pool, by Ganeti's names.
     #[prost(string, repeated, tag = "91")]
     pub disk_templates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// During a move from Ganeti: its progress, in words.
+    #[prost(string, optional, tag = "92")]
+    pub ganeti_move: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The progress of gnt-cluster roll.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16563,6 +16852,9 @@ pub struct InstanceInfo {
     /// From the oldest.
     #[prost(message, repeated, tag = "66")]
     pub snapshots: ::prost::alloc::vec::Vec<SnapshotInfo>,
+    /// During a move from Ganeti, for an imported instance: `open`, or `closed: REASON`.
+    #[prost(string, optional, tag = "67")]
+    pub ganeti_way_back: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {

@@ -19,6 +19,7 @@ mod hook_cases;
 mod hook_policy;
 mod hook_runs;
 mod hooks;
+pub(crate) mod import;
 mod instance;
 mod job;
 mod list;
@@ -148,6 +149,9 @@ pub(crate) enum Group {
     /// The web console on this host: add, list and remove its users
     #[command(subcommand)]
     Web(WebVerb),
+    /// Moving in from Ganeti, instance by instance
+    #[command(subcommand)]
+    Import(import::ImportSource),
     #[command(flatten)]
     Program(ProgramVerb),
 }

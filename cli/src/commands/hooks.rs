@@ -111,6 +111,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
         Group::Storage(verb) => super::storage::asked(verb)?,
+        Group::Import(source) => super::import::asked(source),
         Group::Os(verb) => os::asked(verb)?,
         Group::Job(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
     };

@@ -18,7 +18,7 @@ use crate::{args::HostFlags, exit::Failure};
 /// Read where no file is named.
 const CONFIG_FILE: &str = "/etc/muster/noded.toml";
 /// Where hooks are unless the file says otherwise.
-const HOOKS_DIR: &str = "/etc/ganeti/hooks";
+pub(super) const HOOKS_DIR: &str = "/etc/ganeti/hooks";
 /// Where the daemon's state is unless the file says otherwise.
 const STATE_DIR: &str = "/var/lib/muster";
 

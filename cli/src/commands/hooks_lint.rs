@@ -14,8 +14,9 @@ use muster_core::{
     ops::{SYNC_PREFIX, hook_directories},
 };
 use muster_host::{
+    ganeti::GanetiHost,
     hook_scan::{ScanError, scan_both},
-    hook_scripts::{library_findings, read_script},
+    hook_scripts::{ganeti_dependencies, library_findings, read_script},
 };
 use rustix::fs::StatVfsMountFlags;
 
@@ -112,7 +113,10 @@ fn lint(dir: &Path, owners: [u32; 2], version: HooksVersion) -> Result<Report, F
     for name in names {
         walk.top(Path::new(&name));
     }
-    for (path, finding) in library_findings(&walk.root) {
+    for (path, finding) in
+        [library_findings(&walk.root), ganeti_dependencies(&walk.root, GanetiHost::local().presence())]
+            .concat()
+    {
         walk.add(&path, vec![finding]);
     }
     Ok(walk.report)

@@ -20,6 +20,7 @@ mod hooks_host;
 mod hooks_init;
 mod hooks_lint;
 mod hooks_sync;
+mod import;
 mod instance;
 mod job;
 mod maintenance;
@@ -73,6 +74,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Group(verb) => group::run(&connection, verb).await,
         Group::Network(verb) => network::run(&connection, verb).await,
         Group::Storage(verb) => storage::run(&connection, verb).await,
+        Group::Import(source) => import::run(&connection, source).await,
         Group::Os(verb) => os::run(&connection, verb).await,
         Group::Hooks(verb) => hooks::run(&connection, verb).await,
         Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,

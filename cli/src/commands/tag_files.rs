@@ -50,6 +50,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Group(_)
         | Group::Network(_)
         | Group::Storage(_)
+        | Group::Import(_)
         | Group::Os(_)
         | Group::Hooks(_)
         | Group::Web(_)

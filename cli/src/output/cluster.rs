@@ -72,6 +72,7 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "allowed_files": cluster.allowed_files,
         "allowed_paths": cluster.allowed_paths,
         "ganeti_compat": cluster.ganeti_compat,
+        "ganeti_move": cluster.ganeti_move,
         "defaults": defaults::json(cluster),
         "hooks_version": cluster.hooks.as_ref().and_then(|policy| policy.version),
         "hooks": policy_json(&cluster.hooks.clone().unwrap_or_default()),
@@ -145,6 +146,7 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
         ("hook_phase_budget", policy.budget_ms.map_or_else(|| "none".to_owned(), duration)),
         ("hook_policy", hook_policy::directories(policy)),
         ("ganeti_compat", words::yes_no(cluster.ganeti_compat).to_owned()),
+        ("ganeti_move", cluster.ganeti_move.clone().unwrap_or_else(|| "none".to_owned())),
     ];
     let allowed = Yaml::map([
         ("allowed commands", Yaml::texts(&cluster.allowed_commands)),

@@ -59,6 +59,7 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     entries.extend(store.map(|store| ("UEFI variable store", firmware_store(store, scope))));
     let snapshots = instance.snapshots.iter().map(|it| Yaml::text(&it.name));
     entries.extend((!instance.snapshots.is_empty()).then(|| ("Snapshots", Yaml::list(snapshots))));
+    entries.extend(instance.ganeti_way_back.as_ref().map(|state| ("Way back to Ganeti", Yaml::text(state))));
     entries.extend(instance.blocked_by.map(|job| ("Blocked by job", Yaml::number(job))));
     if scope == Scope::Everything {
         entries.push(("Status", Yaml::text(&instance.status)));

@@ -36,7 +36,7 @@ fn path_text(base: &Path, located: &Located) -> String {
     visible_line(&path.to_string_lossy())
 }
 
-pub(crate) fn report_text(base: &Path, report: &Report) -> String {
+pub(super) fn findings_text(base: &Path, report: &Report) -> String {
     let mut text = String::new();
     for located in &report.findings {
         let finding = &located.finding;
@@ -49,6 +49,11 @@ pub(crate) fn report_text(base: &Path, report: &Report) -> String {
             visible_line(&finding.right)
         );
     }
+    text
+}
+
+pub(crate) fn report_text(base: &Path, report: &Report) -> String {
+    let mut text = findings_text(base, report);
     let found = match report.findings.len() {
         0 => "nothing found".to_owned(),
         count => counted(u64::try_from(count).unwrap_or(u64::MAX), "finding"),

@@ -15,6 +15,7 @@ pub(crate) mod hook_runs;
 pub(crate) mod hook_sets;
 pub(crate) mod hooks;
 pub(crate) mod host;
+pub(crate) mod import;
 pub(crate) mod instance_info;
 pub(crate) mod instances;
 pub(crate) mod job_info;

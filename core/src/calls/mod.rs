@@ -17,6 +17,7 @@ use crate::{
 };
 
 mod backup;
+mod ganeti;
 mod host;
 mod hotplug;
 mod mirror;
@@ -25,6 +26,7 @@ mod os;
 mod volume;
 
 pub use backup::{BackupCall, BackupImage, VolumeCopy};
+pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
 pub use mirror::{
@@ -294,6 +296,14 @@ impl Call {
                 Call::Node(here, NodeCall::GuestStart { guest, .. }),
                 Call::Node(there, NodeCall::GuestStop { instance, .. }),
             ) => guest.uuid == *instance && here != there,
+            (
+                Call::Node(_, NodeCall::Ganeti(GanetiCall::Restore { record, .. })),
+                Call::Node(_, NodeCall::GuestStop { instance, .. }),
+            ) => record.uuid == *instance,
+            (
+                Call::Node(_, NodeCall::GuestStart { guest, .. }),
+                Call::Node(_, NodeCall::Ganeti(GanetiCall::Take { volumes, .. })),
+            ) => guest.disks.iter().any(|disk| volumes.iter().any(|it| it.volume == disk.volume)),
             (Call::Node(..) | Call::Master(_), Call::Node(..) | Call::Master(_)) => false,
         }
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync, VolumeCall};
+use super::{GanetiCall, HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync, VolumeCall};
 use crate::{
     calls::BackupCall,
     devices::PoolName,
@@ -167,6 +167,7 @@ pub enum NodeCall {
     Migration(MigrationCall),
     Volume(VolumeCall),
     Backup(BackupCall),
+    Ganeti(GanetiCall),
 }
 
 impl NodeCall {
@@ -209,6 +210,7 @@ impl NodeCall {
             NodeCall::Migration(call) => call.text(),
             NodeCall::Volume(call) => call.text(),
             NodeCall::Backup(call) => call.text(),
+            NodeCall::Ganeti(call) => call.text(),
         }
     }
 
@@ -240,6 +242,7 @@ impl NodeCall {
             NodeCall::Mirror(call) => call.object(),
             NodeCall::Migration(call) => Some(call.instance()),
             NodeCall::Backup(call) => Some(call.object()),
+            NodeCall::Ganeti(call) => call.instance(),
         }
     }
 
@@ -262,6 +265,7 @@ impl NodeCall {
             }
             NodeCall::Mirror(MirrorCall::Serve { volumes, .. }) => volumes.clone(),
             NodeCall::Volume(call) => call.volumes(),
+            NodeCall::Ganeti(call) => call.volumes(),
             NodeCall::Backup(call) => {
                 call.copies().iter().flat_map(|it| [it.from.clone(), it.to.clone()]).collect()
             }
@@ -345,6 +349,7 @@ impl NodeCall {
             | NodeCall::Mirror(_)
             | NodeCall::Volume(_)
             | NodeCall::Backup(_)
+            | NodeCall::Ganeti(_)
             | NodeCall::Migration(_) => {}
         }
     }

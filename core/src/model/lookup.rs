@@ -98,8 +98,10 @@ impl Cluster {
     pub fn free_addresses<'a>(&'a self, network: &'a Network) -> impl Iterator<Item = Ipv4Addr> + 'a {
         let of_nodes = self.nodes.values().flat_map(|node| [node.primary_ip, node.secondary_ip]);
         let of_master = self.master_address.iter().map(|address| address.ip.ip());
-        let of_nodes: BTreeSet<IpAddr> = of_nodes.chain(of_master).map(|ip| ip.to_canonical()).collect();
-        let is_free = move |ip| !of_nodes.contains(&ip) && self.instances.with_ip(ip).is_none();
+        let of_ganeti = self.in_ganeti().flat_map(|it| it.ips.iter().copied());
+        let taken: BTreeSet<IpAddr> =
+            of_nodes.chain(of_master).chain(of_ganeti).map(|ip| ip.to_canonical()).collect();
+        let is_free = move |ip| !taken.contains(&ip) && self.instances.with_ip(ip).is_none();
         network.pool().filter(move |ip| is_free(IpAddr::V4(*ip)))
     }
 

@@ -307,6 +307,7 @@ pub fn new_cluster() -> Cluster {
         images: Default::default(),
         pools: Default::default(),
         backup_schedules: Default::default(),
+        transition: None,
     }
 }
 

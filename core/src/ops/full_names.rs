@@ -111,7 +111,7 @@ mod tests {
         for (cluster, _, op) in all_examples() {
             let (cluster, mut typed) = with_domains(&cluster, &op);
             typed.write_out_names(&cluster);
-            let record = serde_json::to_string(&typed).unwrap();
+            let record = serde_json::to_string(&typed.redacted()).unwrap();
             let nodes = cluster.nodes.keys().map(NodeName::as_str);
             for name in nodes.chain(cluster.instances.keys().map(InstanceName::as_str)) {
                 let short = name.trim_end_matches(".example.org");

@@ -50,6 +50,7 @@ mod condition;
 mod disk;
 pub mod examples;
 mod full_names;
+mod ganeti;
 mod group;
 mod guest;
 mod hooks;
@@ -498,6 +499,10 @@ operations! {
     schedule::add::ScheduleAdd,
     schedule::modify::ScheduleModify,
     schedule::remove::ScheduleRemove,
+    ganeti::cluster::GanetiClusterImport,
+    ganeti::import::GanetiInstanceImport,
+    ganeti::give_back::GanetiGiveBack,
+    ganeti::finish::GanetiFinish,
 }
 
 pub use cluster::defaults::DefaultsChange;

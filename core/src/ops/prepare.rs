@@ -65,6 +65,7 @@ pub(super) fn check_plan(cluster: &Cluster, row: &Row, target: &str, plan: &Plan
         return Ok(());
     }
     let before = InstanceName::parse(target).ok().and_then(|name| cluster.instances.get(&name));
+    super::ganeti::guards::check(cluster, row, before, plan)?;
     let allowed = [
         DisksActivate::ROW,
         DisksDeactivate::ROW,

@@ -28,6 +28,14 @@ impl Op {
             redact(&mut op.cloud_init, &mut op.os_params_private);
         } else if let Op::OsModify(op) = &mut shown {
             op.os_params_private = op.os_params_private.redacted();
+        } else if let Op::GanetiClusterImport(op) = &mut shown {
+            op.found = None;
+        } else if let Op::GanetiFinish(op) = &mut shown {
+            op.found = None;
+        } else if let Op::GanetiInstanceImport(op) = &mut shown {
+            op.found = None;
+        } else if let Op::GanetiGiveBack(op) = &mut shown {
+            op.master = None;
         }
         shown
     }

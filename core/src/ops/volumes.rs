@@ -71,7 +71,11 @@ pub(super) fn allocate(
 
 /// Refuses to adopt a volume that has a disk, or is about to be removed. Two pools of a kind may be on the same storage, so
 /// only their selectors tell them apart.
-fn check_unused(cluster: &Cluster, instance: &Instance, volume: &VolumeRef) -> Result<(), Refusal> {
+pub(super) fn check_unused(
+    cluster: &Cluster,
+    instance: &Instance,
+    volume: &VolumeRef,
+) -> Result<(), Refusal> {
     let id = volume.id();
     let place =
         |it: &VolumeRef| (it.kind().driver, cluster.pools.get(&it.pool).and_then(|pool| pool.selector()));

@@ -60,6 +60,7 @@ impl Ledger {
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
             | ConfigPart::BackupSchedules
+            | ConfigPart::Transition
             | ConfigPart::Pools
             | ConfigPart::All
             | ConfigPart::Destroyed => {

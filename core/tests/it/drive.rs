@@ -580,7 +580,9 @@ impl Drive {
     /// Compares the world with the configuration. A guest whose start is a follow-up must not run before that job.
     pub(crate) fn check_world(&self) {
         let mut cluster = self.engine.cluster().cloned();
-        let is_pending = self.job().committed && !self.faults.follow;
+        // After an import from Ganeti, that job only runs the hooks.
+        let is_import = matches!(self.case.op, Op::GanetiInstanceImport(_));
+        let is_pending = self.job().committed && !self.faults.follow && !is_import;
         let plan = self.job().prepared().filter(|_| is_pending).map(|prepared| &prepared.plan);
         for job in plan.iter().flat_map(|plan| &plan.follow_ups) {
             if let (Op::InstanceStart(start), Some(cluster)) = (&job.op, &mut cluster) {

@@ -3,6 +3,7 @@
 //! Every call may come twice and then changes nothing more, as the contract of calls wants it.
 
 mod backups;
+mod ganeti;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,6 +53,8 @@ pub(crate) struct World {
     open: BTreeMap<(NodeName, Uuid), BTreeSet<Uuid>>,
     exports: BTreeMap<(NodeName, Uuid), Directory>,
     backups: backups::Backups,
+    /// Volumes that were given back to Ganeti.
+    returned: BTreeMap<Uuid, File>,
     /// The files of uploaded images, without the copies that nodes fetch.
     images: BTreeSet<Uuid>,
     ca: bool,
@@ -247,6 +250,7 @@ impl World {
                     self.write(node, &Image::Disk { disk: (*snapshot).into() }, content)?;
                 }
             }
+            NodeCall::Ganeti(call) => self.apply_ganeti(node, call)?,
             NodeCall::Backup(call) => return self.apply_backup(node, call),
             NodeCall::Volume(call) => self.apply_volume(node, call)?,
             NodeCall::Mirror(call) => return self.apply_mirror(node, call),

@@ -8,7 +8,8 @@ use std::{
 
 use muster_core::{
     calls::{
-        BackupCall, Call, CallAnswer, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall,
+        BackupCall, Call, CallAnswer, GanetiCall, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall,
+        VolumeCall,
     },
     engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
@@ -281,6 +282,7 @@ fn changes_guests(call: &NodeCall) -> bool {
             | MigrationCall::Cancel { .. },
         )
         | NodeCall::Mirror(MirrorCall::Start { .. } | MirrorCall::Stop { .. }) => true,
+        NodeCall::Ganeti(call) => matches!(call, GanetiCall::Receive { .. } | GanetiCall::Abort { .. }),
         NodeCall::Backup(call) => matches!(call, BackupCall::Snapshot { .. }),
         NodeCall::Volume(call) => matches!(call, VolumeCall::MoveCommit(_) | VolumeCall::MoveAbort(_)),
         NodeCall::Mirror(

@@ -49,6 +49,20 @@ impl NodeClient {
         Ok(self.ask_storage(protocol2::BACKUPS, read).await?.manifest)
     }
 
+    /// Reads a part of Ganeti's files, as JSON.
+    ///
+    /// # Errors
+    /// If the node is unreachable or outdated, or cannot read them.
+    pub async fn read_ganeti(
+        &self,
+        part: Option<v1::read_ganeti_request::Part>,
+    ) -> Result<String, CallError> {
+        let read = |link: Arc<Link>, context| async move {
+            link.node().read_ganeti(v1::ReadGanetiRequest { context, part }).await
+        };
+        Ok(self.ask_storage(protocol2::GANETI, read).await?.json)
+    }
+
     async fn ask_storage<T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,
         feature: &str,

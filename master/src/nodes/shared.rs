@@ -149,6 +149,7 @@ impl Shared {
             | ConfigPart::Roll
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
+            | ConfigPart::Transition
             | ConfigPart::Destroyed => false,
         }
     }

@@ -159,6 +159,7 @@ impl AcceptedCertificates {
                 | ConfigPart::Roll
                 | ConfigPart::Pools
                 | ConfigPart::BackupSchedules
+                | ConfigPart::Transition
                 | ConfigPart::Destroyed => {}
             }
         }
@@ -185,6 +186,7 @@ impl AcceptedCertificates {
                     | ConfigPart::Roll
                     | ConfigPart::Pools
                     | ConfigPart::BackupSchedules
+                    | ConfigPart::Transition
                     | ConfigPart::Destroyed => {}
                 }
             }

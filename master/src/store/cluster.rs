@@ -110,6 +110,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::ClusterTags => {
             changes.insert(keys::CLUSTER_TAGS.to_owned(), encode_tags(cluster));
         }
+        ConfigPart::Transition => {
+            drop(changes.insert(keys::TRANSITION.to_owned(), cluster.transition.as_ref().map(encode)))
+        }
         ConfigPart::Roll => drop(changes.insert(keys::ROLL.to_owned(), cluster.roll.as_ref().map(encode))),
         ConfigPart::Pools => drop(changes.insert(keys::POOLS.to_owned(), encode_pools(cluster))),
         ConfigPart::BackupSchedules => {
@@ -128,6 +131,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.cleanups.iter().map(|(id, cleanup)| (keys::cleanup(*id), Some(encode(cleanup)))));
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
+    changes.extend(cluster.transition.iter().map(|it| (keys::TRANSITION.to_owned(), Some(encode(it)))));
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
     changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
     changes.extend(encode_schedules(cluster).map(|all| (keys::BACKUP_SCHEDULES.to_owned(), Some(all))));
@@ -228,6 +232,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         })?,
         cleanups: cleanups(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
+        transition: optional(records, keys::TRANSITION)?,
         roll: optional(records, keys::ROLL)?,
         backup_schedules: optional(records, keys::BACKUP_SCHEDULES)?.unwrap_or_default(),
         pools: optional(records, keys::POOLS)?.unwrap_or_default(),

@@ -23,6 +23,8 @@ pub const RECOVERY_SUSPENDED: &str = "recovery_suspended";
 pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
 /// The progress of an unfinished roll.
 pub const ROLL: &str = "roll";
+/// The state of a move from Ganeti.
+pub const TRANSITION: &str = "transition";
 /// The added storage pools, and the default pools.
 pub const POOLS: &str = "pools";
 pub const BACKUP_SCHEDULES: &str = "backup_schedules";

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::calls::{BackupCall, MigrationCall, MirrorCall, NodeCall};
+use muster_core::calls::{BackupCall, GanetiCall, MigrationCall, MirrorCall, NodeCall};
 use muster_host::lock;
 use uuid::Uuid;
 
@@ -32,9 +32,9 @@ enum Kind {
 /// Returns the guest that a call changes, if there is one.
 fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
     match call {
-        NodeCall::GuestStart { guest, .. } | NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
-            Some((guest.uuid, Kind::Start))
-        }
+        NodeCall::GuestStart { guest, .. }
+        | NodeCall::Migration(MigrationCall::Receive { guest, .. })
+        | NodeCall::Ganeti(GanetiCall::Receive { guest }) => Some((guest.uuid, Kind::Start)),
         NodeCall::GuestResume { instance, .. } | NodeCall::GuestReboot { instance, .. } => {
             Some((*instance, Kind::Start))
         }
@@ -61,6 +61,7 @@ fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
         | NodeCall::Migration(MigrationCall::Machine { .. })
         | NodeCall::Volume(_)
         | NodeCall::Backup(_)
+        | NodeCall::Ganeti(_)
         | NodeCall::DiskCreate { .. }
         | NodeCall::DiskRemove { .. }
         | NodeCall::DiskAbsent { .. }

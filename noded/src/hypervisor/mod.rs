@@ -16,7 +16,13 @@ mod hotplug_rules;
 mod qemu;
 mod stats;
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use muster_core::{
     calls::{HotplugChange, MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
@@ -24,6 +30,8 @@ use muster_core::{
     spec::{DiskSpec, GuestSpec},
 };
 use uuid::Uuid;
+
+use crate::{cancel::Cancel, progress::ProgressFn};
 
 pub use access::{AgentError, Consoles, GuestAddress, GuestAgents, GuestInterface, GuestLog, Logs, Screens};
 pub use all::{HypervisorPaths, Hypervisors};
@@ -34,8 +42,6 @@ pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
 pub use qemu::{parse_agent_interfaces, thaw_guard_main};
 pub use stats::{DiskStats, GuestStats, NicStats};
-
-use crate::{cancel::Cancel, progress::ProgressFn};
 
 /// A request to start or receive a guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -246,6 +252,19 @@ pub trait LiveMigration {
 
     /// Makes a guest that is being sent go on here; one that is not, or is down, is fine.
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
+
+    /// Migrates a guest from another manager's QEMU on this host, whose QMP socket is `monitor`. Both processes are then paused.
+    /// A repeated call starts over. On failure the guest runs on in its old process. Returns warnings.
+    fn take_over(
+        &self,
+        request: &StartRequest,
+        monitor: &Path,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, HypervisorError>;
+
+    /// Undoes that, if it was begun. Refuses a guest that has been resumed here.
+    fn abort_takeover(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError>;
 }
 
 /// The replicas to which a guest's disks are to be mirrored.

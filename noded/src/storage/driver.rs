@@ -179,6 +179,16 @@ pub(super) trait PoolDriver: Send + Sync {
         Ok(())
     }
 
+    /// Does the same for a volume that a guest of Ganeti has open.
+    fn adopt_open(&self, _volume: &VolumeRef) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Removes a volume that is not in use, unless a cluster has marked it.
+    fn remove_foreign(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError> {
+        Ok(vec![format!("volume {} is kept: its pool does not record owners", volume.id())])
+    }
+
     /// Undoes `adopt`, if that has marked the volume.
     fn disown(&self, _volume: &VolumeRef) -> Result<(), StorageError> {
         Ok(())

@@ -32,6 +32,7 @@ pub(crate) use self::{
     file::{EXPORT_MANIFEST, FileDisks, checksums},
     report::PoolQuery,
     stores::{Lease, PoolSet},
+    tool::Tool,
     volume::Volume,
 };
 pub use self::{ext::parse_attach_output, lvm::parse_lvm_report, rbd::private_ceph_conf, stores::DiskStores};

@@ -36,7 +36,7 @@ const SIGNALLED: u8 = 128;
 const GRACE: Duration = Duration::from_secs(10);
 
 /// One call to a tool.
-pub(super) struct Tool {
+pub(crate) struct Tool {
     /// Its name in errors.
     label: String,
     words: Vec<String>,
@@ -58,11 +58,19 @@ impl Tool {
     /// Prepares a command line. Calls that name the same volume run one after the other.
     pub(super) fn new(context: &Context, volume: Option<&VolumeRef>, label: &str, words: &[&str]) -> Self {
         Tool {
+            lock: volume.map(|volume| context.file(volume, "lock")),
+            ..Tool::unlocked(context.limit, label, words)
+        }
+    }
+
+    /// Prepares a command line that belongs to no volume.
+    pub(crate) fn unlocked(limit: Duration, label: &str, words: &[&str]) -> Self {
+        Tool {
             label: label.to_owned(),
             words: Vec::new(),
-            limit: context.limit,
+            limit,
             cancel: Cancel::default(),
-            lock: volume.map(|volume| context.file(volume, "lock")),
+            lock: None,
             env: vec![("LC_ALL".to_owned(), "C".to_owned())],
             directory: "/".into(),
             files: OpenFiles::default(),
@@ -71,13 +79,13 @@ impl Tool {
         .args(words)
     }
 
-    pub(super) fn args(mut self, words: &[&str]) -> Self {
+    pub(crate) fn args(mut self, words: &[&str]) -> Self {
         self.words.extend(words.iter().map(|word| (*word).to_owned()));
         self
     }
 
     /// Gives more time to a tool that may be interrupted safely, and lets a cancellation do so.
-    pub(super) fn long(self, more: Duration, cancel: &Cancel) -> Self {
+    pub(crate) fn long(self, more: Duration, cancel: &Cancel) -> Self {
         Tool { limit: self.limit + more, cancel: cancel.clone(), ..self }
     }
 
@@ -125,7 +133,7 @@ impl Tool {
     }
 
     /// Runs the tool, and returns its standard output.
-    pub(super) fn run(&self) -> Result<String, StorageError> {
+    pub(crate) fn run(&self) -> Result<String, StorageError> {
         self.outputs().map(|[output, _]| output)
     }
 

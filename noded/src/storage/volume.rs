@@ -171,10 +171,22 @@ impl Volume {
         self.driver.adopt(&self.reference)
     }
 
+    pub(crate) fn adopt_open(&self) -> Result<(), StorageError> {
+        self.check_present()?;
+        let _state = self.state();
+        self.driver.adopt_open(&self.reference)
+    }
+
+    pub(crate) fn remove_foreign(&self) -> Result<Vec<String>, StorageError> {
+        let _state = self.state();
+        self.driver.remove_foreign(&self.reference)
+    }
+
     pub(crate) fn disown(&self) -> Result<(), StorageError> {
         let mut state = self.state();
-        self.detach(&mut state)?;
-        self.driver.disown(&self.reference)
+        // First, so that a logical volume stays active for its previous owner.
+        self.driver.disown(&self.reference)?;
+        self.detach(&mut state)
     }
 
     /// Attaches it if it is not, and changes the access. Without one, a closed volume is opened exclusively.

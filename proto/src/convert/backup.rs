@@ -14,7 +14,7 @@ use muster_core::{
 
 use super::{
     WireError,
-    message::{Field, Message, read_list, write_list},
+    message::{Field, Message, read_list, variants, write_list},
 };
 use crate::v1;
 
@@ -60,33 +60,6 @@ impl Field for usize {
     fn write(self) -> u32 {
         u32::try_from(self).unwrap_or(u32::MAX)
     }
-}
-
-/// Converts an enum whose variants are the messages of a `oneof`, with the same fields.
-macro_rules! variants {
-    ($name:ident, $oneof:ident: $module:ident::$wire:ident; $($variant:ident { $($field:ident),+ })+) => {
-        impl From<$name> for v1::$name {
-            fn from(value: $name) -> Self {
-                v1::$name { $oneof: Some(match value {
-                    $($name::$variant { $($field),+ } => {
-                        v1::$module::$wire::$variant(v1::$module::$variant { $($field: $field.write()),+ })
-                    })+
-                }) }
-            }
-        }
-
-        impl TryFrom<v1::$name> for $name {
-            type Error = WireError;
-
-            fn try_from(wire: v1::$name) -> Result<Self, WireError> {
-                Ok(match wire.$oneof.ok_or(WireError::Missing { field: stringify!($oneof) })? {
-                    $(v1::$module::$wire::$variant(wire) => {
-                        $name::$variant { $($field: Field::read(stringify!($field), wire.$field)?),+ }
-                    })+
-                })
-            }
-        }
-    };
 }
 
 variants! {

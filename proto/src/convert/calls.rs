@@ -153,6 +153,7 @@ impl From<NodeCall> for v1::NodeCall {
             NodeCall::Migration(call) => Wire::Migration(call.into()),
             NodeCall::Volume(call) => Wire::Volume(call.into()),
             NodeCall::Backup(call) => Wire::Backup(call.into()),
+            NodeCall::Ganeti(call) => Wire::Ganeti(call.into()),
         };
         v1::NodeCall { call: Some(call) }
     }
@@ -224,6 +225,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::Migration(w) => NodeCall::Migration(w.try_into()?),
             Wire::Volume(w) => NodeCall::Volume(w.try_into()?),
             Wire::Backup(w) => NodeCall::Backup(w.try_into()?),
+            Wire::Ganeti(w) => NodeCall::Ganeti(w.try_into()?),
         })
     }
 }
@@ -394,7 +396,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 26, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 27, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]

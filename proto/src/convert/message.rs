@@ -263,3 +263,31 @@ impl From<&TagObject> for v1::TagObject {
         v1::TagObject { kind: object.kind().to_owned(), name: object.name().to_owned() }
     }
 }
+
+/// Converts an enum whose variants are the messages of a `oneof`, with the same fields.
+macro_rules! variants {
+    ($name:ident, $oneof:ident: $module:ident::$wire:ident; $($variant:ident { $($field:ident),+ })+) => {
+        impl From<$name> for v1::$name {
+            fn from(value: $name) -> Self {
+                v1::$name { $oneof: Some(match value {
+                    $($name::$variant { $($field),+ } => {
+                        v1::$module::$wire::$variant(v1::$module::$variant { $($field: $field.write()),+ })
+                    })+
+                }) }
+            }
+        }
+
+        impl TryFrom<v1::$name> for $name {
+            type Error = WireError;
+
+            fn try_from(wire: v1::$name) -> Result<Self, WireError> {
+                Ok(match wire.$oneof.ok_or(WireError::Missing { field: stringify!($oneof) })? {
+                    $(v1::$module::$wire::$variant(wire) => {
+                        $name::$variant { $($field: Field::read(stringify!($field), wire.$field)?),+ }
+                    })+
+                })
+            }
+        }
+    };
+}
+pub(super) use variants;

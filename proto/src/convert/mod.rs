@@ -4,6 +4,7 @@ pub mod backup;
 pub mod calls;
 mod cloud_init;
 pub mod fields;
+mod ganeti;
 pub mod group;
 mod guest;
 pub mod hook_cases;

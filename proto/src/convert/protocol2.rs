@@ -13,6 +13,7 @@ use crate::v1;
 /// The name of a feature that it lacks.
 pub const POOLS: &str = "storage pools";
 pub const BACKUPS: &str = "snapshots, backup generations or imports from a path";
+pub const GANETI: &str = "imports from Ganeti";
 
 /// Describes what a node of protocol 2 cannot do of a call, to follow `does not support`; `None` if it can do all of it.
 pub fn unsupported_call(call: &NodeCall) -> Option<String> {
@@ -21,6 +22,7 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
     }
     match call {
         NodeCall::Volume(_) => Some(POOLS.to_owned()),
+        NodeCall::Ganeti(_) => Some(GANETI.to_owned()),
         NodeCall::Backup(_) => Some(BACKUPS.to_owned()),
         NodeCall::GuestStart { guest, .. } => {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))

@@ -5,7 +5,7 @@ use muster_core::{
     devices::Device,
     disk_template::DiskTemplate,
     model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
-    params::{HvParams, Layer, NicParams, Overrides, ParamValue, Params, resolve, settings},
+    params::{HvParams, Layer, MachineLayout, NicParams, Overrides, ParamValue, Params, resolve, settings},
     placement::committed,
     spec::{GuestSpec, PendingChange},
 };
@@ -57,6 +57,9 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         os_defaults: os_defaults.collect(),
         ipolicy: defaults.ipolicy.to_pairs().into_iter().collect(),
         ganeti_compat: cluster.ganeti_compat,
+        ganeti_move: cluster.transition.as_ref().map(|it| {
+            format!("{}: {} of {} instances left", it.name, cluster.in_ganeti().count(), it.instances.len())
+        }),
         allowed_paths: fields::all_texts(cluster.allowed.directories.iter().cloned()),
         ssh_keys: fields::all_texts(defaults.ssh_keys.iter().cloned()),
         fence_command: cluster.fence_command.clone(),
@@ -126,6 +129,13 @@ fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) 
         done_bytes: 0,
         total_bytes: 0,
     };
+    let layout = cluster
+        .defaults
+        .hv_layers(instance)
+        .into_iter()
+        .rev()
+        .find_map(|(_, hv)| MachineLayout::parse(hv.get("machine_layout")?));
+    let has_serial = !layout.is_some_and(MachineLayout::is_ganeti);
     v1::DiskInfo {
         name: disk.label(index),
         uuid: disk.volume.name.to_string(),
@@ -137,7 +147,7 @@ fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) 
         volume: disk.volume.id().to_string(),
         template: instance.template_of(disk).as_str().to_owned(),
         adopted: disk.is_adopted(),
-        serial: disk.serial(),
+        serial: if has_serial { disk.serial() } else { String::new() },
         slot: disk.slot.to_string(),
         params: params::sparse(&[(Layer::Cluster, &cluster.defaults.disk), (Layer::Instance, &disk.params)]),
     }
@@ -176,6 +186,9 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
         disk_template: instance.template_name(DiskTemplate::as_str).to_owned(),
         disks_active: instance.disks_active,
+        ganeti_way_back: cluster.tracked(instance.uuid).map(|it| {
+            it.way_back(instance).map_or_else(|why| format!("closed: {why}"), |_| "open".to_owned())
+        }),
         snapshots: instance.snapshots.iter().map(|it| backup::snapshot_info(it)).collect(),
         memory_mib: be.memory_mib(),
         vcpus: be.vcpus.0,

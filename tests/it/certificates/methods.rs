@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 95] = [
+const TABLE: [(&str, Callers); 96] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -112,6 +112,7 @@ const TABLE: [(&str, Callers); 95] = [
     ("/muster.v1.NodeService/GrantPermits", MASTERS),
     ("/muster.v1.NodeService/ProbeHost", MASTERS),
     ("/muster.v1.NodeService/QueryPool", MASTERS),
+    ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),

@@ -196,7 +196,7 @@ fn subject(call: &NodeCall) -> Uuid {
         | NodeCall::DisksSnapshot { instance, .. } => *instance,
         NodeCall::Migration(call) => call.instance(),
         // Nothing that the checks count is theirs.
-        NodeCall::Volume(_) | NodeCall::Backup(_) | NodeCall::Mirror(_) => Uuid::nil(),
+        NodeCall::Volume(_) | NodeCall::Backup(_) | NodeCall::Ganeti(_) | NodeCall::Mirror(_) => Uuid::nil(),
         NodeCall::ExportStage { export }
         | NodeCall::ExportPublish { export, .. }
         | NodeCall::ExportRemove { export }

@@ -141,7 +141,9 @@ impl Holdings {
                 }
             }
             // The built-in pools need no such call.
-            NodeCall::Volume(_) | NodeCall::Backup(_) => return Err(format!("unexpected: {call:?}")),
+            NodeCall::Volume(_) | NodeCall::Backup(_) | NodeCall::Ganeti(_) => {
+                return Err(format!("unexpected: {call:?}"));
+            }
             // Its clusters have fake guests, which write nothing and do not migrate.
             NodeCall::Mirror(call) => return Err(format!("unexpected: {call:?}")),
             NodeCall::Migration(call) => return Err(format!("unexpected: {call:?}")),

@@ -213,7 +213,10 @@ impl<'a> Draft<'a> {
     /// Returns the first MAC address from `start` that no NIC has but the one at `index`.
     fn free_mac(&self, index: usize, network: Option<&Network>, start: Mac) -> Result<Mac, Refusal> {
         let others = || self.instance.nics.iter().enumerate().filter(|(other, _)| *other != index);
-        let taken = |mac| self.explicit_mac(mac).is_err() || others().any(|(_, nic)| nic.mac == mac);
+        let in_ganeti = |mac| self.cluster.in_ganeti().any(|it| it.macs.contains(&mac));
+        let taken = |mac| {
+            self.explicit_mac(mac).is_err() || in_ganeti(mac) || others().any(|(_, nic)| nic.mac == mac)
+        };
         allocation::free_mac(network, start, taken)
     }
 }

@@ -25,7 +25,10 @@ pub struct InstanceRemove {
 
 /// Nodes that are away, on which the instance's guest may still run: its primary, and where it has changed its primary
 /// before, any other.
-fn left_running<'a>(cluster: &'a Cluster, instance: &Instance) -> impl Iterator<Item = &'a NodeName> {
+pub(in crate::ops) fn left_running<'a>(
+    cluster: &'a Cluster,
+    instance: &Instance,
+) -> impl Iterator<Item = &'a NodeName> {
     let (primary, has_moved) = (instance.primary.clone(), instance.generation > 0);
     let away = cluster.nodes.values().filter(|node| node.offline && !node.hooks_only);
     away.map(|node| &node.name).filter(move |name| has_moved || **name == primary)

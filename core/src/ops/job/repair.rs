@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall},
+    calls::{Call, GanetiCall, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall},
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
@@ -87,6 +87,13 @@ fn volume_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &VolumeCall) 
     }
 }
 
+/// The undo of an import applies only while Ganeti has the instance, and that of a return only while Muster has it.
+fn ganeti_call_is_wanted(cluster: &Cluster, call: &GanetiCall) -> bool {
+    let is_imported = cluster.instances.values().any(|it| Some(it.uuid) == call.instance())
+        || call.volumes().iter().any(|it| is_configured(cluster, it));
+    is_imported == matches!(call, GanetiCall::Take { .. })
+}
+
 fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> bool {
     let runs_here = |uuid| {
         cluster
@@ -118,6 +125,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         NodeCall::DiskClose { disk, .. } => !is_configured(cluster, &(*disk).into()),
         NodeCall::Volume(call) => volume_call_is_wanted(cluster, node, call),
         NodeCall::Backup(call) => !call.copies().iter().any(|copy| is_configured(cluster, &copy.to)),
+        NodeCall::Ganeti(call) => ganeti_call_is_wanted(cluster, call),
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
         NodeCall::ImageRemove { image } => cluster.images.values().all(|known| known.uuid != *image),
         NodeCall::DiskResize { disk, size_mib } => {

@@ -29,7 +29,9 @@ fn every_operation_that_puts_more_on_a_node_has_placement_options() {
                 [before, Some(&after)].map(|it| committed(&cluster, node, it.into_iter().filter(is_on)));
             new.memory > old.memory || new.disk > old.disk || new.vcpus > old.vcpus
         });
-        assert!(!grows || op.placement().is_some(), "{}", op.row().op_id);
+        // A guest of Ganeti is on its nodes already.
+        let is_there = matches!(op, crate::ops::Op::GanetiInstanceImport(_));
+        assert!(!grows || is_there || op.placement().is_some(), "{}", op.row().op_id);
         growing += usize::from(grows);
     }
     assert!(growing >= 15, "{growing}");

@@ -466,6 +466,24 @@ fn rows_of_snapshots() -> Vec<Row> {
     ]
 }
 
+fn rows_of_moves_from_ganeti() -> Vec<Row> {
+    let of = |op_id, prefix| Row {
+        example: 1,
+        target: "drbd1",
+        pre: MAIL,
+        post: MAIL,
+        variables: "INSTANCE_DISK0_VG=xenvg",
+        ..row(op_id, op_id, prefix, Object::Instance)
+    };
+    vec![
+        Row {
+            variables: "MIGRATE_LIVE=False;INSTANCE_DISK0_VG=xenvg",
+            ..of("OP_GANETI_INSTANCE_IMPORT", "instance-takeover")
+        },
+        of("OP_GANETI_GIVE_BACK", "instance-giveback"),
+    ]
+}
+
 fn rows_of_groups_and_networks() -> Vec<Row> {
     let group =
         |op_id, op_code, prefix| Row { target: "rack2", ..row(op_id, op_code, prefix, Object::Group) };
@@ -548,6 +566,7 @@ fn every_operation_with_hooks_does_what_its_rows_here_say() {
         rows_of_instances_that_change_nodes(),
         rows_of_copies(),
         rows_of_snapshots(),
+        rows_of_moves_from_ganeti(),
         rows_of_groups_and_networks(),
     ];
     let mut without: BTreeSet<&str> =

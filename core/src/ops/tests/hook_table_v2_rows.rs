@@ -42,6 +42,8 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_BACKUP_SCHEDULE_ADD",
         "OP_BACKUP_SCHEDULE_MODIFY",
         "OP_BACKUP_SCHEDULE_REMOVE",
+        "OP_GANETI_CLUSTER_IMPORT",
+        "OP_GANETI_FINISH",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

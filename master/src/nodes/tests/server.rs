@@ -540,6 +540,13 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("probe_host"))
     }
 
+    async fn read_ganeti(
+        &self,
+        _: Request<v1::ReadGanetiRequest>,
+    ) -> Result<Response<v1::ReadGanetiResponse>, Status> {
+        Err(Status::unimplemented("no Ganeti"))
+    }
+
     async fn read_manifest(
         &self,
         _: Request<v1::ReadManifestRequest>,

@@ -16,6 +16,8 @@ pub(crate) struct GuestFiles {
     pub(crate) rebooting: PathBuf,
     /// There while the guest awaits, or has, the state of another, and was not resumed since.
     pub(crate) incoming: PathBuf,
+    /// Identifies Ganeti's process, if the guest was migrated from one.
+    pub(crate) sender: PathBuf,
     /// There while the guest is sent to another host.
     pub(crate) sending: PathBuf,
     /// There while its disks are moved to other volumes.
@@ -61,6 +63,7 @@ impl GuestFiles {
             pid: folder.join("pid"),
             rebooting: folder.join("rebooting"),
             incoming: folder.join("incoming.json"),
+            sender: folder.join("sender.json"),
             sending: folder.join("sending.json"),
             moving: folder.join("moving.json"),
             moved: folder.join("moved.json"),

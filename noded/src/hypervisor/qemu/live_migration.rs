@@ -16,8 +16,9 @@ mod receive;
 mod send;
 mod sending;
 mod switchover;
+mod takeover;
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
 
 use muster_core::calls::MigrationLimits;
 use uuid::Uuid;
@@ -98,6 +99,27 @@ impl LiveMigration for Qemu {
             true => refused(&guest, format!("its QEMU has exited{}", tail(&guest.files.log))),
             false => error,
         })
+    }
+
+    fn take_over(
+        &self,
+        request: &StartRequest,
+        monitor: &Path,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, HypervisorError> {
+        let instance = request.guest.uuid;
+        self.abort_takeover(instance, monitor)?;
+        let taken = self.runtime.block_on(self.pull(request, monitor, tell, cancel));
+        // The guest must not wait for the master's undo, which reports a failure of this.
+        if taken.is_err() {
+            let _repeated_by_the_undo = self.abort_takeover(instance, monitor);
+        }
+        taken
+    }
+
+    fn abort_takeover(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError> {
+        self.runtime.block_on(self.abort_pull(instance, monitor))
     }
 
     fn finish(&self, instance: Uuid, _cancel: &Cancel) -> Result<(), HypervisorError> {

@@ -14,7 +14,7 @@ use muster_core::{
     params::{ParamValue, VncBind},
     spec::GuestSpec,
 };
-use muster_host::{MODE_PUBLIC, OpenFiles, remove_file, write_whole};
+use muster_host::{MODE_PUBLIC, OpenFiles, ganeti::GanetiHost, remove_file, write_whole};
 use rustix::fs::{MemfdFlags, memfd_create};
 use uuid::Uuid;
 
@@ -58,14 +58,16 @@ pub(super) async fn prepare(
 }
 
 /// Iterates over all ports, from one that depends only on the instance.
-fn candidates(instance: Uuid) -> impl Iterator<Item = u16> {
-    let first = instance.as_u128() % u128::from(PORTS.end - PORTS.start);
-    PORTS.cycle().skip(usize::try_from(first).expect("it is less than the number of ports")).take(PORTS.len())
+fn candidates(instance: Uuid, ports: Range<u16>) -> impl Iterator<Item = u16> {
+    let (first, count) = (instance.as_u128() % u128::from(ports.end - ports.start), ports.len());
+    ports.cycle().skip(usize::try_from(first).expect("it is less than the number of ports")).take(count)
 }
 
 /// Finds a free port. QEMU's VNC server takes no open socket, so QEMU binds it again, and exits if it is taken by then.
 fn free_port(ip: IpAddr, instance: Uuid) -> io::Result<SocketAddr> {
-    for port in candidates(instance) {
+    let first =
+        if GanetiHost::local().master().is_ok() { muster_core::ganeti::VNC_PORT_FIRST } else { PORTS.start };
+    for port in candidates(instance, first..PORTS.end) {
         match TcpListener::bind((ip, port)) {
             Ok(listener) => return listener.local_addr(),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
@@ -75,7 +77,7 @@ fn free_port(ip: IpAddr, instance: Uuid) -> io::Result<SocketAddr> {
             Err(error) => return Err(error),
         }
     }
-    Err(io::Error::other(format!("all ports from {} to {} are in use", PORTS.start, PORTS.end - 1)))
+    Err(io::Error::other(format!("all ports from {} to {} are in use", first, PORTS.end - 1)))
 }
 
 /// Reads a password file with the daemon's privileges.
@@ -112,7 +114,7 @@ mod tests {
 
     #[test]
     fn the_search_starts_at_the_instances_port_and_covers_the_range() {
-        let ports: Vec<u16> = candidates(Uuid::from_u128(7999)).collect();
+        let ports: Vec<u16> = candidates(Uuid::from_u128(7999), PORTS).collect();
         assert_eq!(ports[..2], [14_999, 11_000]);
         assert_eq!(ports.into_iter().collect::<BTreeSet<_>>(), PORTS.collect());
     }

@@ -66,7 +66,7 @@ impl FileDisks {
         Self { folder: folder.to_owned() }
     }
 
-    pub(in crate::storage) fn file(&self, volume: &VolumeRef) -> PathBuf {
+    pub(crate) fn file(&self, volume: &VolumeRef) -> PathBuf {
         self.folder.join(volume.id().as_str())
     }
 

@@ -1,6 +1,10 @@
 //! Creates, zeroes, activates and removes logical volumes.
 
-use std::{fs::File, path::PathBuf, time::Duration};
+use std::{
+    fs::File,
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 
 use muster_core::storage::VolumeRef;
 use muster_proto::v1;
@@ -267,14 +271,39 @@ impl PoolDriver for Lvm {
     }
 
     fn adopt(&self, volume: &VolumeRef) -> Result<(), StorageError> {
+        let is_busy =
+            |it: LogicalVolume| it.is_open() && !it.tags.contains(&format!("{ADOPTED}={}", volume.name));
+        let begun = Instant::now();
+        while self.find(volume)?.is_some_and(is_busy) {
+            if begun.elapsed() > BUSY_LIMIT {
+                return Err(StorageError::Refused(format!(
+                    "logical volume {} is in use",
+                    self.full_name(volume)
+                )));
+            }
+            std::thread::sleep(BUSY_LIMIT / 10);
+        }
+        self.adopt_open(volume)
+    }
+
+    fn remove_foreign(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError> {
+        match self.find(volume)? {
+            Some(found) if found.tag_values(CLUSTER).next().is_some() => Ok(vec![format!(
+                "logical volume {} is kept, because it has the tag {CLUSTER}",
+                self.full_name(volume)
+            )]),
+            Some(_) => self.change(volume, "lvremove", &["--yes"]).map(|()| Vec::new()),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    fn adopt_open(&self, volume: &VolumeRef) -> Result<(), StorageError> {
         let (found, adopted) = (
             self.find(volume)?.ok_or_else(|| StorageError::missing(volume))?,
             format!("{ADOPTED}={}", volume.name),
         );
         let why = if found.tags.contains(&adopted) {
             return Ok(());
-        } else if found.is_open() {
-            "is in use"
         } else if found.is_thin_pool() || found.thin_pool != self.0.param("thinpool") {
             "does not match the pool's parameter thinpool"
         } else if found.tag_values(CLUSTER).any(|owner| owner != self.0.cluster.to_string()) {

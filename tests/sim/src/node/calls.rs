@@ -314,6 +314,7 @@ impl SimNode {
             | NodeCall::DisksSnapshot { .. }
             | NodeCall::Volume(_)
             | NodeCall::Backup(_)
+            | NodeCall::Ganeti(_)
             | NodeCall::Mirror(_)
             | NodeCall::Migration(_) => false,
         };

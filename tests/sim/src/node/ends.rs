@@ -94,6 +94,7 @@ impl SimNode {
                 | NodeCall::ImageRemove { .. }
                 | NodeCall::Volume(_)
                 | NodeCall::Backup(_)
+                | NodeCall::Ganeti(_)
                 | NodeCall::Mirror(_)
                 | NodeCall::Migration(_),
                 fate,

@@ -1,6 +1,6 @@
 //! The target's side of a migration: starts a guest that awaits its state, and resumes it.
 
-use std::{fs, net::IpAddr, time::Duration};
+use std::{fs, net::IpAddr, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,6 +56,7 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
                 return Err(refused(guest, "it is being migrated to another node"));
             }
             _ => {
+                super::takeover::check_sender(guest).await?;
                 ask(guest, &client, "cont", Value::Null).await?;
                 break;
             }
@@ -93,6 +94,22 @@ impl Qemu {
         Ok(port(&ask(guest, &client, "query-migrate", Value::Null).await?))
     }
 
+    /// Starts a guest that awaits its state from a peer.
+    pub(super) async fn launch_receiver(
+        &self,
+        request: &StartRequest,
+        peer: &str,
+        cancel: &Cancel,
+    ) -> Result<Arc<Guest>, HypervisorError> {
+        let files = self.files(request.guest.uuid);
+        fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
+        // Before there is a process: a later daemon must not take it for a running guest.
+        write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
+            .map_err(|source| file_error("write", &files.incoming, source))?;
+        self.launch_or_none(request, StartMode::Incoming, cancel).await?;
+        self.guest(request.guest.uuid).ok_or(HypervisorError::NotRunning(request.guest.uuid))
+    }
+
     pub(super) async fn receive_here(
         &self,
         request: &StartRequest,
@@ -106,13 +123,7 @@ impl Qemu {
             }
             self.end(&guest).await?;
         }
-        let files = self.files(request.guest.uuid);
-        fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
-        // Before there is a process: a later daemon must not take it for a guest that computes.
-        write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
-            .map_err(|source| file_error("write", &files.incoming, source))?;
-        self.launch_or_none(request, StartMode::Incoming, cancel).await?;
-        let guest = self.guest(request.guest.uuid).ok_or(HypervisorError::NotRunning(request.guest.uuid))?;
+        let guest = self.launch_receiver(request, peer, cancel).await?;
         let error = match self.listen(&guest, peer, listen).await {
             Ok(port) => return Ok(port),
             Err(error) => muster_host::error_chain(&error),

@@ -91,7 +91,7 @@ impl Qemu {
             }
             Stage::None | Stage::Over => self.begin(guest, &client, to).await?,
         }
-        follow(guest, &client, limits, tell).await?;
+        follow(guest, &client, Stage::Ready, limits, tell).await?;
         let Some(sending) = Sending::read(&guest.files)? else {
             return Err(refused(guest, "the record of its migration is missing"));
         };
@@ -125,10 +125,11 @@ async fn mirrored(guest: &Guest, client: &Qmp, to: &Destination) -> Result<usize
     }
 }
 
-/// Waits until all but the last of a guest was sent.
-async fn follow(
+/// Waits until the migration that `client` sends has reached a stage: `Ready` or `Completed`.
+pub(super) async fn follow(
     guest: &Guest,
     client: &Qmp,
+    goal: Stage,
     limits: MigrationLimits,
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
@@ -138,10 +139,11 @@ async fn follow(
     loop {
         let now = Migration::look(guest, client).await?;
         match now.stage {
-            Stage::Ready => return Ok(()),
+            stage if stage == goal => return Ok(()),
             Stage::Going => {}
+            Stage::Leaving if goal == Stage::Completed => {}
             Stage::Over => return Err(refused(guest, format!("the migration failed: {}", now.words))),
-            Stage::None | Stage::Leaving | Stage::Completed => {
+            Stage::None | Stage::Ready | Stage::Leaving | Stage::Completed => {
                 return Err(refused(guest, "its migration was canceled or completed by another caller"));
             }
         }

@@ -1,0 +1,106 @@
+//! Reads the files of a Ganeti on this host. Nothing here writes to them.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+
+use muster_core::{
+    ganeti::{GanetiConfig, SourceGuest},
+    lint::GanetiPresence,
+    names::{InstanceName, NodeName},
+};
+
+/// Room for about 50,000 instances.
+const FILE_BYTES_MAX: u64 = 256 << 20;
+const DATA_DIR: &str = "var/lib/ganeti";
+const KVM_DIR: &str = "run/ganeti/kvm-hypervisor";
+/// The command of a package and of an installation from source. The one in `/usr/sbin` may be Muster's.
+const COMMANDS: [&str; 2] =
+    ["usr/share/ganeti/default/gnt-instance", "usr/local/share/ganeti/default/gnt-instance"];
+
+/// A host that may have Ganeti, by its root directory. Errors are messages for the user.
+#[derive(Debug, Clone)]
+pub struct GanetiHost(pub PathBuf);
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?.take(FILE_BYTES_MAX);
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    if file.limit() == 0 { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(content) }
+}
+
+fn unreadable(path: &Path, why: impl std::fmt::Display) -> String {
+    format!("cannot read {}: {why}", path.display())
+}
+
+fn parse<T>(path: &Path, parser: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
+    parser(&read(path).map_err(|why| unreadable(path, why))?).map_err(|why| unreadable(path, why))
+}
+
+/// Reads a `config.data`.
+pub fn read_config(path: &Path) -> Result<GanetiConfig, String> {
+    parse(path, GanetiConfig::parse)
+}
+
+impl GanetiHost {
+    pub fn local() -> Self {
+        GanetiHost("/".into())
+    }
+
+    /// Returns Ganeti's `gnt-instance`.
+    pub fn command(&self) -> Result<PathBuf, String> {
+        let found = COMMANDS.iter().map(|path| self.0.join(path)).find(|path| path.is_file());
+        found.ok_or_else(|| {
+            format!("Ganeti is not installed: there is no {}", self.0.join(COMMANDS[0]).display())
+        })
+    }
+
+    pub fn presence(&self) -> GanetiPresence {
+        match self.command() {
+            Ok(_) => GanetiPresence::Installed,
+            Err(_) if self.0.join(DATA_DIR).is_symlink() => GanetiPresence::Linked,
+            Err(_) => GanetiPresence::Absent,
+        }
+    }
+
+    /// Reads the configuration, which only master candidates have.
+    pub fn config(&self) -> Result<GanetiConfig, String> {
+        read_config(&self.0.join(DATA_DIR).join("config.data"))
+    }
+
+    /// Reads the name of Ganeti's master node, which every node knows.
+    pub fn master(&self) -> Result<NodeName, String> {
+        self.command()?;
+        parse(&self.0.join(DATA_DIR).join("ssconf_master_node"), |text| {
+            NodeName::parse(String::from_utf8_lossy(text).trim()).map_err(|why| why.to_string())
+        })
+    }
+
+    /// Returns the path of a guest's QMP socket.
+    pub fn monitor(&self, name: &InstanceName) -> PathBuf {
+        self.0.join(format!("{KVM_DIR}/ctrl/{name}.qmp"))
+    }
+
+    /// Describes a guest, if Ganeti runs it here.
+    pub fn guest(&self, name: &InstanceName) -> Result<Option<SourceGuest>, String> {
+        let pid_file = self.0.join(format!("{KVM_DIR}/pid/{name}"));
+        let pid = match fs::read_to_string(&pid_file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            text => text.map_err(|why| unreadable(&pid_file, why))?.trim().parse::<u32>().ok(),
+        };
+        let line = pid.and_then(|pid| fs::read(format!("/proc/{pid}/cmdline")).ok()).unwrap_or_default();
+        let line = Vec::from_iter(String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned));
+        if !line.windows(2).any(|pair| pair[0] == "-name" && pair[1].split(',').next() == Some(name.as_str()))
+        {
+            return Ok(None);
+        }
+        let parsed = parse(&self.0.join(format!("{KVM_DIR}/conf/{name}.runtime")), |json| {
+            SourceGuest::parse(json, &line)
+        });
+        parsed
+            .map(Some)
+            .map_err(|why| format!("{why}; to import {name} without that file, shut it down in Ganeti"))
+    }
+}
