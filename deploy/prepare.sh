@@ -160,6 +160,7 @@ if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
     }
     tests/guest/debian.sh
     tests/guest/hosts.sh
+    tests/guest/ganeti_lab.sh
 fi
 if [ -n "$labs" ]; then
     tests/guest/lab.sh || {

@@ -44,6 +44,7 @@ mod io_errors;
 mod keeper;
 mod mirrors;
 mod model;
+mod moving_in;
 mod netns;
 mod network;
 mod nfs;

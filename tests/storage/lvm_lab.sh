@@ -2,7 +2,7 @@
 # Runs a command where there is real LVM, also on a host whose kernel has no device mapper: as root of a user-mode Linux
 # kernel that sees this machine's files. Its writes stay in its memory, except in DIR. It has no network but loopback.
 #
-#   lvm_lab.sh                            unpacks LVM and udev into tests/.cache/lvm; nothing is installed
+#   lvm_lab.sh                            unpacks LVM, DRBD and udev into tests/.cache/lvm; nothing is installed
 #   lvm_lab.sh DIR COMMAND [ARGUMENT...]  also runs the command and exits as it did, or with 125 if the kernel gave no answer
 #
 # The command finds udev running, and the volume group `muster` (512 MiB) with the thin pool `pool` (64 MiB). Its output
@@ -14,13 +14,13 @@ kernel=$top/tests/.cache/lab
 cache=$top/tests/.cache/lvm
 
 unpack() (
-    rm -rf "$cache.new"
+    rm -rf "$cache" "$cache.new"
     mkdir -p "$cache.new"
     cd "$cache.new"
     # The names of these libraries differ by release.
     libraries=$(apt-cache depends lvm2 dmsetup udev | sed -n 's/^ *Depends: \(lib\(aio\|devmapper\|edit\|kmod\)\)/\1/p' | sort -u)
     # shellcheck disable=SC2086 # It is a list.
-    apt-get -qq -o APT::Sandbox::User=root download lvm2 dmsetup udev thin-provisioning-tools $libraries
+    apt-get -qq -o APT::Sandbox::User=root download drbd-utils lvm2 dmsetup udev thin-provisioning-tools $libraries
     for package in *.deb; do dpkg-deb -x "$package" .; done
     rm -- *.deb
     # In the overlay, these directories would hide the links of a merged /usr.
@@ -34,7 +34,7 @@ unpack() (
 "$top/tests/guest/lab.sh"
 exec 9>"$cache.lock"
 flock 9
-[ -d "$cache" ] || unpack
+[ -e "$cache/usr/sbin/drbdmeta" ] || unpack
 exec 9>&-
 [ $# -gt 0 ] || exit 0
 

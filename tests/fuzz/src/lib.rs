@@ -10,6 +10,7 @@ mod drive;
 mod enrolment;
 mod filters;
 mod frames;
+mod ganeti;
 mod group;
 mod guest_input;
 mod images;
@@ -53,9 +54,10 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 23] = [
+pub const TARGETS: [Target; 24] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
+    Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
