@@ -9,6 +9,7 @@ mod error;
 pub mod fields;
 mod follow;
 mod line;
+pub mod request;
 pub mod vnc;
 pub mod words;
 

@@ -11,14 +11,13 @@ mod instances;
 mod jobs;
 mod networks;
 mod nodes;
-mod params;
 mod policy;
 mod query;
 mod reads;
 mod tags;
 
 use http::Method;
-use muster_client::Master;
+use muster_client::{Master, request::params};
 use serde_json::Value;
 use tokio::time::Instant;
 

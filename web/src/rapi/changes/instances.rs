@@ -1,5 +1,6 @@
 //! Requests that start, stop, move, reinstall, rename or remove an instance.
 
+use muster_client::request::SHUTDOWN_TIMEOUT_S;
 use muster_core::{
     ops::SHUTDOWN_TIMEOUT_S_MAX,
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
@@ -15,8 +16,6 @@ use crate::{
     rapi::{ApiRequest, instances, params::Params},
 };
 
-/// Ganeti's default for every shutdown timeout, in seconds; Muster's is the same.
-pub(super) const SHUTDOWN_TIMEOUT_S: u32 = 120;
 const REMEMBERS: &str = "Muster always records the new state";
 const OFFLINE: &str = "the remote API cannot change the state of an instance on an offline node";
 const NO_CLEANUP: &str =
@@ -101,7 +100,7 @@ pub(super) fn take_migration_mode(params: &mut Params) -> Result<(), Refusal> {
     params.only_text("mode", &["live"], ALWAYS_LIVE)?;
     params.only_flag("live", true, ALWAYS_LIVE)?;
     // The instance policy does not restrict migrations, and Muster never changes a migrating guest's memory.
-    params.without_effect(&["ignore_ipolicy", "allow_runtime_changes"])
+    Ok(params.without_effect(&["ignore_ipolicy", "allow_runtime_changes"])?)
 }
 
 pub(super) async fn migrate(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {

@@ -9,8 +9,9 @@ mod networks;
 mod new_instance;
 mod nodes;
 mod placement;
-mod settings;
 mod submit;
+
+use muster_client::request::settings;
 
 use self::submit::{Change, JobOptions};
 use super::{ApiRequest, params::Params, tags};

@@ -37,7 +37,7 @@ pub(super) fn evacuate(name: &str, params: &mut Params) -> Result<Operation, Ref
 /// Takes the flags that override checks which Muster does not make: of the number of master candidates, and of the nodes' addresses.
 fn take_overrides(params: &mut Params) -> Result<(), Refusal> {
     params.alias("auto-promote", "auto_promote");
-    params.without_effect(&["force", "auto-promote"])
+    Ok(params.without_effect(&["force", "auto-promote"])?)
 }
 
 pub(super) async fn set_role(

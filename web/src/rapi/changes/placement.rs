@@ -1,7 +1,6 @@
 //! The parameter `iallocator`. The master chooses the nodes, when the job starts.
 
-use muster_client::ask as ask_master;
-use muster_core::names::AllocatorName;
+use muster_client::{ask as ask_master, request::new_instance::allocator};
 use muster_proto::v1::{self, ExplainRequest, PlacementOptions, operation::Operation};
 
 use crate::{
@@ -12,10 +11,7 @@ use crate::{
 /// Takes `iallocator`, and returns the options if it is there. Programs written for release 0.1.0 expect a node even on an
 /// overcommitted cluster, so the choice follows the cluster's enforcement of capacity.
 pub(super) fn take(params: &mut Params) -> Result<Option<PlacementOptions>, Refusal> {
-    let name = params.parsed("iallocator", "it must be the name of an allocator, such as hail", |name| {
-        AllocatorName::parse(name.as_str()?).ok()
-    })?;
-    Ok(name.map(|name| PlacementOptions {
+    Ok(allocator(params)?.map(|name| PlacementOptions {
         allocator: Some(name.into()),
         best_effort: true,
         ..PlacementOptions::default()

@@ -7,10 +7,10 @@ use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive};
 use muster_core::params::REDACTED;
 use serde_json::Value;
 
-use crate::answer::Refusal;
+use crate::Error;
 
 /// The key of a body that is not an object.
-pub(super) const WHOLE_BODY: &str = "the request body";
+pub const WHOLE_BODY: &str = "the request body";
 
 /// Returns a value as a refusal may repeat it.
 fn shown(path: &str, value: &Value) -> String {
@@ -33,8 +33,8 @@ struct Given {
 }
 
 impl Given {
-    fn refused(&self, why: impl Display) -> Refusal {
-        Refusal::bad(format!("{} is {}; {why}", self.path, shown(&self.path, &self.value)))
+    fn refused(&self, why: impl Display) -> Error {
+        Error::Usage(format!("{} is {}; {why}", self.path, shown(&self.path, &self.value)))
     }
 
     fn as_flag(&self) -> Option<bool> {
@@ -57,24 +57,24 @@ impl Given {
     }
 }
 
-pub(super) fn split_list(text: &str) -> Vec<Value> {
+pub fn split_list(text: &str) -> Vec<Value> {
     if text.is_empty() { Vec::new() } else { text.split(',').map(|item| item.trim().into()).collect() }
 }
 
 /// Reads an integer, which some clients send as text.
-pub(super) fn integer<N: TryFrom<i64>>(value: &Value) -> Option<N> {
+pub fn integer<N: TryFrom<i64>>(value: &Value) -> Option<N> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())?.try_into().ok()
 }
 
 /// The parameters that no handler has taken yet.
-pub(super) struct Params {
+pub struct Params {
     /// The path of a nested object, with its dot; empty at the top.
     prefix: String,
     given: Vec<Given>,
 }
 
 impl Params {
-    pub(super) fn new(query: &[(String, String)], body: &Value) -> Self {
+    pub fn new(query: &[(String, String)], body: &Value) -> Self {
         let mut params = Self { prefix: String::new(), given: Vec::new() };
         match body.as_object() {
             Some(members) => members.iter().for_each(|(key, value)| params.add(key, value.clone(), false)),
@@ -87,10 +87,10 @@ impl Params {
     }
 
     /// Returns the members of a nested object.
-    pub(super) fn nested(path: &str, object: &Value) -> Result<Self, Refusal> {
+    pub fn nested(path: &str, object: &Value) -> Result<Self, Error> {
         let members = object.as_object();
         let members = members.ok_or_else(|| {
-            Refusal::bad(format!("{path} is {}; it must be an object", shown(path, object)))
+            Error::Usage(format!("{path} is {}; it must be an object", shown(path, object)))
         })?;
         let mut params = Self { prefix: format!("{path}."), given: Vec::new() };
         members.iter().for_each(|(key, value)| params.add(key, value.clone(), false));
@@ -106,13 +106,13 @@ impl Params {
     }
 
     /// Makes `other` a second name of `key`.
-    pub(super) fn alias(&mut self, key: &str, other: &str) {
+    pub fn alias(&mut self, key: &str, other: &str) {
         for given in self.given.iter_mut().filter(|given| given.key == other) {
             key.clone_into(&mut given.key);
         }
     }
 
-    pub(super) fn has(&self, key: &str) -> bool {
+    pub fn has(&self, key: &str) -> bool {
         self.given.iter().any(|given| given.key == key)
     }
 
@@ -126,7 +126,7 @@ impl Params {
         key: &str,
         why: impl Display,
         read: impl Fn(&Given) -> Option<T>,
-    ) -> Result<Option<T>, Refusal> {
+    ) -> Result<Option<T>, Error> {
         let mut first: Option<(Given, T)> = None;
         for given in self.remove(key) {
             let value = read(&given).ok_or_else(|| given.refused(&why))?;
@@ -143,30 +143,30 @@ impl Params {
     }
 
     /// Takes a parameter with a reader of its own.
-    pub(super) fn parsed<T: PartialEq>(
+    pub fn parsed<T: PartialEq>(
         &mut self,
         key: &str,
         why: impl Display,
         read: impl Fn(&Value) -> Option<T>,
-    ) -> Result<Option<T>, Refusal> {
+    ) -> Result<Option<T>, Error> {
         self.take(key, why, |given| read(&given.value))
     }
 
-    pub(super) fn text(&mut self, key: &str) -> Result<Option<String>, Refusal> {
+    pub fn text(&mut self, key: &str) -> Result<Option<String>, Error> {
         // Ganeti's client writes a missing value as `name=`.
         self.given.retain(|given| !(given.key == key && given.is_in_query && given.value == ""));
         self.parsed(key, "it must be a string", |value| value.as_str().map(str::to_owned))
     }
 
-    pub(super) fn required_text(&mut self, key: &str) -> Result<String, Refusal> {
+    pub fn required_text(&mut self, key: &str) -> Result<String, Error> {
         self.text(key)?.ok_or_else(|| self.missing(key))
     }
 
-    pub(super) fn missing(&self, key: &str) -> Refusal {
-        Refusal::bad(format!("{}{key} is missing", self.prefix))
+    pub fn missing(&self, key: &str) -> Error {
+        Error::Usage(format!("{}{key} is missing", self.prefix))
     }
 
-    pub(super) fn number<N>(&mut self, key: &str, range: RangeInclusive<N>) -> Result<Option<N>, Refusal>
+    pub fn number<N>(&mut self, key: &str, range: RangeInclusive<N>) -> Result<Option<N>, Error>
     where
         N: TryFrom<i64> + PartialOrd + Display,
     {
@@ -174,39 +174,39 @@ impl Params {
         self.parsed(key, why, |value| integer(value).filter(|number| range.contains(number)))
     }
 
-    pub(super) fn flag(&mut self, key: &str) -> Result<Option<bool>, Refusal> {
+    pub fn flag(&mut self, key: &str) -> Result<Option<bool>, Error> {
         self.take(key, "it must be true or false (1 or 0)", Given::as_flag)
     }
 
     /// Takes a flag that is off by default.
-    pub(super) fn is_on(&mut self, key: &str) -> Result<bool, Refusal> {
+    pub fn is_on(&mut self, key: &str) -> Result<bool, Error> {
         Ok(self.flag(key)?.unwrap_or(false))
     }
 
     /// Takes one of several words.
-    pub(super) fn choice<T: Copy + PartialEq>(
+    pub fn choice<T: Copy + PartialEq>(
         &mut self,
         key: &str,
         choices: &[(&str, T)],
-    ) -> Result<Option<T>, Refusal> {
+    ) -> Result<Option<T>, Error> {
         let words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
         let chosen =
             |value: &Value| choices.iter().find(|(word, _)| value == word).map(|(_, choice)| *choice);
         self.parsed(key, format_args!("it must be one of {}", words.join(", ")), chosen)
     }
 
-    pub(super) fn list(&mut self, key: &str) -> Result<Option<Vec<Value>>, Refusal> {
+    pub fn list(&mut self, key: &str) -> Result<Option<Vec<Value>>, Error> {
         self.take(key, "it must be a list", Given::as_list)
     }
 
-    pub(super) fn texts(&mut self, key: &str) -> Result<Option<Vec<String>>, Refusal> {
+    pub fn texts(&mut self, key: &str) -> Result<Option<Vec<String>>, Error> {
         let read =
             |given: &Given| given.as_list()?.iter().map(|item| item.as_str().map(str::to_owned)).collect();
         self.take(key, "it must be a list of strings", read)
     }
 
     /// Takes a parameter that is repeated for each of its values: `?tag=a&tag=b`.
-    pub(super) fn repeated(&mut self, key: &str) -> Result<Vec<String>, Refusal> {
+    pub fn repeated(&mut self, key: &str) -> Result<Vec<String>, Error> {
         let read = |given: &Given| {
             given.value.as_str().map(str::to_owned).ok_or_else(|| given.refused("it must be a string"))
         };
@@ -214,31 +214,31 @@ impl Params {
     }
 
     /// Takes a nested object, which the caller must finish.
-    pub(super) fn object(&mut self, key: &str) -> Result<Params, Refusal> {
+    pub fn object(&mut self, key: &str) -> Result<Params, Error> {
         let path = self.given.iter().find(|given| given.key == key).map(|given| given.path.clone());
         let object = self.parsed(key, "it must be an object", |value| value.as_object().cloned())?;
         Self::nested(&path.unwrap_or_default(), &object.unwrap_or_default().into())
     }
 
     /// Takes a list of nested objects, which the caller must finish.
-    pub(super) fn objects(&mut self, key: &str) -> Result<Option<Vec<Params>>, Refusal> {
+    pub fn objects(&mut self, key: &str) -> Result<Option<Vec<Params>>, Error> {
         let Some(list) = self.list(key)? else { return Ok(None) };
         let nested = |(index, object)| Self::nested(&format!("{}{key}[{index}]", self.prefix), object);
         list.iter().enumerate().map(nested).collect::<Result<_, _>>().map(Some)
     }
 
     /// Returns the path of a nested object.
-    pub(super) fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         self.prefix.trim_end_matches('.')
     }
 
     /// Takes all remaining members as texts, each of which `check` must accept with its name. Those for which `is_flag` holds
     /// may also be 0 or 1.
-    pub(super) fn into_texts<E: Display>(
+    pub fn into_texts<E: Display>(
         self,
         is_flag: impl Fn(&str) -> bool,
         check: impl Fn(&str, &str) -> Result<(), E>,
-    ) -> Result<BTreeMap<String, String>, Refusal> {
+    ) -> Result<BTreeMap<String, String>, Error> {
         let mut texts = BTreeMap::new();
         for given in &self.given {
             let text = match (given.as_flag().filter(|_| is_flag(&given.key)), &given.value) {
@@ -258,27 +258,27 @@ impl Params {
     }
 
     /// Takes flags for which Muster does the same with either value.
-    pub(super) fn without_effect(&mut self, keys: &[&str]) -> Result<(), Refusal> {
+    pub fn without_effect(&mut self, keys: &[&str]) -> Result<(), Error> {
         keys.iter().try_for_each(|key| self.flag(key).map(drop))
     }
 
     /// Refuses a flag unless it has the one value that Muster can honour.
-    pub(super) fn only_flag(&mut self, key: &str, honoured: bool, why: &str) -> Result<(), Refusal> {
+    pub fn only_flag(&mut self, key: &str, honoured: bool, why: &str) -> Result<(), Error> {
         self.take(key, why, |given| given.as_flag().filter(|flag| *flag == honoured)).map(drop)
     }
 
-    pub(super) fn only_number(&mut self, key: &str, honoured: u64, why: &str) -> Result<(), Refusal> {
+    pub fn only_number(&mut self, key: &str, honoured: u64, why: &str) -> Result<(), Error> {
         self.parsed(key, why, |value| integer(value).filter(|number: &u64| *number == honoured)).map(drop)
     }
 
     /// Refuses a text unless it is one of `honoured`, and returns whether it is there.
-    pub(super) fn only_text(&mut self, key: &str, honoured: &[&str], why: &str) -> Result<bool, Refusal> {
+    pub fn only_text(&mut self, key: &str, honoured: &[&str], why: &str) -> Result<bool, Error> {
         let found = self.parsed(key, why, |value| honoured.iter().any(|word| value == word).then_some(()))?;
         Ok(found.is_some())
     }
 
     /// Refuses changes to members of `current`. Clients send back what they have read.
-    pub(super) fn only_unchanged(&mut self, current: &Value) -> Result<(), Refusal> {
+    pub fn only_unchanged(&mut self, current: &Value) -> Result<(), Error> {
         for given in self.given.extract_if(.., |given| current.get(&given.key).is_some()).collect::<Vec<_>>()
         {
             let value = &current[&given.key];
@@ -295,7 +295,7 @@ impl Params {
     }
 
     /// Refuses any parameter that was not taken, unless it is an empty list or object.
-    pub(super) fn finish(self) -> Result<(), Refusal> {
+    pub fn finish(self) -> Result<(), Error> {
         let is_empty = |value: &Value| {
             value.as_array().is_some_and(Vec::is_empty)
                 || value.as_object().is_some_and(serde_json::Map::is_empty)

@@ -1,4 +1,4 @@
-//! Parameters and device settings in a request. They are validated by the tables of `core`, so that a wrong one gets a 400.
+//! Parameters and device settings in a request. They are validated by the tables of `core` before any job is submitted.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,18 +10,18 @@ use muster_proto::v1::{self, ClusterInfo};
 use serde_json::Value;
 
 use crate::{
-    answer::Refusal,
-    rapi::params::{Params, integer},
+    Error,
+    request::params::{Params, integer},
 };
 
-pub(super) type Texts = HashMap<String, String>;
+pub type Texts = HashMap<String, String>;
 
 fn is_flag<T: ParamSet>(name: &str) -> bool {
     T::def(name).is_some_and(|def| def.kind == ValueKind::Bool)
 }
 
 /// Validates the members of an object as parameters.
-pub(super) fn parameters<T: ParamSet>(members: Params) -> Result<ParamChange<T>, Refusal> {
+pub fn parameters<T: ParamSet>(members: Params) -> Result<ParamChange<T>, Error> {
     let path = members.path().to_owned();
     let mut pairs = members
         .into_texts(is_flag::<T>, |name, value| ParamChange::<T>::from_pairs([(name, value)]).map(drop))?;
@@ -29,28 +29,28 @@ pub(super) fn parameters<T: ParamSet>(members: Params) -> Result<ParamChange<T>,
     if T::def("maxmem").is_some() && pairs.get("memory") == pairs.get("maxmem") {
         pairs.remove("memory");
     }
-    ParamChange::from_pairs(pairs).map_err(|why| Refusal::bad(format!("{path}: {why}")))
+    ParamChange::from_pairs(pairs).map_err(|why| Error::Usage(format!("{path}: {why}")))
 }
 
 /// Takes an object of an instance's parameters, such as `hvparams`.
-pub(super) fn take<T: ParamSet>(params: &mut Params, key: &str) -> Result<Texts, Refusal> {
+pub fn take<T: ParamSet>(params: &mut Params, key: &str) -> Result<Texts, Error> {
     let change = parameters::<T>(params.object(key)?)?;
-    change.refuse_cluster_only().map_err(|why| Refusal::bad(format!("{key}: {why}")))?;
+    change.refuse_cluster_only().map_err(|why| Error::Usage(format!("{key}: {why}")))?;
     Ok(change.to_map().into_iter().collect())
 }
 
-fn device<S: DeviceSettings>(members: Params) -> Result<BTreeMap<String, String>, Refusal> {
+fn device<S: DeviceSettings>(members: Params) -> Result<BTreeMap<String, String>, Error> {
     members.into_texts(is_flag::<S::Params>, |key, value| match (key, value) {
         ("mode", "auto") => Ok(()),
         _ => S::from_pairs([(key.to_owned(), value.to_owned())].into()).map(drop),
     })
 }
 
-fn invalid(why: ParamError) -> Refusal {
-    Refusal::bad(why.to_string())
+fn invalid(why: ParamError) -> Error {
+    Error::Usage(why.to_string())
 }
 
-pub(super) fn disk(members: Params) -> Result<DiskSettings, Refusal> {
+pub fn disk(members: Params) -> Result<DiskSettings, Error> {
     // A provider's parameters are valid only together with the key that selects it.
     let pairs = match members.has("provider") || members.has("pool") {
         true => members.into_texts(is_flag::<DiskParams>, |_, _| Ok::<_, ParamError>(()))?,
@@ -59,7 +59,7 @@ pub(super) fn disk(members: Params) -> Result<DiskSettings, Refusal> {
     DiskSettings::from_pairs(pairs).map_err(invalid)
 }
 
-pub(super) fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSettings, Refusal> {
+pub fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSettings, Error> {
     members.alias("link", "bridge");
     let mut pairs = device::<NicSettings>(members)?;
     let is_in_network = pairs.get("network").is_some_and(|name| !name.eq_ignore_ascii_case("none"));
@@ -78,12 +78,12 @@ pub(super) fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSetti
     NicSettings::from_pairs(pairs).map_err(invalid)
 }
 
-pub(super) fn to_wire(settings: &impl DeviceSettings) -> v1::DeviceSettings {
+pub fn to_wire(settings: &impl DeviceSettings) -> v1::DeviceSettings {
     v1::DeviceSettings { values: settings.to_pairs().into_iter().collect() }
 }
 
 /// Reads a disk or a NIC, given by its index, name or UUID.
-pub(super) fn device_ref(value: &Value) -> Option<DeviceRef> {
+pub fn device_ref(value: &Value) -> Option<DeviceRef> {
     let index = integer::<i64>(value).map(|index| index.to_string());
     DeviceRef::parse(index.as_deref().or(value.as_str())?).ok()
 }
@@ -101,16 +101,16 @@ fn change_parts(change: &Value) -> Option<(&str, DeviceRef, &Value)> {
 }
 
 /// Takes the list of changes `disks` or `nics`.
-pub(super) fn take_changes<S: DeviceSettings>(
+pub fn take_changes<S: DeviceSettings>(
     params: &mut Params,
     key: &str,
-    read: impl Fn(Params) -> Result<S, Refusal>,
-) -> Result<Vec<v1::DeviceChange>, Refusal> {
+    read: impl Fn(Params) -> Result<S, Error>,
+) -> Result<Vec<v1::DeviceChange>, Error> {
     let mut changes = Vec::new();
     for (index, change) in params.list(key)?.unwrap_or_default().iter().enumerate() {
         let path = format!("{key}[{index}]");
         let (action, device, members) = change_parts(change).ok_or_else(|| {
-            Refusal::bad(format!(
+            Error::Usage(format!(
                 r#"{path} is {:.200}; it must be ["add", "modify" or "remove", INDEX, {{...}}]"#,
                 change.to_string()
             ))
@@ -121,14 +121,14 @@ pub(super) fn take_changes<S: DeviceSettings>(
         }
         let values = to_wire(&settings).values;
         let wire = v1::DeviceChange { action: action.to_owned(), device: device.to_string(), values };
-        DeviceChange::new(action, device, settings).map_err(|why| Refusal::bad(format!("{path}: {why}")))?;
+        DeviceChange::new(action, device, settings).map_err(|why| Error::Usage(format!("{path}: {why}")))?;
         changes.push(wire);
     }
     Ok(changes)
 }
 
 /// Takes the parameters that a new and a modified instance share and that Muster cannot honour.
-pub(super) fn take_unsupported(params: &mut Params) -> Result<(), Refusal> {
+pub fn take_unsupported(params: &mut Params) -> Result<(), Error> {
     // A conflicting address always fails the job.
     params.without_effect(&["conflicts_check"])?;
     params.only_text("file_driver", &["loop"], "the file driver is not configurable")?;
