@@ -9089,7 +9089,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -9177,6 +9177,8 @@ pub mod operation {
         TagsSet(super::TagsSet),
         #[prost(message, tag = "51")]
         TagsDel(super::TagsDel),
+        #[prost(message, tag = "89")]
+        InstanceMultiAlloc(super::InstanceMultiAlloc),
         #[prost(message, tag = "60")]
         NodeMigrate(super::NodeMigrate),
         #[prost(message, tag = "61")]
@@ -9506,6 +9508,13 @@ pub struct ImportSource {
     /// By default the newest export.
     #[prost(uint32, optional, tag = "6")]
     pub generation: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceMultiAlloc {
+    /// 1 to 100.
+    #[prost(message, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<InstanceAdd>,
 }
 /// OP_BACKUP_EXPORT.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -93,11 +93,6 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
     (
-        &["instance batch-create"],
-        &[],
-        "add them one by one; `gnt-instance add -t file -n node1 -s 10G -o none --submit web1` does not wait for the job",
-    ),
-    (
         &["instance change-group", "group evacuate"],
         &[],
         "move instances one by one: `gnt-instance move -g rack2 web1`; if mirrored, use \

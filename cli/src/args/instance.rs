@@ -1,5 +1,7 @@
 //! Arguments of `gnt-instance`.
 
+use std::path::PathBuf;
+
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
@@ -97,6 +99,17 @@ pub(crate) enum InstanceOperation {
     Modify {
         #[command(flatten)]
         changes: Box<InstanceChanges>,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Create the instances that a JSON file describes, with one job for each
+    #[command(after_help = r#"Example of a file:
+  [{"instance_name": "web1", "os_type": "debian", "disk_template": "file", "disks": [{"size": "10G"}]}]"#)]
+    BatchCreate {
+        /// A list of objects with the remote API's parameters of a new instance; - reads standard input
+        file: PathBuf,
+        #[command(flatten)]
+        placement: PlacementFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },

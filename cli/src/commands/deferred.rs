@@ -1,5 +1,7 @@
 //! Commands whose operations depend on the cluster's state, and are therefore built after connecting.
 
+use std::path::PathBuf;
+
 use muster_client::{Master, answer};
 use muster_core::{
     disk_template::DiskTemplate,
@@ -16,7 +18,7 @@ use muster_proto::v1::{
     NodeInfo,
 };
 
-use super::texts;
+use super::{batch_create, texts};
 use crate::{
     args::{NicParameters, NodeRole, RebootType, Selection},
     exit::Failure,
@@ -98,6 +100,8 @@ pub(super) enum Deferred {
         given: Option<RebootType>,
         shutdown_timeout_s: Option<u32>,
     },
+    /// The file of `batch-create`.
+    Batch(PathBuf, PlacementOptions),
     /// `replace-disks --auto`.
     ResyncIfDegraded(InstanceName),
     ConnectAll(NetworkName, NicParameters),
@@ -118,6 +122,9 @@ impl Deferred {
             Deferred::Reboot { selection, given, shutdown_timeout_s } => {
                 let kind = reboot_kind(master, given).await?;
                 return on_each(master, selection, &Action::Reboot { kind, shutdown_timeout_s }).await;
+            }
+            Deferred::Batch(file, placement) => {
+                vec![batch_create::read(master, &file, placement).await?.into()]
             }
             Deferred::ResyncIfDegraded(instance) => resync(master, instance).await?,
             Deferred::ConnectAll(network, link) => {

@@ -97,6 +97,9 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
                 operation,
             )
         }
+        InstanceOperation::BatchCreate { file, placement, operation } => {
+            OperationBatch::deferred(Deferred::Batch(file, placement.into()), operation)
+        }
         InstanceOperation::Remove { name, force, timeout, operation } => {
             let subject = Subject::Removed(name.clone());
             let question = format!("This removes instance {name} and its disks.");

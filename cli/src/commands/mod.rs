@@ -3,6 +3,7 @@
 mod activate;
 mod backup;
 mod backup_store;
+mod batch_create;
 mod client_cert;
 mod cloud_init;
 mod cluster;

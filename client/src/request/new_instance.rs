@@ -18,6 +18,26 @@ pub fn allocator(params: &mut Params) -> Result<Option<AllocatorName>, Error> {
     })
 }
 
+/// Takes the list `instances`. Each is placed with `options`, unless it names an allocator or a group of its own.
+pub fn parse_batch(
+    params: &mut Params,
+    cluster: &ClusterInfo,
+    options: &v1::PlacementOptions,
+) -> Result<v1::InstanceMultiAlloc, Error> {
+    let mut instances = Vec::new();
+    for mut members in params.objects("instances")?.ok_or_else(|| params.missing("instances"))? {
+        let add = parse(&mut members, cluster)?;
+        let placement = v1::PlacementOptions {
+            allocator: allocator(&mut members)?.map(String::from).or_else(|| options.allocator.clone()),
+            group: members.text("group_name")?.or_else(|| options.group.clone()),
+            ..options.clone()
+        };
+        members.finish()?;
+        instances.push(InstanceAdd { placement: Some(placement), ..add });
+    }
+    Ok(v1::InstanceMultiAlloc { instances })
+}
+
 /// Takes the parameters of an instance, apart from those of its placement.
 pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, Error> {
     take_unsupported(params, cluster)?;

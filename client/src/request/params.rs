@@ -15,10 +15,12 @@ pub const WHOLE_BODY: &str = "the request body";
 /// Returns a value as a refusal may repeat it.
 fn shown(path: &str, value: &Value) -> String {
     const VALUE_CHARS_MAX: usize = 200;
-    if path.starts_with("osparams_private") || path.starts_with("osparams_secret") {
+    let text = value.to_string();
+    // In a batch, these keys are nested in the path or in the value.
+    if ["osparams_private", "osparams_secret"].iter().any(|key| path.contains(key) || text.contains(key)) {
         return REDACTED.to_owned();
     }
-    value.to_string().chars().take(VALUE_CHARS_MAX).collect()
+    text.chars().take(VALUE_CHARS_MAX).collect()
 }
 
 /// One occurrence of a parameter.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{Dependency, Ending, Engine, Level, LogEntry, Now, Submission};
-use crate::ops::FollowUp;
+use crate::ops::{FollowUp, Op};
 
 /// The follow-up operations that a job's commit requests.
 #[derive(Debug, Clone, PartialEq)]
@@ -28,6 +28,9 @@ impl FollowUps {
         for FollowUp { op, after } in self.operations {
             let (id, uuid, mut context) = draw();
             context.has_place_hooks = parent.context.has_place_hooks;
+            if let Op::InstanceMultiAlloc(batch) = &parent.op {
+                context = batch.context_of(submissions.len(), context);
+            }
             let earlier = after.and_then(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

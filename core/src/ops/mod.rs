@@ -473,6 +473,7 @@ operations! {
     tags::del::TagsDel,
     node::migrate::NodeMigrate,
     node::evacuate::NodeEvacuate,
+    instance::multi_alloc::InstanceMultiAlloc,
     instance::r#move::InstanceMove,
     disk::recreate::DisksRecreate,
     cluster::rename::ClusterRename,
@@ -514,6 +515,7 @@ pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::hotplug::Hotplug;
 pub use instance::import::{ImportSource, Omitted};
+pub use instance::multi_alloc::PlacementInput;
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
 pub use job::repair::Repair;

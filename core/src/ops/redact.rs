@@ -1,6 +1,6 @@
 //! Removes secrets from an operation before it is shown.
 
-use super::Op;
+use super::{InstanceAdd, Op};
 use crate::{
     cloud_init::{CloudInitChange, UserData},
     params::{ParamChange, PrivateOsParams, SecretOsParams},
@@ -11,6 +11,12 @@ fn redact(cloud_init: &mut CloudInitChange, private: &mut ParamChange<PrivateOsP
     *private = private.redacted();
 }
 
+fn redact_add(op: &mut InstanceAdd) {
+    op.source.iter_mut().for_each(|source| source.found = None);
+    redact(&mut op.cloud_init, &mut op.os_params_private);
+    op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());
+}
+
 impl Op {
     /// Returns the operation as readers may see it: without user data, and without the values of private and secret OS
     /// parameters.
@@ -18,9 +24,10 @@ impl Op {
     pub fn redacted(&self) -> Op {
         let mut shown = self.clone();
         if let Op::InstanceAdd(op) = &mut shown {
-            op.source.iter_mut().for_each(|source| source.found = None);
-            redact(&mut op.cloud_init, &mut op.os_params_private);
-            op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());
+            redact_add(op);
+        } else if let Op::InstanceMultiAlloc(op) = &mut shown {
+            op.found.clear();
+            op.instances.iter_mut().for_each(redact_add);
         } else if let Op::InstanceReinstall(op) = &mut shown {
             redact(&mut op.cloud_init, &mut op.os_params_private);
             op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());

@@ -18,6 +18,8 @@ impl Op {
     fn disk_settings(&self) -> Vec<&DiskSettings> {
         if let Op::InstanceAdd(add) = self {
             add.disks.iter().collect()
+        } else if let Op::InstanceMultiAlloc(batch) = self {
+            batch.instances.iter().flat_map(|add| &add.disks).collect()
         } else if let Op::InstanceModify(modify) = self {
             settings_of(&modify.disks).collect()
         } else {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_core::ops::PlacementInput;
 use muster_proto::{
     convert::{self, operation::Submit},
     transport::Peer,
@@ -9,10 +10,7 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{
-    caller,
-    preflight::{self, PlacementInput},
-};
+use super::{caller, preflight};
 use crate::{
     driver::{self, SubmitRefusal},
     leader::master::Master,

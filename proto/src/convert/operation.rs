@@ -208,8 +208,8 @@ operations! {
     TagsDel { object, tags }
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
-        InstanceMove, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
-    GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport
+        InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
+        GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport
 }
 
 #[cfg(test)]

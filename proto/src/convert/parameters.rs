@@ -68,6 +68,9 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
             fields.insert(name.to_owned(), list.into());
         }
     }
+    if let Op::InstanceMultiAlloc(batch) = op {
+        fields.insert("instances".to_owned(), batch.instances.iter().map(|add| add.name.as_str()).collect());
+    }
     let (disks, nics) = if let Op::InstanceAdd(add) = op {
         (indexed(&add.disks), indexed(&add.nics))
     } else if let Op::InstanceModify(modify) = op {

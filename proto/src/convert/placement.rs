@@ -16,6 +16,12 @@ fn count(number: impl TryInto<u64>) -> u64 {
     number.try_into().unwrap_or(0)
 }
 
+impl From<PlacementOptions> for v1::PlacementOptions {
+    fn from(options: PlacementOptions) -> Self {
+        options.write().unwrap_or_default()
+    }
+}
+
 /// The default options are left out, because a master of release 0.1.0 refuses the field.
 impl Field for PlacementOptions {
     type Wire = Option<v1::PlacementOptions>;

@@ -12,7 +12,7 @@ use super::{ApiRequest, params::Params, query};
 use crate::answer::{Answer, Refusal};
 
 /// Operations whose result lists the jobs that do their work.
-const JOB_SUBMITTERS: [&str; 2] = ["OP_NODE_MIGRATE", "OP_NODE_EVACUATE"];
+const JOB_SUBMITTERS: [&str; 3] = ["OP_INSTANCE_MULTI_ALLOC", "OP_NODE_MIGRATE", "OP_NODE_EVACUATE"];
 
 fn number(id: &str) -> Result<u64, Refusal> {
     id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not a valid job ID")))
@@ -87,6 +87,16 @@ fn private_parameters(job: &Job) -> Vec<(&'static str, Value)> {
     members
 }
 
+/// Returns the result of a job that has submitted others.
+fn submitted_jobs(job: &Job) -> Value {
+    let jobs: Value = job.child_jobs.iter().map(|id| json!([true, id])).collect();
+    let operation = job.operation.as_ref().and_then(|operation| operation.operation.as_ref());
+    let Some(Operation::InstanceMultiAlloc(batch)) = operation else { return json!({ "jobs": jobs }) };
+    // An instance for which no node has room fails in its own job.
+    let names: Value = batch.instances.iter().map(|add| add.name.as_str()).collect();
+    json!({ "jobs": jobs, "allocatable": names, "failed": [] })
+}
+
 fn shown(job: &Job) -> Value {
     let result = match &job.error {
         Some(error) if error.kind() == ErrorKind::Refused => {
@@ -94,7 +104,7 @@ fn shown(job: &Job) -> Value {
         }
         Some(error) => json!(["OpExecError", [error.message]]),
         None if job.status() == JobStatus::Success && JOB_SUBMITTERS.contains(&job.op_id.as_str()) => {
-            json!({ "jobs": job.child_jobs.iter().map(|id| json!([true, id])).collect::<Vec<_>>() })
+            submitted_jobs(job)
         }
         None if job.result.is_empty() => Value::Null,
         None => json!(job.result),

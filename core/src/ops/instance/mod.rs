@@ -12,6 +12,7 @@ mod live;
 pub(super) mod migrate;
 pub(super) mod modify;
 pub(super) mod r#move;
+pub(super) mod multi_alloc;
 mod nics;
 pub(super) mod reboot;
 mod recovery;

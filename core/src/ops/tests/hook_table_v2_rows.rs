@@ -24,6 +24,7 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_TAGS_SET",
         "OP_TAGS_DEL",
         "OP_NODE_EVACUATE",
+        "OP_INSTANCE_MULTI_ALLOC",
         "OP_BACKUP_REMOVE",
         "OP_OS_MODIFY",
         "OP_OS_ADD",

@@ -10,6 +10,7 @@ mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::try_join_all;
 use muster_core::{
     disk_template::DiskTemplate,
     edit::Edit,
@@ -17,18 +18,20 @@ use muster_core::{
     hypervisor::HypervisorNeeds,
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
-    ops::{InstanceAdd, Op, RebootKind},
+    ops::{InstanceAdd, InstanceMultiAlloc, Op, PlacementInput, RebootKind},
     params::{Accel, HvParams, ParamChange, Params, resolve},
 };
 use muster_proto::convert::host::node_facts;
 use tonic::Status;
 
-pub(super) use self::placement::PlacementInput;
 use super::explain;
 use crate::{
     leader::{cluster_handle::ClusterHandle, host_facts::HostFactsStore, state::LeaderState},
     nodes::CallError,
 };
+
+/// The instances of a batch that are checked at once. Each may call every node.
+const BATCH_CHECKS_MAX: usize = 20;
 
 /// What an operation needs of a node.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,9 +58,28 @@ pub(super) async fn check(
         let finished = || view.finished_jobs().iter().any(|job| job.request_id == request_id);
         !request_id.is_empty() && (present() || finished())
     };
-    check_new(term, op)
-        .await
-        .or_else(|refused| if is_known() { Ok(PlacementInput::default()) } else { Err(refused) })
+    let checked = if let Op::InstanceMultiAlloc(batch) = op {
+        check_batch(term, batch).await
+    } else {
+        check_new(term, op).await
+    };
+    checked.or_else(|refused| if is_known() { Ok(PlacementInput::default()) } else { Err(refused) })
+}
+
+/// Checks each creation of a batch as if it were submitted alone, and records the findings for its job.
+async fn check_batch(term: &LeaderState, batch: &mut InstanceMultiAlloc) -> Result<PlacementInput, Status> {
+    for adds in batch.instances.chunks(BATCH_CHECKS_MAX) {
+        batch.found.extend(try_join_all(adds.iter().map(|add| check_batch_member(term, add))).await?);
+    }
+    Ok(PlacementInput::default())
+}
+
+async fn check_batch_member(term: &LeaderState, add: &InstanceAdd) -> Result<PlacementInput, Status> {
+    let checked = match add.source {
+        Some(_) => Err(Status::invalid_argument("a batch cannot import instances: use gnt-backup import")),
+        None => check_new(term, &mut add.clone().into()).await,
+    };
+    checked.map_err(|status| Status::new(status.code(), format!("{}: {}", add.name, status.message())))
 }
 
 async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, Status> {

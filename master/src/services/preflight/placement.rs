@@ -1,14 +1,13 @@
 //! Gathers what the job of an operation needs to know to choose or check nodes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use muster_core::{
     engine::Input,
     hooks::PLACE_DIRECTORY,
     model::{Cluster, Node},
     names::NodeName,
-    ops::{Op, PlacementOptions},
-    storage::VolumeId,
+    ops::{Op, PlacementInput, PlacementOptions},
 };
 use tokio::time::timeout;
 use tonic::Status;
@@ -18,14 +17,6 @@ use crate::leader::{allocator, cluster_handle::ClusterHandle, state::LeaderState
 
 /// The wait for the list of the master's hooks. If it runs out, the job asks for itself.
 const LISTING_LIMIT: Duration = Duration::from_secs(3);
-
-/// The inputs of a job's placement that only the master's services can find.
-#[derive(Debug, Default)]
-pub(in crate::services) struct PlacementInput {
-    pub(in crate::services) unfit_nodes: BTreeMap<NodeName, String>,
-    pub(in crate::services) has_place_hooks: bool,
-    pub(in crate::services) adopted_mib: BTreeMap<VolumeId, u64>,
-}
 
 /// Returns the options of an operation that checks capacity, itself or in the jobs that it submits.
 fn options(op: &Op) -> Option<&PlacementOptions> {

@@ -7,8 +7,8 @@ use muster_core::{
     names::NetworkName,
     node_access::FilePath,
     ops::{
-        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove, InstanceStart,
-        IpChange, Omitted, OsModify,
+        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove, InstanceMultiAlloc,
+        InstanceStart, IpChange, Omitted, OsModify,
     },
     params::{BeParams, ParamChange},
 };
@@ -161,6 +161,27 @@ impl Message for InstanceAdd {
                 omit_tags: source.omitted.tags,
             }),
         }
+    }
+}
+
+impl TryFrom<v1::InstanceMultiAlloc> for InstanceMultiAlloc {
+    type Error = WireError;
+    fn try_from(wire: v1::InstanceMultiAlloc) -> Result<Self, WireError> {
+        Message::read(wire)
+    }
+}
+
+impl Message for InstanceMultiAlloc {
+    type Wire = v1::InstanceMultiAlloc;
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        let count = wire.instances.len();
+        if !(1..=Self::INSTANCES_MAX).contains(&count) {
+            return Err(WireError::wrong("instances", &format!("{count} instances"), "expected 1 to 100"));
+        }
+        wire.instances.into_iter().map(Message::read).collect::<Result<_, _>>().map(Self::new)
+    }
+    fn write(self) -> Self::Wire {
+        v1::InstanceMultiAlloc { instances: self.instances.into_iter().map(Message::write).collect() }
     }
 }
 

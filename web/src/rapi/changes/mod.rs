@@ -36,6 +36,7 @@ async fn parse(
         ("PUT", ["tags"] | [_, _, "tags"]) => tags::add(path, params),
         ("DELETE", ["tags"] | [_, _, "tags"]) => tags::remove(path, params),
         ("POST", ["instances"]) => new_instance::add(ask, params).await,
+        ("POST", ["instances-multi-alloc"]) => new_instance::add_batch(ask, params).await,
         ("DELETE", ["instances", name]) => instances::remove(name, params),
         ("PUT", ["instances", name, "startup"]) => instances::start(name, params),
         ("PUT", ["instances", name, "shutdown"]) => instances::shutdown(name, params),

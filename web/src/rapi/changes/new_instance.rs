@@ -1,7 +1,7 @@
-//! The request that creates an instance.
+//! The requests that create instances.
 
 use http::StatusCode;
-use muster_client::request::new_instance::parse;
+use muster_client::request::new_instance::{parse, parse_batch};
 use muster_core::params::{BeParams, Params as _};
 use muster_proto::{
     convert::params::{policy, resolved},
@@ -36,6 +36,12 @@ pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operati
         check_free_memory(ask, &cluster, &wanted).await?;
     }
     Ok(Operation::InstanceAdd(InstanceAdd { placement, ..wanted }))
+}
+
+pub(super) async fn add_batch(ask: &ApiRequest, params: &mut Params) -> Result<Operation, Refusal> {
+    params.without_effect(&["opportunistic_locking"])?;
+    let options = v1::PlacementOptions { best_effort: true, ..placement::take(params)?.unwrap_or_default() };
+    Ok(Operation::InstanceMultiAlloc(parse_batch(params, &cluster::get(ask).await?, &options)?))
 }
 
 async fn group_named(ask: &ApiRequest, name: &str) -> Result<String, Refusal> {

@@ -1,0 +1,121 @@
+//! OP_INSTANCE_MULTI_ALLOC: creates several instances, with one job for each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    disk_template::DiskTemplate,
+    locks::Locks,
+    model::Cluster,
+    names::NodeName,
+    ops::{
+        CheckInput, FollowUp, InstanceAdd, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        SubmitContext, Submitter, examples,
+    },
+    storage::VolumeId,
+};
+
+/// The operation that checks a batch of new instances, and submits their creations if all of them pass.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstanceMultiAlloc {
+    pub instances: Vec<InstanceAdd>,
+    /// One entry for each instance, which the master adds at submission.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub found: Vec<PlacementInput>,
+}
+
+/// The parts of a [`SubmitContext`] that the master finds by asking the nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlacementInput {
+    pub unfit_nodes: BTreeMap<NodeName, String>,
+    pub has_place_hooks: bool,
+    pub adopted_mib: BTreeMap<VolumeId, u64>,
+}
+
+impl InstanceMultiAlloc {
+    /// The master checks every instance with its nodes before it answers the submission.
+    pub const INSTANCES_MAX: usize = 100;
+
+    pub fn new(instances: Vec<InstanceAdd>) -> Self {
+        InstanceMultiAlloc { instances, found: Vec::new() }
+    }
+
+    /// Completes the context of the job that creates the instance at `index`.
+    pub(crate) fn context_of(&self, index: usize, drawn: SubmitContext) -> SubmitContext {
+        let PlacementInput { unfit_nodes, has_place_hooks, adopted_mib } =
+            self.found.get(index).cloned().unwrap_or_default();
+        SubmitContext { unfit_nodes, has_place_hooks, adopted_mib, ..drawn }
+    }
+}
+
+impl Operation for InstanceMultiAlloc {
+    const ROW: Row = Row {
+        op_id: "OP_INSTANCE_MULTI_ALLOC",
+        title: "creation of a batch of instances in",
+        action: "create a batch of instances in",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Operator,
+        command: "gnt-instance batch-create",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = ();
+
+    fn target(&self) -> String {
+        String::new()
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        self.instances.iter_mut().flat_map(Operation::known_names).collect()
+    }
+
+    fn locks(&self) -> Locks {
+        // Each creation repeats its check under its own locks.
+        Locks::within_cluster()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
+        let mut names = BTreeSet::new();
+        for (index, add) in self.instances.iter().enumerate() {
+            let name = &add.name;
+            if !names.insert(name) {
+                return Err(Refusal(format!("instance {name} is listed twice")));
+            }
+            if given.cluster.instances.contains_key(name) {
+                return Err(Refusal(format!("instance {name} already exists")));
+            }
+            if add.open_roles(given.cluster).is_none() {
+                let context = &self.context_of(index, given.context.clone());
+                add.check(CheckInput { context, ..given })
+                    .map_err(|why| Refusal(format!("{name}: {why}")))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, (): &()) -> Plan {
+        let jobs = self.instances.iter().map(|add| FollowUp { op: add.clone().into(), after: None });
+        Plan { follow_ups: jobs.collect(), ..Plan::new() }
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let first = examples::instance_add(DiskTemplate::File, None);
+        let second = InstanceAdd { name: examples::instance_name("batch2"), ..first.clone() };
+        vec![(examples::cluster(), examples::context(), InstanceMultiAlloc::new(vec![first, second]))]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::Op;
+
+    #[test]
+    fn only_admins_adopt_volumes_in_a_batch() {
+        let (_, _, mut batch) = InstanceMultiAlloc::examples().remove(0);
+        assert_eq!(Op::from(batch.clone()).submitter(), Submitter::Operator);
+        batch.instances[1].disks = examples::devices(&["0:vg=xenvg,adopt=old"]);
+        assert_eq!(Op::from(batch).submitter(), Submitter::Admin);
+    }
+}
