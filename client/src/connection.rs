@@ -20,10 +20,11 @@ use muster_proto::{
         GetClusterRequest, backup_service_client::BackupServiceClient,
         command_service_client::CommandServiceClient, hook_runs_service_client::HookRunsServiceClient,
         hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
-        job_service_client::JobServiceClient, master_service_client::MasterServiceClient,
-        operation_service_client::OperationServiceClient, placement_service_client::PlacementServiceClient,
-        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
-        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
+        job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
+        master_service_client::MasterServiceClient, operation_service_client::OperationServiceClient,
+        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
+        schedule_service_client::ScheduleServiceClient, token_service_client::TokenServiceClient,
+        watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -323,6 +324,11 @@ impl Master {
     /// Returns the client that shows and pauses automatic restarts.
     pub fn watcher(&self) -> WatcherServiceClient<Line> {
         WatcherServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client of the job filters.
+    pub fn job_filters(&self) -> JobFilterServiceClient<Line> {
+        JobFilterServiceClient::new(self.line())
     }
 
     /// Returns the client that lists backup schedules.

@@ -8,6 +8,7 @@ mod connection;
 mod error;
 pub mod fields;
 mod follow;
+pub mod job_filters;
 mod line;
 pub mod request;
 pub mod vnc;

@@ -22,6 +22,7 @@ mod hooks;
 pub(crate) mod import;
 mod instance;
 mod job;
+mod job_filter;
 mod list;
 pub(crate) mod maintenance;
 mod network;
@@ -69,6 +70,7 @@ pub(crate) use instance::{
     DiskVerb, InstanceOperation, InstanceVerb, MoveFlags, PowerVerb, Reinstallation, RelocateVerb,
 };
 pub(crate) use job::JobVerb;
+pub(crate) use job_filter::{FilterFlags, FilterVerb};
 pub(crate) use list::{
     BackupQuery, FieldsFlags, GroupQuery, InstanceQuery, JobQuery, JobStateFlags, NetworkQuery, NodeQuery,
     OsQuery, Selector,
@@ -131,6 +133,9 @@ pub(crate) enum Group {
     /// Jobs: list, watch and cancel them
     #[command(subcommand)]
     Job(JobVerb),
+    /// Job filters: pause, reject or throttle some jobs
+    #[command(subcommand)]
+    Filter(FilterVerb),
     /// Node groups: add and list them, assign nodes
     #[command(subcommand)]
     Group(GroupVerb),
@@ -180,12 +185,13 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 11] = [
+const LINKS: [Link; 12] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
     ("gnt-backup", Linked::<BackupVerb>::command, |matches| linked(matches, Group::Backup)),
     ("gnt-job", Linked::<JobVerb>::command, |matches| linked(matches, Group::Job)),
+    ("gnt-filter", Linked::<FilterVerb>::command, |matches| linked(matches, Group::Filter)),
     ("gnt-group", Linked::<GroupVerb>::command, |matches| linked(matches, Group::Group)),
     ("gnt-network", Linked::<NetworkVerb>::command, |matches| linked(matches, Group::Network)),
     ("gnt-storage", Linked::<StorageVerb>::command, |matches| linked(matches, Group::Storage)),

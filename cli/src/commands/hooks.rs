@@ -113,7 +113,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Storage(verb) => super::storage::asked(verb)?,
         Group::Import(source) => super::import::asked(source),
         Group::Os(verb) => os::asked(verb)?,
-        Group::Job(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
+        Group::Job(_) | Group::Filter(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
     };
     let asked = asked.ok_or_else(|| {
         Failure::Usage(format!(

@@ -24,6 +24,7 @@ mod hooks_sync;
 mod import;
 mod instance;
 mod job;
+mod job_filter;
 mod maintenance;
 mod master_failover;
 mod network;
@@ -72,6 +73,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Instance(verb) => instance::run(&connection, verb).await,
         Group::Backup(verb) => backup::run(&connection, verb).await,
         Group::Job(verb) => job::run(&connection, verb).await,
+        Group::Filter(verb) => job_filter::run(&connection, verb).await,
         Group::Group(verb) => group::run(&connection, verb).await,
         Group::Network(verb) => network::run(&connection, verb).await,
         Group::Storage(verb) => storage::run(&connection, verb).await,

@@ -47,6 +47,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Instance(_)
         | Group::Backup(_)
         | Group::Job(_)
+        | Group::Filter(_)
         | Group::Group(_)
         | Group::Network(_)
         | Group::Storage(_)

@@ -18,6 +18,7 @@ pub(crate) mod host;
 pub(crate) mod import;
 pub(crate) mod instance_info;
 pub(crate) mod instances;
+pub(crate) mod job_filters;
 pub(crate) mod job_info;
 pub(crate) mod jobs;
 pub(crate) mod lint;

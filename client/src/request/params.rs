@@ -68,6 +68,19 @@ pub fn integer<N: TryFrom<i64>>(value: &Value) -> Option<N> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())?.try_into().ok()
 }
 
+/// Reads a text, or the texts of a reason trail: `[[SOURCE, REASON, TIME], ...]`.
+fn reason(value: &Value) -> Option<String> {
+    let Some(trail) = value.as_array() else { return value.as_str().map(str::to_owned) };
+    let mut reasons = Vec::new();
+    for entry in trail {
+        let [Value::String(_), Value::String(reason), Value::Number(_)] = entry.as_array()?.as_slice() else {
+            return None;
+        };
+        reasons.extend(Some(reason.as_str()).filter(|reason| !reason.is_empty()));
+    }
+    Some(reasons.join("; "))
+}
+
 /// The parameters that no handler has taken yet.
 pub struct Params {
     /// The path of a nested object, with its dot; empty at the top.
@@ -158,6 +171,11 @@ impl Params {
         // Ganeti's client writes a missing value as `name=`.
         self.given.retain(|given| !(given.key == key && given.is_in_query && given.value == ""));
         self.parsed(key, "it must be a string", |value| value.as_str().map(str::to_owned))
+    }
+
+    /// Takes `reason`, which is empty by default.
+    pub fn reason(&mut self) -> Result<String, Error> {
+        Ok(self.parsed("reason", "it must be a string or a reason trail", reason)?.unwrap_or_default())
     }
 
     pub fn required_text(&mut self, key: &str) -> Result<String, Error> {

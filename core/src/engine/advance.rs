@@ -19,7 +19,9 @@ impl Engine {
         assert!(before.is_none(), "job {id} is submitted twice");
         self.active += 1;
         self.touch(id);
-        self.look_at_dependencies(id, now);
+        if !self.cancel_if_rejected(id, now) {
+            self.look_at_dependencies(id, now);
+        }
     }
 
     /// Starts the jobs and the allocator call whose turn it is.
@@ -34,6 +36,7 @@ impl Engine {
     fn grant_locks(&mut self, now: Now) {
         loop {
             self.settle_dependents(now);
+            self.release_held(now);
             if self.paused || self.ending_count() >= ENDING_MAX {
                 return;
             }

@@ -100,6 +100,7 @@ impl Engine {
     /// The job has done what it will do: its locks are free, and who hears of every end is told.
     pub(super) fn finish(&mut self, id: u64, outcome: Outcome, now: Now) {
         self.locks.release(id);
+        self.filtering.forget(&self.jobs[&id].submission);
         self.awaited.remove(&id);
         self.deferred.remove(&id);
         self.allocations.retain(|waiting| *waiting != id);

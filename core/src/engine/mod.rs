@@ -33,10 +33,12 @@ mod call_id;
 mod deferral;
 mod elected;
 mod ending;
+mod filtering;
 mod follow_up;
 mod guards;
 mod hooks_phase;
 mod job;
+mod job_filter;
 mod kill;
 mod new_master;
 mod operation_file;
@@ -66,6 +68,7 @@ pub use follow_up::FollowUps;
 pub use job::{
     FailedUndo, Job, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Stage, Status, Submission, Timings,
 };
+pub use job_filter::{FilterAction, FilterRule, JOB_FILTERS_MAX, JobFilter};
 pub use new_master::ROUND_ATTEMPTS;
 pub use outcome::{ErrorKind, JobError, Outcome};
 pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
@@ -141,6 +144,8 @@ pub enum Input {
     Guards(NodeName, Vec<GuardReport>),
     /// The store may lack commits, after `master-failover --no-voting` or a restore.
     CommitsLost,
+    /// The job filters are replaced.
+    JobFilters(Vec<JobFilter>),
 }
 
 /// An action to perform once the records of the same input are durable.
@@ -297,6 +302,7 @@ pub struct Engine {
     retrying: BTreeSet<CleanupId>,
     active: usize,
     paused: bool,
+    filtering: filtering::Filtering,
     dependents: queue::Dependents,
     /// Jobs that were killed and hold their locks until a node answers.
     blocked: BTreeSet<u64>,
@@ -328,6 +334,7 @@ impl Engine {
             retrying: BTreeSet::new(),
             active: 0,
             paused: false,
+            filtering: filtering::Filtering::default(),
             dependents: queue::Dependents::default(),
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
@@ -416,6 +423,7 @@ impl Engine {
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
             Input::CommitsLost => self.discard_proofs(),
+            Input::JobFilters(filters) => self.change_filters(filters, now),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),
         }

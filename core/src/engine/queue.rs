@@ -108,6 +108,8 @@ pub enum WaitReason {
     Lock(LockWait),
     /// The queue to be resumed.
     Paused,
+    /// A job filter to let it pass.
+    Filter(uuid::Uuid),
     /// Its scripts on these nodes; the job has begun.
     Hooks(Vec<NodeName>),
     /// One of the jobs on this node's instances to end.
@@ -169,6 +171,12 @@ impl Engine {
     }
 
     pub(super) fn request_locks(&mut self, id: u64, now: Now) {
+        if !self.filtering.hold(&self.jobs[&id].submission) {
+            self.queue_for_locks(id, now);
+        }
+    }
+
+    pub(super) fn queue_for_locks(&mut self, id: u64, now: Now) {
         let submission = &self.jobs[&id].submission;
         let (priority, locks) = (submission.priority.value(), submission.locks());
         let slot = self.slot(&submission.op, &locks);
@@ -198,6 +206,9 @@ impl Engine {
     pub fn wait_reason(&self, id: u64) -> Option<WaitReason> {
         if let Some(awaited) = self.awaited.get(&id).filter(|awaited| !awaited.nodes.is_empty()) {
             return Some(WaitReason::Hooks(awaited.nodes.keys().cloned().collect()));
+        }
+        if let Some(uuid) = self.filtering.holder(&self.jobs.get(&id)?.submission) {
+            return Some(WaitReason::Filter(uuid));
         }
         if self.waits_for_jobs(id) {
             let open = |dependency: &&Dependency| {

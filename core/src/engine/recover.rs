@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    Backlog, Engine, INTERRUPTIONS_MAX, Job, JobBrief, JobPhase, Level, LogEntry, Now, Output, Stage,
+    Backlog, Engine, INTERRUPTIONS_MAX, Job, JobBrief, JobFilter, JobPhase, Level, LogEntry, Now, Output,
+    Stage,
 };
 use crate::{hooks::HookPhase, model::Cluster, names::NodeName, ops::Op, placement::Hosts};
 
@@ -18,6 +19,7 @@ pub struct Stored {
     pub hosts: Hosts,
     /// Whether the queue is paused.
     pub paused: bool,
+    pub filters: Vec<JobFilter>,
     /// The last time at which a master is known to have run, by the wall clock.
     pub alive_ms: u64,
 }
@@ -32,6 +34,7 @@ impl Stored {
             backlog: Backlog::default(),
             hosts: Hosts::default(),
             paused: false,
+            filters: Vec::new(),
             alive_ms: u64::MAX,
         }
     }
@@ -42,7 +45,7 @@ impl Engine {
     /// first answer, or join the run (hook rule R8). Where no master ran for too long, jobs that had not begun their steps end
     /// as interrupted: what was asked for then may be wrong by now. Deferred jobs have their own deadline.
     pub fn recover(local: NodeName, stored: Stored, now: Now) -> (Self, Output) {
-        let Stored { cluster, jobs, finished, backlog, hosts, paused, alive_ms } = stored;
+        let Stored { cluster, jobs, finished, backlog, hosts, paused, filters, alive_ms } = stored;
         let limit_ms = cluster.as_ref().map_or(0, |cluster| cluster.resume_limit_ms);
         let mut engine = Engine::new(local, cluster);
         engine.paused = paused;
@@ -83,6 +86,7 @@ impl Engine {
             engine.locks.request(id, priority, locks, slot);
         }
         while engine.locks.grant(|_| true).is_some() {}
+        engine.load_filters(filters);
         let alive: Vec<u64> = engine.jobs.values().filter(|job| !job.done()).map(Job::id).collect();
         for id in alive {
             let job = &engine.jobs[&id];

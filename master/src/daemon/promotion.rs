@@ -91,13 +91,23 @@ impl Promotion<'_> {
             stale = self.meet_nodes(&term, &mut store, cluster, &records).await?;
         }
         let queue = optional_record(&records, keys::QUEUE)?;
+        let filters = optional_record(&records, keys::JOB_FILTERS)?;
         // The one place where the time of two hosts may be compared: another one may have been the master.
         let noted_ms: u64 = optional_record(&records, keys::ALIVE)?;
         // It was noted once in a while.
         let alive_ms = if noted_ms == 0 { 0 } else { noted_ms + ALIVE_PERIOD_MS };
         let hosts = term.hosts();
-        let loaded =
-            Loaded { cluster: cluster.clone(), jobs, finished, backlog, hosts, queue, next_job, alive_ms };
+        let loaded = Loaded {
+            cluster: cluster.clone(),
+            jobs,
+            finished,
+            backlog,
+            hosts,
+            queue,
+            filters,
+            next_job,
+            alive_ms,
+        };
         let local = self.config.name.clone();
         let mut driver =
             Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);

@@ -15,12 +15,14 @@
 pub mod failpoint;
 mod follow_up;
 pub mod hook_progress;
+mod job_filters;
 pub(crate) mod job_log;
 pub(crate) mod metrics;
 mod queue;
 mod submit;
 pub mod view;
 
+pub use job_filters::{FilterChange, FilterRefusal, FiltersReply};
 pub use queue::{ArchiveWhich, Archived, QueueChange, QueueFacts, QueueState};
 pub use submit::{Request, SubmitRefusal};
 
@@ -31,7 +33,9 @@ use std::{
 
 use muster_core::{
     edit::ConfigPart,
-    engine::{Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, Now, Stage, Stored, WaitReason},
+    engine::{
+        Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, JobFilter, Now, Stage, Stored, WaitReason,
+    },
     model::Cluster,
     names::NodeName,
     placement::Hosts,
@@ -75,7 +79,6 @@ pub type ArchiveReply = Box<dyn FnOnce(Archived) + Send>;
 pub type StoredJobReply = Box<dyn FnOnce(Result<Option<Box<Job>>, String>) + Send>;
 
 /// A request to the driver.
-#[expect(clippy::large_enum_variant, reason = "nearly every command is the large variant")]
 pub enum Command {
     Input(Input),
     /// A client asks for an operation.
@@ -97,6 +100,8 @@ pub enum Command {
     },
     /// An operator handles the queue.
     Queue(QueueChange, QueueReply),
+    /// Lists the job filters, after a change if there is one.
+    JobFilters(Option<FilterChange>, FiltersReply),
     /// Jobs that are over leave the list.
     Archive(ArchiveWhich, ArchiveReply),
     /// The whole record of a job that is over, archived or not.
@@ -146,6 +151,7 @@ pub struct Loaded {
     pub hosts: Hosts,
     /// What an operator said of the queue.
     pub queue: QueueState,
+    pub filters: Vec<JobFilter>,
     /// The number that the next job gets at least.
     pub next_job: u64,
     /// When a master was last seen to run, by the wall clock.
@@ -175,14 +181,15 @@ pub struct Driver<S, C, I> {
 impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// A driver over what the store holds; what was going goes on with the first flush.
     pub fn new(local: NodeName, loaded: Loaded, store: S, clock: C, ids: I, failpoints: Failpoints) -> Self {
-        let Loaded { cluster, jobs, finished, backlog, hosts, queue, next_job, alive_ms } = loaded;
+        let Loaded { cluster, jobs, finished, backlog, hosts, queue, filters, next_job, alive_ms } = loaded;
         let named = jobs.iter().map(|job| (&job.submission.request_id, job.id()));
         let named: Vec<(&String, u64)> =
             named.chain(finished.iter().map(|job| (&job.request_id, job.id))).collect();
         let next_job = next_job.max(named.iter().map(|(_, id)| *id).max().unwrap_or(0) + 1);
         let named = named.into_iter().filter(|(request, _)| !request.is_empty());
         let requests = named.map(|(request, id)| (request.clone(), id)).collect();
-        let stored = Stored { cluster, jobs, finished, backlog, hosts, paused: queue.paused, alive_ms };
+        let stored =
+            Stored { cluster, jobs, finished, backlog, hosts, paused: queue.paused, filters, alive_ms };
         let (engine, output) = Engine::recover(local, stored, clock.now());
         let mut driver = Driver {
             engine,
@@ -225,6 +232,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 let facts = self.change_queue(change);
                 self.released.replies.push(Box::new(move || reply(facts)));
             }
+            Command::JobFilters(change, reply) => self.job_filters(change, reply),
             Command::Archive(which, reply) => {
                 let answer = self.archive(&which);
                 self.released.replies.push(Box::new(move || reply(answer)));
@@ -250,6 +258,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// # Errors
     /// When the store could not; the process must end then.
     pub fn flush(&mut self) -> Result<Released, StoreError> {
+        self.drop_orphaned_filters();
         let config = std::mem::take(&mut self.changed_config);
         let mut batch = std::mem::take(&mut self.writes);
         let jobs = self.write_jobs(&mut batch);

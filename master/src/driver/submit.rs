@@ -84,6 +84,9 @@ pub enum SubmitRefusal {
         "the queue is drained and accepts no jobs: to accept jobs again, run `gnt-cluster queue undrain`"
     )]
     Drained,
+    /// A job filter rejects it.
+    #[error("job filter {0} rejects this job: see `gnt-filter info {0}`")]
+    Filtered(uuid::Uuid),
     /// It names a job that is not known.
     #[error("there is no job {0}")]
     UnknownJob(u64),
@@ -146,6 +149,9 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             priority,
             parent: request.parent,
         };
+        if let Some(filter) = self.engine.rejecting_filter(&submission) {
+            return Err(SubmitRefusal::Filtered(filter));
+        }
         if let (Some(parent), true) = (request.parent, request.will_wait) {
             self.refuse_cycle(parent, &submission)?;
         }

@@ -4,7 +4,7 @@
 //! | modules | contents |
 //! |---|---|
 //! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
-//! | `job` | watching, canceling and archiving jobs, and the queue |
+//! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
 //! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
@@ -27,6 +27,7 @@ mod hook_runs;
 mod hookset;
 mod images;
 mod job;
+mod job_filters;
 mod operation;
 mod oses;
 mod permits;
@@ -45,10 +46,10 @@ use std::sync::Arc;
 use muster_proto::v1::{
     backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
     hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    image_service_server::ImageServiceServer, job_service_server::JobServiceServer,
-    operation_service_server::OperationServiceServer, placement_service_server::PlacementServiceServer,
-    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
-    watcher_service_server::WatcherServiceServer,
+    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
+    job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
+    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
+    schedule_service_server::ScheduleServiceServer, watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -71,6 +72,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
     Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
+        .add_service(JobFilterServiceServer::new(job_filters::JobFilters(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))
         .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))

@@ -74,6 +74,7 @@ fn refused(why: &SubmitRefusal) -> Status {
         SubmitRefusal::Full(_) => Status::resource_exhausted(text),
         SubmitRefusal::UnknownJob(_) => Status::not_found(text),
         SubmitRefusal::Drained
+        | SubmitRefusal::Filtered(_)
         | SubmitRefusal::Ended { .. }
         | SubmitRefusal::Cycle(_)
         | SubmitRefusal::RepairDepends(_) => Status::failed_precondition(text),

@@ -13,6 +13,8 @@ pub const CLUSTER: &str = "cluster";
 pub const GENERATION: &str = "generation";
 /// What an operator said of the queue: drained, paused.
 pub const QUEUE: &str = "queue";
+/// All job filters.
+pub const JOB_FILTERS: &str = "job_filters";
 /// The pause of automatic restarts, while there is one.
 pub const WATCHER_PAUSE: &str = "watcher_pause";
 /// Exists from a restore or a forced takeover until the engine has discarded the proofs for recovery.

@@ -189,6 +189,7 @@ fn waiting_for(job: &Job, reason: Option<&WaitReason>) -> String {
         Some(WaitReason::Job(dependency)) => {
             format!("job {} to finish with status {}", dependency.job, dependency.wanted())
         }
+        Some(WaitReason::Filter(uuid)) => format!("job filter {uuid} (gnt-filter list)"),
         Some(WaitReason::Paused) => "the queue to be resumed (gnt-cluster queue resume)".to_owned(),
         Some(WaitReason::Node(node)) => {
             format!("one of {RUNNING_ON_NODE_MAX} running jobs on instances of {node} to finish")
@@ -210,9 +211,14 @@ fn locked(lock: &str) -> String {
 fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> String {
     let on = match reason {
         Some(WaitReason::Hooks(nodes)) => format!(" on {}", name_ranges(nodes.iter().map(NodeName::as_str))),
-        Some(WaitReason::Job(_) | WaitReason::Lock(_) | WaitReason::Node(_) | WaitReason::Paused) | None => {
-            String::new()
-        }
+        Some(
+            WaitReason::Job(_)
+            | WaitReason::Lock(_)
+            | WaitReason::Node(_)
+            | WaitReason::Paused
+            | WaitReason::Filter(_),
+        )
+        | None => String::new(),
     };
     let call = |what: &str| {
         let call = job.present_call().map(|call| on_node(&call.text(), call.node())).unwrap_or_default();

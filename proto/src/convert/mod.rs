@@ -15,6 +15,7 @@ pub mod hookset;
 pub mod host;
 mod hotplug;
 pub mod job;
+mod job_filter;
 pub mod message;
 pub mod mirror;
 pub mod operation;

@@ -399,6 +399,7 @@ fn purpose(path: &str) -> Option<&'static str> {
         "JobService/CancelJob" => "canceling a job",
         "JobService/RetryJob" => "retrying a job",
         "JobService/ArchiveJobs" => "archiving jobs",
+        "JobFilterService/PutJobFilter" | "JobFilterService/DeleteJobFilter" => "changing the job filters",
         "JobService/SetQueue" => "changing the job queue",
         "WatcherService/SetWatcher" => "pausing or continuing the watcher",
         "QueryService/InstanceConsole" => "opening an instance's console",

@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 12] = [
+const GNT_NAMES: [&str; 13] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -17,6 +17,7 @@ const GNT_NAMES: [&str; 12] = [
     "gnt-os",
     "gnt-backup",
     "gnt-job",
+    "gnt-filter",
     "gnt-hooks",
     "gnt-group",
     "gnt-network",

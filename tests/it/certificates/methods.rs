@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 96] = [
+const TABLE: [(&str, Callers); 99] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -44,6 +44,9 @@ const TABLE: [(&str, Callers); 96] = [
     ("/muster.v1.JobService/ArchiveJobs", OPERATORS),
     ("/muster.v1.JobService/GetQueue", READERS),
     ("/muster.v1.JobService/SetQueue", ADMINS),
+    ("/muster.v1.JobFilterService/ListJobFilters", READERS),
+    ("/muster.v1.JobFilterService/PutJobFilter", ADMINS),
+    ("/muster.v1.JobFilterService/DeleteJobFilter", ADMINS),
     ("/muster.v1.PlacementService/PlanBalance", READERS),
     ("/muster.v1.PlacementService/GetCapacity", READERS),
     ("/muster.v1.PlacementService/ExportState", READERS),

@@ -5,6 +5,7 @@ mod blocked;
 mod callbacks;
 mod cycles;
 mod depend;
+mod filters;
 mod kill;
 mod many;
 mod state;

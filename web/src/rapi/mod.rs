@@ -8,6 +8,7 @@ mod cluster;
 mod ganeti_fields;
 mod groups;
 mod instances;
+mod job_filters;
 mod jobs;
 mod networks;
 mod nodes;
@@ -179,8 +180,9 @@ pub(crate) async fn answer(ask: &ApiRequest) -> Answer {
     match (ask.method.as_str(), &path[..]) {
         _ if is_read(&ask.method, &ask.path) => reads::answer(ask, &path, params).await,
         ("DELETE", ["2", "jobs", id]) => jobs::cancel(ask, id, params).await,
-        // A filter of the job queue has a `priority` and a `reason` of its own.
-        (_, ["2", "filters", ..]) => Err(ask.not_implemented()),
+        ("POST", ["2", "filters"]) => job_filters::put(ask, None, params).await,
+        ("PUT", ["2", "filters", uuid]) => job_filters::put(ask, Some(uuid), params).await,
+        ("DELETE", ["2", "filters", uuid]) => job_filters::delete(ask, uuid, params).await,
         _ => changes::answer(ask, &path, params).await,
     }
 }

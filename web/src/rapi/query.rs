@@ -7,7 +7,9 @@ use muster_client::{
 use muster_proto::v1::ListExportsRequest;
 use serde_json::{Value, json};
 
-use super::{ApiRequest, ganeti_fields, groups, instances, jobs, networks, nodes, params::Params};
+use super::{
+    ApiRequest, ganeti_fields, groups, instances, job_filters, jobs, networks, nodes, params::Params,
+};
 use crate::answer::{Answer, Refusal};
 
 /// More than any kind of object has; each costs memory for each object.
@@ -89,6 +91,7 @@ impl<'a> Query<'a> {
             "group" => groups::all(ask, &[]).await?,
             "network" => networks::all(ask, &[]).await?,
             "job" => jobs::all(ask).await?,
+            "filter" => job_filters::all(ask).await?,
             "export" => exports(ask).await?,
             _ => Vec::new(),
         };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    ApiRequest, cluster, groups, instances,
+    ApiRequest, cluster, groups, instances, job_filters,
     jobs::{self, Wait},
     networks, nodes,
     params::Params,
@@ -43,9 +43,8 @@ async fn resource(ask: &ApiRequest, path: &[&str], is_bulk: bool) -> Answer {
         ["2", "features"] => Ok(json!(FEATURES)),
         ["2", "info"] => cluster::info(ask).await,
         ["2", "os"] => cluster::oses(ask).await,
-        // Muster's queue has no filters.
-        ["2", "filters"] => Ok(json!([])),
-        ["2", "filters", _] => Err(Refusal::not_found()),
+        ["2", "filters"] => list("filters", "uuid", job_filters::all(ask).await?),
+        ["2", "filters", uuid] => job_filters::one(ask, uuid).await,
         ["2", "nodes"] => list("nodes", "id", nodes::all(ask, &[]).await?),
         ["2", "nodes", name] => only(nodes::all(ask, &[name]).await?),
         ["2", "nodes", name, "role"] => nodes::role(ask, name).await,
@@ -66,7 +65,7 @@ async fn resource(ask: &ApiRequest, path: &[&str], is_bulk: bool) -> Answer {
 /// Returns the name and the URI of each object.
 fn links(kind: &str, key: &str, objects: &[Value]) -> Value {
     let link = |object: &Value| {
-        let name = object.get("name").or(object.get("id")).cloned().unwrap_or_default();
+        let name = object.get("name").or(object.get(key)).cloned().unwrap_or_default();
         let text = name.as_str().map_or_else(|| name.to_string(), str::to_owned);
         json!({ key: name, "uri": format!("/2/{kind}/{text}") })
     };

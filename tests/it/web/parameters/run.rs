@@ -115,6 +115,8 @@ impl Runner<'_> {
             all.map(|settings| section.request(&[dry_run, settings].concat())).collect();
         let result = |answer: &(u16, String)| match method.makes_jobs() && answer.0 == 200 {
             true => format!("{:?}", job_of(self.cluster, answer).operation),
+            // The answer is a new UUID.
+            false if method.is("POST", "/2/filters") => answer.0.to_string(),
             false => format!("{} {}", answer.0, answer.1.replace(|digit: char| digit.is_ascii_digit(), "")),
         };
         let results: Vec<String> = ask(self.web, 1, &requests).iter().map(result).collect();

@@ -49,9 +49,7 @@ impl JobOptions {
         let form =
             r#"it must be a list of [JOB, ["success", "error" or "canceled", ...]] with absolute job IDs"#;
         Ok(Self {
-            reason: params
-                .parsed("reason", "it must be a string or a reason trail", reason)?
-                .unwrap_or_default(),
+            reason: params.reason()?,
             dry_run: params.is_on("dry-run")?,
             priority: params.number("priority", -20..=19)?.unwrap_or(0),
             depends: params.parsed("depends", form, dependencies)?.unwrap_or_default(),
@@ -111,19 +109,6 @@ impl JobOptions {
         }
         Ok(last)
     }
-}
-
-/// Reads a text, or the texts of a reason trail: `[[SOURCE, REASON, TIME], ...]`.
-fn reason(value: &Value) -> Option<String> {
-    let Some(trail) = value.as_array() else { return value.as_str().map(str::to_owned) };
-    let mut reasons = Vec::new();
-    for entry in trail {
-        let [Value::String(_), Value::String(reason), Value::Number(_)] = entry.as_array()?.as_slice() else {
-            return None;
-        };
-        reasons.extend(Some(reason.as_str()).filter(|reason| !reason.is_empty()));
-    }
-    Some(reasons.join("; "))
 }
 
 fn dependency(value: &Value) -> Option<Dependency> {
