@@ -107,6 +107,18 @@ impl Command<'_> {
     /// # Errors
     /// As for [`Command::spawn`].
     pub fn spawn_to(&self, stdout: &File, files: &OpenFiles) -> io::Result<Process> {
+        self.spawn_between(None, stdout, files)
+    }
+
+    /// Starts it with a file as its standard input. Blocks until it is executed.
+    ///
+    /// # Errors
+    /// As for [`Command::spawn`].
+    pub fn spawn_reading(&self, stdin: &File) -> io::Result<Process> {
+        self.spawn_between(Some(stdin), self.log, &OpenFiles::default())
+    }
+
+    fn spawn_between(&self, stdin: Option<&File>, stdout: &File, files: &OpenFiles) -> io::Result<Process> {
         let file = find_program(self.program)?;
         let mut env = vec![c_string(OsStr::new(&format!("PATH={PATH}")))?];
         for (name, value) in self.env {
@@ -120,7 +132,7 @@ impl Command<'_> {
             arguments: &arguments,
             env: &env,
             directory: &directory,
-            stdin: None,
+            stdin,
             stdout,
             stderr: self.log,
             files: &files.0,

@@ -6,7 +6,7 @@
 use std::{error::Error, sync::Arc, time::Duration};
 
 use muster_core::{
-    calls::{MigrationCall, MirrorCall, NodeCall, Output},
+    calls::{MigrationCall, MirrorCall, NodeCall, OsContext, Output},
     devices::PoolName,
     model::backup::manifest,
     spec::{DiskSpec, GuestSpec},
@@ -103,10 +103,7 @@ fn dispatch(
             let limit = Duration::from_millis(*timeout_ms);
             done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
         }
-        NodeCall::OsCreate { guest, reinstall, context } => {
-            prepare_writes(on, guest)?;
-            on.oses.create(guest, context, *reinstall, &on.disks, tell, cancel).map(warned)
-        }
+        NodeCall::OsCreate { guest, reinstall, context } => install(on, guest, context, *reinstall, task),
         NodeCall::OsRename { guest, old_name, context } => {
             prepare_writes(on, guest)?;
             let renamed = on.oses.rename(guest, context, old_name, &on.disks, cancel);
@@ -144,6 +141,23 @@ fn dispatch(
 fn stop(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
     let stopped = on.hypervisors.of_guest(instance).stop(instance, Duration::from_millis(timeout_ms), cancel);
     stopped.map(warned).map_err(|error| error_chain(&error))
+}
+
+/// Fills a guest's disks with a new system, or from the dumps of a Ganeti export.
+fn install(
+    on: &Node,
+    guest: &GuestSpec,
+    context: &OsContext,
+    reinstall: bool,
+    Task { tell, cancel }: Task<'_>,
+) -> Result<Output, String> {
+    prepare_writes(on, guest)?;
+    let Some(dumps) = &context.dumps else {
+        return on.oses.create(guest, context, reinstall, &on.disks, tell, cancel).map(warned);
+    };
+    let files = backup::external::open_dumps(dumps).map_err(|error| error_chain(&error))?;
+    let imported = on.oses.definitions.import(guest, context, &files, &on.disks, cancel);
+    imported.map(warned).map_err(|error| error_chain(&error))
 }
 
 fn create(on: &Node, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Result<Output, String> {

@@ -5049,7 +5049,7 @@ pub mod backup_call {
 /// An image that a backup or a restore transfers.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupImage {
-    #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5, 6")]
     pub image: ::core::option::Option<backup_image::Image>,
 }
 /// Nested message and enum types in `BackupImage`.
@@ -5110,6 +5110,22 @@ pub mod backup_image {
         #[prost(uint64, tag = "5")]
         pub size_mib: u64,
     }
+    /// Reads a dump of a Ganeti export as a raw image, whose length must be from exported_mib to size_mib.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Dump {
+        #[prost(string, tag = "1")]
+        pub path: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub roots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(string, tag = "3")]
+        pub file: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "4")]
+        pub index: u32,
+        #[prost(uint64, tag = "5")]
+        pub exported_mib: u64,
+        #[prost(uint64, tag = "6")]
+        pub size_mib: u64,
+    }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Image {
         #[prost(message, tag = "1")]
@@ -5122,6 +5138,8 @@ pub mod backup_image {
         Changes(Changes),
         #[prost(message, tag = "5")]
         External(External),
+        #[prost(message, tag = "6")]
+        Dump(Dump),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9508,6 +9526,9 @@ pub struct ImportSource {
     /// By default the newest export.
     #[prost(uint32, optional, tag = "6")]
     pub generation: ::core::option::Option<u32>,
+    /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
+    #[prost(bool, tag = "7")]
+    pub raw: bool,
 }
 /// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -13762,6 +13783,20 @@ pub struct OsContext {
     pub created_ms: u64,
     #[prost(uint64, tag = "6")]
     pub modified_ms: u64,
+    /// With these, OsCreate runs the import script instead of create.
+    #[prost(message, optional, tag = "7")]
+    pub dumps: ::core::option::Option<Dumps>,
+}
+/// The dumps of a Ganeti export, in a directory that must be below one of the roots.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dumps {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub roots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The file name of each disk.
+    #[prost(string, repeated, tag = "3")]
+    pub files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Turns an upload into the file of an image, if it has the image's content.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14456,6 +14491,9 @@ pub struct ReadManifestRequest {
 pub struct ReadManifestResponse {
     #[prost(string, tag = "1")]
     pub manifest: ::prost::alloc::string::String,
+    /// The manifest is the config.ini of a Ganeti export.
+    #[prost(bool, tag = "2")]
+    pub is_ganeti: bool,
 }
 /// A step of a move between Ganeti and Muster.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -82,6 +82,9 @@ pub(crate) enum BackupOperation {
         /// The generation to restore [default: the newest export]
         #[arg(long, value_name = "N", value_parser = amounts::count)]
         generation: Option<u32>,
+        /// Copy the dumps of a Ganeti export as disk images, instead of running the OS definition's import script
+        #[arg(long, requires = "src_dir", conflicts_with = "generation")]
+        raw: bool,
         /// Do not restore the exported tags
         #[arg(long, conflicts_with = "tags")]
         no_tags: bool,

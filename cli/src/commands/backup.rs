@@ -139,10 +139,10 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             };
             OperationBatch::one(export, operation)
         }
-        BackupOperation::Import { new, os, src_node, src_dir, generation, no_tags, operation } => {
+        BackupOperation::Import { new, os, src_node, src_dir, generation, raw, no_tags, operation } => {
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
             let omitted = Omitted { tags: no_tags, ..Omitted::default() };
-            let source = ImportSource { omitted, generation, ..ImportSource::new(src_node, export) };
+            let source = ImportSource { omitted, generation, raw, ..ImportSource::new(src_node, export) };
             OperationBatch::one(hardware::import(*new, os, source)?, operation)
         }
     })

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::DumpName;
 use crate::{names::GenerationName, node_access::FilePath, storage::VolumeRef};
 
 /// A new volume, and the one in the same pool whose content it gets.
@@ -113,6 +114,15 @@ pub enum BackupImage {
         index: usize,
         size_mib: u64,
     },
+    /// Reads a dump of a Ganeti export as a raw image, whose length must be from `exported_mib` to `size_mib`.
+    Dump {
+        path: FilePath,
+        roots: Vec<FilePath>,
+        file: DumpName,
+        index: usize,
+        exported_mib: u64,
+        size_mib: u64,
+    },
 }
 
 impl BackupImage {
@@ -124,7 +134,9 @@ impl BackupImage {
     /// Describes a copy from this image.
     pub(super) fn text(&self) -> String {
         match self {
-            BackupImage::Layer { index, .. } | BackupImage::External { index, .. } => {
+            BackupImage::Layer { index, .. }
+            | BackupImage::External { index, .. }
+            | BackupImage::Dump { index, .. } => {
                 format!("import disk {index}")
             }
             BackupImage::Checksums { .. } | BackupImage::Baseline { .. } => {

@@ -33,7 +33,7 @@ pub use mirror::{
     Guard, MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync,
 };
 pub use node::NodeCall;
-pub use os::OsContext;
+pub use os::{DumpName, Dumps, OsContext};
 pub use volume::{DiskMove, VolumeCall, disk_path_key};
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.

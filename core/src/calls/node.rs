@@ -186,6 +186,9 @@ impl NodeCall {
             NodeCall::GuestResume { name, .. } => format!("resume {name}"),
             NodeCall::GuestStop { name, .. } => format!("stop {name}"),
             NodeCall::GuestReboot { name, .. } => format!("reboot {name}"),
+            NodeCall::OsCreate { guest, context, .. } if context.dumps.is_some() => {
+                format!("import the disks of {} with {}", guest.name, guest.os)
+            }
             NodeCall::OsCreate { guest, reinstall: false, .. } => {
                 format!("install {} on {}", guest.os, guest.name)
             }

@@ -12,7 +12,7 @@ fn redact(cloud_init: &mut CloudInitChange, private: &mut ParamChange<PrivateOsP
 }
 
 fn redact_add(op: &mut InstanceAdd) {
-    op.source.iter_mut().for_each(|source| source.found = None);
+    op.source.iter_mut().for_each(|source| (source.found, source.ganeti) = (None, None));
     redact(&mut op.cloud_init, &mut op.os_params_private);
     op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());
 }

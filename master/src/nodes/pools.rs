@@ -42,11 +42,14 @@ impl NodeClient {
     ///
     /// # Errors
     /// When the node is not reached or refuses.
-    pub async fn read_manifest(&self, request: v1::ReadManifestRequest) -> Result<String, CallError> {
+    pub async fn read_manifest(
+        &self,
+        request: v1::ReadManifestRequest,
+    ) -> Result<v1::ReadManifestResponse, CallError> {
         let read = |link: Arc<Link>, context| async move {
             link.node().read_manifest(v1::ReadManifestRequest { context, ..request }).await
         };
-        Ok(self.ask_storage(protocol2::BACKUPS, read).await?.manifest)
+        self.ask_storage(protocol2::BACKUPS, read).await
     }
 
     /// Reads a part of Ganeti's files, as JSON.

@@ -1,13 +1,15 @@
 //! Reads exports from a directory that a user has named, in which nothing is trusted.
 
-use std::{os::unix::fs::FileExt, path::Path};
+use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
 use muster_core::{
+    calls::{DumpName, Dumps},
     model::{Export, backup::GENERATIONS_MAX},
     names::GenerationName,
     node_access::FilePath,
 };
 use muster_host::{error_chain, failed, hex_of};
+use muster_proto::v1::ReadManifestResponse;
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -26,19 +28,29 @@ use crate::{
     },
 };
 
-/// Returns the manifest of a generation, by default the newest, or that of a plain export.
-pub(crate) fn manifest(path: &FilePath, roots: &[FilePath], number: Option<u32>) -> Result<String> {
+const GANETI_MANIFEST: &str = "config.ini";
+
+/// Returns the manifest of a generation, by default the newest, or else that of a plain export or of Ganeti's.
+pub(crate) fn manifest(
+    path: &FilePath,
+    roots: &[FilePath],
+    number: Option<u32>,
+) -> Result<ReadManifestResponse> {
     let directory = Directory::external(path, roots)?;
     let mut all = Vec::from_iter(directory.generations(MANIFEST)?);
     all.sort_by(|left, right| left.parts().cmp(&right.parts()));
     let number_of = |name: &GenerationName| name.parts().map(|(_, number)| number);
+    let own = |manifest| ReadManifestResponse { manifest, is_ganeti: false };
     match (all.iter().rfind(|name| number.is_none() || number_of(name) == number), number) {
-        (Some(name), _) => Ok(generations::read_manifest(&directory, name)?.0),
+        (Some(name), _) => Ok(own(generations::read_manifest(&directory, name)?.0)),
         (None, None) if directory.entries()?.iter().any(|file| file == EXPORT_MANIFEST) => {
-            directory.text(EXPORT_MANIFEST)
+            directory.text(EXPORT_MANIFEST).map(own)
+        }
+        (None, None) if directory.entries()?.iter().any(|file| file == GANETI_MANIFEST) => {
+            Ok(ReadManifestResponse { manifest: directory.text(GANETI_MANIFEST)?, is_ganeti: true })
         }
         (None, None) => Err(BackupError::Refused(format!(
-            "{path} has no manifest: name the directory of one instance's backups; Ganeti's exports are not supported"
+            "{path} has no manifest: name the directory of one instance's backups, or one with Ganeti's {GANETI_MANIFEST}"
         ))),
         (None, Some(number)) => {
             let known = Vec::from_iter(
@@ -71,6 +83,42 @@ pub(super) fn read_plain(directory: &Directory, index: usize, size_mib: u64, sin
     } else {
         Err(damaged(&path, format!("its checksum does not match {CHECKSUMS}")))
     }
+}
+
+/// Opens the dumps of a Ganeti export.
+pub(crate) fn open_dumps(dumps: &Dumps) -> Result<Vec<File>> {
+    let directory = Directory::external(&dumps.path, &dumps.roots)?;
+    dumps.files.iter().map(|name| Ok(directory.open(name.as_str())?.0)).collect()
+}
+
+/// Passes on a dump as a raw image. It can be longer than the exported disk, because LVM rounds volumes up.
+pub(super) fn read_dump(
+    directory: &Directory,
+    name: &DumpName,
+    exported_mib: u64,
+    size_mib: u64,
+    sink: Sink<'_>,
+) -> Result<()> {
+    let (file, path) = directory.open(name.as_str())?;
+    let length = file.metadata().map_err(failed("inspect", &path))?.len();
+    let refuse = |why| Err(BackupError::Refused(format!("{} has {length} bytes, {why}", path.display())));
+    if length < exported_mib.saturating_mul(MIB) {
+        return refuse(format!("so it is not a whole image of a disk of {exported_mib} MiB: omit --raw"));
+    }
+    if length > size_mib.saturating_mul(MIB) {
+        let needed = length.div_ceil(MIB);
+        return refuse(format!(
+            "but the disk has {size_mib} MiB: if it is an image, specify size={needed}M with --disk"
+        ));
+    }
+    let mut buffer = vec![0; CHUNK_LEN];
+    for offset in (0..length).step_by(CHUNK_LEN) {
+        let data =
+            &mut buffer[..usize::try_from(length - offset).map_or(CHUNK_LEN, |rest| rest.min(CHUNK_LEN))];
+        file.read_exact_at(data, offset).map_err(read_failed(&path))?;
+        sink(offset, if is_zero(data) { &[] } else { data })?;
+    }
+    Ok(())
 }
 
 /// Reads the first disk of a generation without a daemon, for the fuzz target.

@@ -25,7 +25,8 @@ pub(crate) fn length(image: &BackupImage) -> u64 {
     match image {
         BackupImage::Layer { size_mib, .. }
         | BackupImage::Changes { size_mib, .. }
-        | BackupImage::External { size_mib, .. } => size_mib.saturating_mul(MIB),
+        | BackupImage::External { size_mib, .. }
+        | BackupImage::Dump { size_mib, .. } => size_mib.saturating_mul(MIB),
         BackupImage::Checksums { size_mib, .. } => size_mib.saturating_mul(MIB / CHUNK * CHECKSUM_BYTES),
         BackupImage::Baseline { .. } => 0,
     }
@@ -50,6 +51,9 @@ fn read_to(node: &Node, image: &BackupImage, sink: Sink<'_>) -> Result<()> {
                 (directory, Some(name)) => Chain::open(&directory, name, *index, *size_mib)?.read(None, sink),
                 (directory, None) => external::read_plain(&directory, *index, *size_mib, sink),
             }
+        }
+        BackupImage::Dump { path, roots, file, exported_mib, size_mib, .. } => {
+            external::read_dump(&Directory::external(path, roots)?, file, *exported_mib, *size_mib, sink)
         }
         BackupImage::Baseline { .. } => Err(BackupError::Refused("a baseline cannot be read".to_owned())),
     }
@@ -105,7 +109,8 @@ pub(crate) fn writer(node: &Node, image: &BackupImage, sent_length: u64) -> Resu
         BackupImage::Layer { .. }
         | BackupImage::Checksums { .. }
         | BackupImage::Changes { .. }
-        | BackupImage::External { .. } => {
+        | BackupImage::External { .. }
+        | BackupImage::Dump { .. } => {
             Err(BackupError::Refused(format!("an image of {sent_length} bytes cannot be written there")))
         }
     }

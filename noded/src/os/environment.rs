@@ -1,7 +1,7 @@
 //! Pure functions that build the environment and the arguments of an OS definition's scripts. Names and values follow
 //! `OSCoreEnv` and `OSEnvironment` in Ganeti's `backend.py`, because existing definitions read them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fs::File};
 
 use muster_core::{
     calls::OsContext,
@@ -17,7 +17,7 @@ use crate::storage::DiskAddress;
 const ARGUMENTS_VERSION: u32 = 5;
 
 /// The operation for which a script is run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose<'a> {
     /// A system is to be installed.
     Create,
@@ -25,6 +25,8 @@ pub(super) enum Purpose<'a> {
     Reinstall,
     /// The instance has another name now.
     Rename { old_name: &'a str },
+    /// The disk at an index is to be restored from a dump.
+    Import { index: usize, dump: &'a File },
 }
 
 type Variables = Vec<(String, String)>;
@@ -73,6 +75,11 @@ pub(super) fn environment(
         Purpose::Create => ("", None),
         Purpose::Reinstall => ("INSTANCE_REINSTALL", Some("1".to_owned())),
         Purpose::Rename { old_name } => ("OLD_INSTANCE_NAME", Some(old_name.to_owned())),
+        Purpose::Import { index, .. } => {
+            let path = addresses.get(index).map(|address| address.path().display().to_string());
+            env.extend(variables("IMPORT_", [("DEVICE", path.clone()), ("DISK_PATH", path)]));
+            ("IMPORT_INDEX", Some(index.to_string()))
+        }
     };
     env.extend(variables(
         "",
@@ -102,7 +109,7 @@ pub(super) fn environment(
     env
 }
 
-/// Returns the arguments of `create` or `rename`, as Ganeti 1.2 passed them. Its instances always had a swap disk.
+/// Returns the arguments of a script, as Ganeti 1.2 passed them. Its instances always had a swap disk.
 pub(super) fn arguments(
     guest: &GuestSpec,
     addresses: &[DiskAddress],
@@ -113,7 +120,7 @@ pub(super) fn arguments(
         return Vec::new();
     }
     let names = match purpose {
-        Purpose::Create | Purpose::Reinstall => vec!["-i", guest.name.as_str()],
+        Purpose::Create | Purpose::Reinstall | Purpose::Import { .. } => vec!["-i", guest.name.as_str()],
         Purpose::Rename { old_name } => vec!["-o", old_name, "-n", guest.name.as_str()],
     };
     let disks = ["-b", "-s"].into_iter().zip(addresses);

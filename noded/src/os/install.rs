@@ -1,7 +1,7 @@
 //! Installs an operating system on an instance's disks, verifies its parameters, and updates it when the instance is
 //! renamed. Each call returns warnings for the job.
 
-use std::{os::unix::fs::FileExt, sync::atomic::Ordering, time::Duration};
+use std::{fs::File, os::unix::fs::FileExt, sync::atomic::Ordering, time::Duration};
 
 use muster_core::{
     calls::OsContext,
@@ -15,7 +15,7 @@ use super::{
     OsError, Oses, boot_check,
     definition::{Definition, Installer},
     environment::{Purpose, arguments, definition_environment, environment},
-    interface::{Scripts, VERIFY},
+    interface::{Scripts, VERIFY, check_runnable},
     script::Run,
     secrets::Secrets,
 };
@@ -23,6 +23,8 @@ use crate::{cancel::Cancel, images, progress::ProgressFn, storage::DiskStores};
 
 /// `verify` only looks at its variables.
 const VERIFY_TIME_MAX: Duration = Duration::from_secs(120);
+
+const IMPORT: &str = "import";
 
 impl Oses {
     /// Installs a guest's system. The guest is down. May be repeated after an interruption at any point.
@@ -56,6 +58,26 @@ impl Oses {
         if definition.boot.is_none() {
             warnings
                 .extend(first_sector(guest, disks).and_then(|sector| boot_check::warning(guest, &sector)));
+        }
+        Ok(warnings)
+    }
+
+    /// Restores each disk from its dump in a Ganeti export. The guest is down. May be repeated after an interruption.
+    pub(crate) fn import(
+        &self,
+        guest: &GuestSpec,
+        context: &OsContext,
+        dumps: &[File],
+        disks: &DiskStores,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, OsError> {
+        let (os, definition) = (&guest.os, self.definition(&guest.os)?);
+        let scripts = definition.scripts().filter(|scripts| scripts.folder.join(IMPORT).exists());
+        let scripts = scripts.ok_or_else(|| OsError::NoImport(os.base()))?;
+        check_runnable(&scripts.folder, IMPORT).map_err(OsError::broken(os))?;
+        let warnings = self.check_params(os, &guest.os_params, context, &definition, cancel)?;
+        for (index, dump) in dumps.iter().enumerate() {
+            self.run_script(guest, context, scripts, Purpose::Import { index, dump }, disks, cancel)?;
         }
         Ok(warnings)
     }
@@ -125,6 +147,7 @@ impl Oses {
                 arguments: &["parameters".to_owned()],
                 env: &definition_environment(os, params, context, scripts),
                 secrets: Secrets::of(context),
+                stdin: None,
                 time_max: Some(VERIFY_TIME_MAX),
             };
             self.run(&run, cancel)?;
@@ -150,10 +173,12 @@ impl Oses {
             script: match purpose {
                 Purpose::Create | Purpose::Reinstall => "create",
                 Purpose::Rename { .. } => "rename",
+                Purpose::Import { .. } => IMPORT,
             },
             arguments: &arguments(guest, &addresses, scripts, purpose),
             env: &environment(guest, context, &addresses, scripts, purpose),
             secrets: Secrets::of(context),
+            stdin: if let Purpose::Import { dump, .. } = purpose { Some(dump) } else { None },
             time_max: None,
         };
         self.run(&run, cancel)

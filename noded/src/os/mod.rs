@@ -89,6 +89,11 @@ pub(crate) enum OsError {
     /// A file could not be used.
     #[error(transparent)]
     File(#[from] FileError),
+    /// The definition cannot restore a dump.
+    #[error(
+        "OS definition {0} has no import script: specify another with -o, or --raw if the dumps are disk images"
+    )]
+    NoImport(OsName),
     /// The guest is up.
     #[error("instance {0} is running: its disks are in use")]
     Runs(String),
@@ -114,7 +119,7 @@ pub(crate) enum OsError {
     /// A script did not succeed.
     #[error("{script} of OS definition {name} {ended}{said}")]
     Script {
-        /// `verify`, `create` or `rename`.
+        /// `verify`, `create`, `import` or `rename`.
         script: &'static str,
         name: OsName,
         ended: String,

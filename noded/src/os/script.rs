@@ -27,10 +27,11 @@ pub(super) struct Run<'a> {
     pub(super) key: String,
     pub(super) name: &'a OsName,
     pub(super) scripts: &'a Scripts,
-    /// `verify`, `create` or `rename`.
+    /// `verify`, `create`, `import` or `rename`.
     pub(super) script: &'static str,
     pub(super) arguments: &'a [String],
     pub(super) env: &'a [(String, String)],
+    pub(super) stdin: Option<&'a File>,
     pub(super) secrets: Secrets,
     /// `None` for an installation, which may take any time and ends when its call is canceled.
     pub(super) time_max: Option<Duration>,
@@ -64,7 +65,8 @@ impl Oses {
     fn supervise(&self, run: &Run<'_>, log: &File, cancel: &Cancel) -> Result<Option<String>, OsError> {
         let (program, directory) = (run.scripts.folder.join(run.script), &run.scripts.folder);
         let command = Command { program: &program, arguments: run.arguments, env: run.env, directory, log };
-        let mut process = match command.spawn() {
+        let mut process = match run.stdin.map_or_else(|| command.spawn(), |file| command.spawn_reading(file))
+        {
             Ok(process) => process,
             Err(error) => return Ok(Some(format!("cannot be executed: {error}"))),
         };

@@ -16,5 +16,5 @@ pub(super) async fn read(request: v1::ReadManifestRequest) -> Result<v1::ReadMan
     let (read, _permit) = spawn_blocking(move || (external::manifest(&path, &roots, generation), permit))
         .await
         .map_err(|error| task_status(&error))?;
-    Ok(v1::ReadManifestResponse { manifest: read.map_err(|error| image_status(&error))? })
+    read.map_err(|error| image_status(&error))
 }

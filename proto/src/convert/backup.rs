@@ -1,7 +1,7 @@
 //! Converts snapshots, backup generations and schedules between protobuf and core types.
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, VolumeCopy},
+    calls::{BackupCall, BackupImage, DumpName, Dumps, VolumeCopy},
     devices::DISKS_MAX,
     model::{
         Export, Snapshot,
@@ -46,6 +46,35 @@ impl Field for VolumeCopy {
     }
 }
 
+impl Field for DumpName {
+    type Wire = String;
+
+    fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
+        DumpName::parse(&wire)
+            .ok_or_else(|| WireError::wrong(field, &wire, "expected a file name without a directory"))
+    }
+
+    fn write(self) -> String {
+        self.as_str().to_owned()
+    }
+}
+
+impl Field for Dumps {
+    type Wire = v1::Dumps;
+
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(Dumps {
+            path: Field::read(field, wire.path)?,
+            roots: Field::read(field, wire.roots)?,
+            files: Field::read(field, wire.files)?,
+        })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::Dumps { path: self.path.write(), roots: self.roots.write(), files: self.files.write() }
+    }
+}
+
 /// The index of a disk, or of the UEFI variable store after the last one.
 impl Field for usize {
     type Wire = u32;
@@ -82,6 +111,7 @@ variants! {
     Baseline { instance, volume }
     Changes { instance, disk, size_mib }
     External { path, roots, name, index, size_mib }
+    Dump { path, roots, file, index, exported_mib, size_mib }
 }
 
 impl Message for SnapshotRollback {

@@ -81,10 +81,11 @@ impl Field for SecretOsParams {
 impl Field for Box<OsContext> {
     type Wire = Option<v1::OsContext>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::OsContext { image, private_params, secret_params, nodes, created_ms, modified_ms } =
+        let v1::OsContext { image, dumps, private_params, secret_params, nodes, created_ms, modified_ms } =
             wire.unwrap_or_default();
         Ok(Box::new(OsContext {
             image: image.map(TryInto::try_into).transpose()?,
+            dumps: Field::read("context.dumps", dumps)?,
             private: fields::params("context.private_params", Overrides::from_pairs(private_params))?,
             secret: SecretOsParams(fields::params(
                 "context.secret_params",
@@ -96,9 +97,10 @@ impl Field for Box<OsContext> {
         }))
     }
     fn write(self) -> Self::Wire {
-        let OsContext { image, private, secret, nodes, created_ms, modified_ms } = *self;
+        let OsContext { image, dumps, private, secret, nodes, created_ms, modified_ms } = *self;
         Some(v1::OsContext {
             image: image.map(Into::into),
+            dumps: dumps.write(),
             private_params: private.to_map(),
             secret_params: secret.0.to_map(),
             nodes: nodes.write(),

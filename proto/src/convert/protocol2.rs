@@ -28,6 +28,7 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
             protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
         }
         NodeCall::Mirror(MirrorCall::Revoke { .. }) => Some("automatic recovery".to_owned()),
+        NodeCall::OsCreate { context, .. } if context.dumps.is_some() => Some(BACKUPS.to_owned()),
         NodeCall::OsVerify { .. } => Some("OS parameters".to_owned()),
         NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => Some("uploaded images".to_owned()),
         NodeCall::OsCreate { guest, context, .. } | NodeCall::OsRename { guest, context, .. } => {
@@ -111,7 +112,8 @@ fn new_nested_fields(op: &v1::Operation) -> Vec<&'static str> {
     if let Some(v1::operation::Operation::InstanceAdd(v1::InstanceAdd { source: Some(source), .. })) =
         &op.operation
     {
-        return Vec::from_iter(source.generation.map(|_| "source.generation"));
+        let generation = source.generation.map(|_| "source.generation");
+        return generation.into_iter().chain(source.raw.then_some("source.raw")).collect();
     }
     let Some(v1::operation::Operation::ClusterModify(op)) = &op.operation else { return Vec::new() };
     let policies = op.hook_policy.iter().filter_map(|row| row.set.as_ref());

@@ -11,6 +11,7 @@ mod enrolment;
 mod filters;
 mod frames;
 mod ganeti;
+mod ganeti_exports;
 mod group;
 mod guest_input;
 mod images;
@@ -54,13 +55,14 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 24] = [
+pub const TARGETS: [Target; 25] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
+    Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
     Target { name: "images", read: images::read, seeds: images::seeds },

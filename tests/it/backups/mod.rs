@@ -1,6 +1,7 @@
 //! Snapshots, backup generations and schedules. `noded/src/backup/tests.rs` tests the files, and `pool_contract` each pool.
 
 mod freezing;
+mod ganeti;
 mod generations;
 mod kills;
 mod paths;

@@ -262,7 +262,7 @@ fn check_devices(export: &Export, images: &[String]) -> Result<(), String> {
 }
 
 /// Applies the checks that a request's parameters and cloud-init settings get before they are stored.
-fn check_settings(export: &Export) -> Result<(), Box<dyn Error>> {
+pub(crate) fn check_settings(export: &Export) -> Result<(), Box<dyn Error>> {
     for hv in std::iter::once(&export.params.hv).chain(export.generation.as_ref().map(|it| &it.hardware)) {
         ParamChange::from(hv.clone()).refuse_cluster_only()?;
     }

@@ -314,6 +314,7 @@ impl Operation for InstanceAdd {
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
         let mut instance = bare_instance(self, given, primary, export)?;
         set_up_os(self, cluster, &mut instance, export)?;
+        self.source.iter().try_for_each(|source| source.check_dumps(&instance))?;
         import::restore_hardware(cluster, &mut instance, export);
         let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
         let mut draft = Draft::new(given, instance, self.secondary.clone());
@@ -335,6 +336,8 @@ impl Operation for InstanceAdd {
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let exported = self.source.as_ref().zip(checked.export.as_ref());
+        let images = exported.map(|(source, export)| source.image_files(export)).unwrap_or_default();
         match given.cluster.hooks.version {
             HooksVersion::V1 => {
                 let env = {
@@ -353,7 +356,7 @@ impl Operation for InstanceAdd {
                             .set("INSTANCE_ADD_MODE", "import")
                             .set("SRC_NODE", export.node.as_str())
                             .set("SRC_PATH", export.path.as_str())
-                            .optional("SRC_IMAGE", export.disks.first().map(|_| export.image_file(0))),
+                            .optional("SRC_IMAGE", images.first().cloned()),
                     }
                 };
                 Hooks::on(plan_parts::instance_nodes(given, &checked.instance)).with(env)
@@ -361,16 +364,12 @@ impl Operation for InstanceAdd {
             HooksVersion::V2 => {
                 let own = match &checked.export {
                     None => Env::new().set("ADD_MODE", "create"),
-                    Some(export) => {
-                        let images: Vec<String> =
-                            (0..export.disks.len()).map(|index| export.image_file(index)).collect();
-                        Env::new()
-                            .set("ADD_MODE", "import")
-                            .set("SRC_NODE", export.node.as_str())
-                            .set("SRC_PATH", export.path.as_str())
-                            .list("SRC_IMAGE", &images)
-                            .list("SRC_IMAGES", &images)
-                    }
+                    Some(export) => Env::new()
+                        .set("ADD_MODE", "import")
+                        .set("SRC_NODE", export.node.as_str())
+                        .set("SRC_PATH", export.path.as_str())
+                        .list("SRC_IMAGE", &images)
+                        .list("SRC_IMAGES", &images),
                 };
                 Hooks::instance(given, &checked.instance).with(own)
             }
@@ -395,7 +394,8 @@ impl Operation for InstanceAdd {
             plan = plan.harmless(install::create(given.cluster, instance, &self.os_params_secret, false));
         }
         let kept = mirroring::followers(given.cluster, instance);
-        if installed || instance.disks.iter().any(|disk| disk.is_adopted()) {
+        let is_scripted = installed || self.source.as_ref().is_some_and(ImportSource::runs_script);
+        if is_scripted || instance.disks.iter().any(|disk| disk.is_adopted()) {
             // New files are empty on both sides, and an export's images are written on both sides.
             plan = mirroring::plan_fill(plan, given.cluster, instance, &kept);
         } else {

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{draft::Draft, nics};
+use super::{draft::Draft, ganeti_export::GanetiExport, install, nics};
 use crate::{
-    calls::{BackupImage, Call, Image, NodeCall},
+    calls::{BackupImage, Call, Dumps, Image, NodeCall},
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance, backup::Generation},
@@ -38,6 +38,12 @@ pub struct ImportSource {
     /// The export at that path, which the master reads at submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<Box<Export>>,
+    /// The rest of that export, if Ganeti wrote it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ganeti: Option<Box<GanetiExport>>,
+    /// Copies Ganeti's dumps as disk images, without the `import` script of the OS definition.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raw: bool,
     #[serde(default)]
     pub omitted: Omitted,
     /// The NICs that the export may have when the job starts. Locks are taken before the export is read, so they come from here.
@@ -69,6 +75,8 @@ impl ImportSource {
             export,
             generation: None,
             found: None,
+            ganeti: None,
+            raw: false,
             omitted: Omitted::default(),
             expected_nics: Vec::new(),
         }
@@ -122,6 +130,36 @@ impl ImportSource {
         self.find(cluster)
     }
 
+    /// Whether the `import` script of the OS definition fills the disks.
+    pub(super) fn runs_script(&self) -> bool {
+        !self.raw && self.ganeti.as_ref().is_some_and(|ganeti| !ganeti.dumps.is_empty())
+    }
+
+    /// Checks that the dumps of a Ganeti export can be restored in the requested way.
+    pub(super) fn check_dumps(&self, instance: &Instance) -> Result<(), Refusal> {
+        const RAW: &str = "or --raw if the dumps are disk images";
+        let (node, os) = (&self.node, &instance.os);
+        if self.raw && self.ganeti.is_none() {
+            Err(Refusal(format!("{} is not the directory of a Ganeti export: omit --raw", self.export)))
+        } else if self.runs_script() && (os.is_none() || instance.os_is_image) {
+            Err(Refusal(format!("OS {os} has no import script: specify an OS definition with -o, {RAW}")))
+        } else if self.runs_script() && instance.primary != *node {
+            Err(Refusal(format!(
+                "the import script must run on the node that has the dumps: specify -n {node}, {RAW}"
+            )))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the file name of each exported disk.
+    pub(super) fn image_files(&self, export: &Export) -> Vec<String> {
+        match &self.ganeti {
+            Some(ganeti) => ganeti.dumps.iter().map(|file| file.as_str().to_owned()).collect(),
+            None => (0..export.disks.len()).map(|index| export.image_file(index)).collect(),
+        }
+    }
+
     /// Writes the export's images to the instance's new volumes; removing those undoes it.
     pub(super) fn plan_copies(
         &self,
@@ -130,6 +168,15 @@ impl ImportSource {
         export: &Export,
         instance: &Instance,
     ) -> Plan {
+        if let Some((path, ganeti)) = self.path().zip(self.ganeti.as_ref()) {
+            plan.warnings.extend(ganeti.warnings.iter().cloned());
+            let roots = cluster.allowed.directories.iter().cloned().collect();
+            let dumps = Dumps { path, roots, files: ganeti.dumps.clone() };
+            return match self.runs_script() {
+                true => plan.harmless(install::import(cluster, instance, dumps)),
+                false => plan_raw_dumps(plan, &dumps, export, instance),
+            };
+        }
         match (self.path(), &export.generation) {
             // All others are checked while they are read.
             (None, None) => {
@@ -196,6 +243,25 @@ impl ImportSource {
         }
         locks.shared(LockName::Exports(&self.node)).shared(LockName::Export(&self.export, &self.node))
     }
+}
+
+/// Copies each dump to all volumes of its disk.
+fn plan_raw_dumps(mut plan: Plan, dumps: &Dumps, export: &Export, instance: &Instance) -> Plan {
+    for (index, (file, disk)) in dumps.files.iter().zip(&instance.disks).enumerate() {
+        let from = Image::Backup(BackupImage::Dump {
+            path: dumps.path.clone(),
+            roots: dumps.roots.clone(),
+            file: file.clone(),
+            index,
+            exported_mib: export.disks[index].size_mib,
+            size_mib: disk.size_mib,
+        });
+        for (node, volume) in disk.volumes(&instance.primary) {
+            plan =
+                plan.harmless(plan_parts::copy((&export.node, from.clone()), (node, volumes::image(volume))));
+        }
+    }
+    plan
 }
 
 /// Sets the hardware of a generation on the instance, where it would now inherit other values.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, MasterCall, NodeCall, OsContext},
+    calls::{Call, Dumps, MasterCall, NodeCall, OsContext},
     cloud_init::{CloudInit, CloudInitChange, SshKey},
     model::{Cluster, Instance},
     names::OsName,
@@ -153,6 +153,15 @@ pub(super) fn create(
         (Box::new(GuestSpec::of(cluster, instance)), context(cluster, instance, secret));
     guest.disks.retain(|spec| instance.disks.iter().any(|disk| disk.id == spec.id && !disk.is_adopted()));
     Call::Node(instance.primary.clone(), NodeCall::OsCreate { guest, reinstall, context })
+}
+
+/// Returns the call in which the definition restores the dumps of a Ganeti export.
+pub(super) fn import(cluster: &Cluster, instance: &Instance, dumps: Dumps) -> Call {
+    let mut call = create(cluster, instance, &SecretOsParams::default(), false);
+    if let Call::Node(_, NodeCall::OsCreate { context, .. }) = &mut call {
+        context.dumps = Some(dumps);
+    }
+    call
 }
 
 /// Adds the step in which the definition verifies the instance's OS parameters, if it has any.

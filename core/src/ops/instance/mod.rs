@@ -5,6 +5,7 @@ mod conversion;
 pub(super) mod disks;
 mod draft;
 pub(super) mod failover;
+mod ganeti_export;
 pub(super) mod hotplug;
 pub(super) mod import;
 mod install;

@@ -75,7 +75,8 @@ impl World {
             BackupImage::Layer { .. }
             | BackupImage::Changes { .. }
             | BackupImage::Baseline { .. }
-            | BackupImage::External { .. } => Err(format!("cannot read {image:?}")),
+            | BackupImage::External { .. }
+            | BackupImage::Dump { .. } => Err(format!("cannot read {image:?}")),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use muster_core::{
     model::{Cluster, backup::manifest},
-    ops::{InstanceAdd, Op},
+    ops::Op,
     text::visible_line,
 };
 use muster_proto::v1;
@@ -15,13 +15,14 @@ pub(super) async fn read_source(
     cluster: &Cluster,
     op: &mut Op,
 ) -> Result<(), Status> {
-    let Op::InstanceAdd(InstanceAdd { source: Some(source), .. }) = op else { return Ok(()) };
+    let Op::InstanceAdd(add) = op else { return Ok(()) };
+    let Some(source) = &mut add.source else { return Ok(()) };
     // The job reports a node that cannot be used.
     let is_usable = cluster.nodes.get(&source.node).is_some_and(|node| !node.offline && !node.hooks_only);
     let Some(path) = source.path().filter(|_| is_usable) else { return Ok(()) };
-    let refuse = |why: &str| {
-        Status::failed_precondition(format!("cannot import from {}: {}", source.node, visible_line(why)))
-    };
+    let node = source.node.clone();
+    let refuse =
+        |why: &str| Status::failed_precondition(format!("cannot import from {node}: {}", visible_line(why)));
     let roots = cluster.allowed.directories.iter().map(ToString::to_string).collect();
     let request = v1::ReadManifestRequest {
         context: None,
@@ -29,9 +30,14 @@ pub(super) async fn read_source(
         roots,
         generation: source.generation,
     };
-    let text = async { handle.nodes.node(&source.node)?.read_manifest(request).await }.await;
-    let export =
-        manifest::parse(&text.map_err(|error| refuse(&error.to_string()))?, &source.node, path.as_str());
+    let read = async { handle.nodes.node(&node)?.read_manifest(request).await }.await;
+    let read = read.map_err(|error| refuse(&error.to_string()))?;
+    if read.is_ganeti {
+        return add
+            .read_ganeti_export(cluster, &read.manifest)
+            .map_err(|why| refuse(&format!("{path}/config.ini: {why}")));
+    }
+    let export = manifest::parse(&read.manifest, &node, path.as_str());
     source.found =
         Some(Box::new(export.map_err(|why| refuse(&format!("invalid manifest in {path}: {why}")))?));
     source.expect_nics(cluster);

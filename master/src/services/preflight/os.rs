@@ -149,7 +149,9 @@ fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd)
             )
             .next()
     };
-    let used = match &add.os {
+    // Unlike the OS of Muster's own export, that of Ganeti's may never have been on this cluster.
+    let foreign = add.source.as_ref().filter(|it| it.ganeti.is_some()).and_then(|it| it.found.as_ref());
+    let used = match add.os.as_ref().or(foreign.map(|export| &export.os)) {
         Some(os) => OsUse::named(os, add.force_variant, &add.os_params),
         None if add.os_params.is_empty()
             && add.os_params_private.is_empty()
@@ -161,7 +163,7 @@ fn of_add(handle: &ClusterHandle, cluster: &Cluster, op: &Op, add: &InstanceAdd)
     };
     let used = used.with_private(&add.os_params_private, &add.os_params_secret).resolved(cluster);
     Some(OsUse {
-        is_required: add.source.is_none()
+        is_required: (add.source.is_none() || foreign.is_some())
             && add.template.has_disks()
             && !add.no_install
             && !add.adopts_first_disk(),

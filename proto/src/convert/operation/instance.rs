@@ -71,7 +71,12 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
         Err(_) => fields::instance("source.export", &wire.export)?.into(),
     };
     let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
-    Ok(ImportSource { omitted, generation: wire.generation, ..ImportSource::new(node, export) })
+    Ok(ImportSource {
+        omitted,
+        generation: wire.generation,
+        raw: wire.raw,
+        ..ImportSource::new(node, export)
+    })
 }
 
 impl Message for InstanceAdd {
@@ -156,6 +161,7 @@ impl Message for InstanceAdd {
                 node: source.node.into(),
                 export: source.export,
                 generation: source.generation,
+                raw: source.raw,
                 omit_network: source.omitted.network,
                 omit_ip: source.omitted.ip,
                 omit_tags: source.omitted.tags,

@@ -1,0 +1,308 @@
+//! Translates the `config.ini` of a Ganeti export, in which nothing is trusted.
+//!
+//! A setting that Muster cannot honour refuses the import, unless the request overrides it. No message repeats a value of the
+//! section `os_private`.
+
+use std::{collections::BTreeMap, net::IpAddr, str::FromStr};
+
+use configparser::ini::Ini;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    calls::DumpName,
+    devices::{DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
+    model::{Cluster, Export, ExportedDisk, ExportedNic, InstanceParams, backup::manifest},
+    names::{InstanceName, NetworkName, OsName},
+    ops::{Change, DISK_MIB_MAX, ImportSource, InstanceAdd},
+    params::{DiskType, Overrides, ParamChange, ParamSet, Params, RESET, Support, resolve, shown},
+    tags::{Tag, Tags},
+};
+
+/// Ganeti writes about 160 keys for the largest instance. The limit bounds the warnings and errors.
+const KEYS_MAX: usize = 256;
+
+/// Values that mean something else in Muster: the parameter, Ganeti's value and its equivalent.
+const EQUIVALENTS: [(&str, &str, &str); 4] = [
+    ("machine_version", "", "pc"),
+    ("cpu_type", "", "qemu64"),
+    ("disk_cache", "default", "writeback"),
+    ("disk_discard", "default", "ignore"),
+];
+
+/// The parts of a Ganeti export that an [`Export`] lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GanetiExport {
+    /// The file of each disk.
+    pub dumps: Vec<DumpName>,
+    pub warnings: Vec<String>,
+}
+
+type Pairs = BTreeMap<String, String>;
+
+struct Section {
+    name: &'static str,
+    pairs: Pairs,
+}
+
+impl Section {
+    fn of(ini: &Ini, name: &'static str) -> Result<Self, String> {
+        let entries = ini.get_map_ref().get(name).into_iter().flatten();
+        match entries.map(|(key, value)| Some((key.clone(), value.clone()?))).collect::<Option<Pairs>>() {
+            None => Err(format!("[{name}] has a line that is not KEY = VALUE")),
+            Some(pairs) if pairs.len() > KEYS_MAX => Err(format!("[{name}] has more than {KEYS_MAX} keys")),
+            Some(pairs) => Ok(Section { name, pairs }),
+        }
+    }
+
+    /// Returns a value, unless it is empty or Python's `None`.
+    fn get(&self, key: &str) -> Option<&str> {
+        self.pairs.get(key).map(String::as_str).filter(|value| !["", "None"].contains(value))
+    }
+
+    fn optional<T>(
+        &self,
+        key: &str,
+        expected: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, String> {
+        let invalid =
+            |value| format!("invalid {key} = {} in [{}]: expected {expected}", shown(value), self.name);
+        self.get(key).map(|value| parse(value).ok_or_else(|| invalid(value))).transpose()
+    }
+
+    fn required<T>(&self, key: &str, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, String> {
+        self.optional(key, expected, parse)?.ok_or_else(|| format!("{key} is missing in [{}]", self.name))
+    }
+
+    fn count(&self, key: &str, max: usize) -> Result<u8, String> {
+        self.required(key, &format!("0 to {max}"), |text| {
+            parsed(text).filter(|count| usize::from(*count) <= max)
+        })
+    }
+}
+
+fn parsed<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok()
+}
+
+/// The request for which an export is translated, and the findings so far.
+struct Translation<'a> {
+    cluster: &'a Cluster,
+    op: &'a InstanceAdd,
+    source: &'a ImportSource,
+    /// The settings that the request must override.
+    obstacles: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl InstanceAdd {
+    /// Records the export that a `config.ini` describes as the source of this import.
+    ///
+    /// # Errors
+    /// If the file is damaged, or has settings that Muster cannot honour and that the import does not override.
+    pub fn read_ganeti_export(&mut self, cluster: &Cluster, text: &str) -> Result<(), String> {
+        let Some(source) = &self.source else { return Ok(()) };
+        let mut ini = Ini::new();
+        ini.set_inline_comment_symbols(Some(&[]));
+        ini.set_multiline(true);
+        ini.read(text.to_owned())?;
+        let translation =
+            Translation { cluster, op: self, source, obstacles: Vec::new(), warnings: Vec::new() };
+        let (export, ganeti) = translation.export(&ini)?;
+        let mut source =
+            ImportSource { found: Some(Box::new(export)), ganeti: Some(Box::new(ganeti)), ..source.clone() };
+        source.expect_nics(cluster);
+        if source.runs_script() {
+            self.primary.get_or_insert_with(|| source.node.clone());
+        }
+        self.source = Some(source);
+        Ok(())
+    }
+}
+
+impl Translation<'_> {
+    fn export(mut self, ini: &Ini) -> Result<(Export, GanetiExport), String> {
+        let (head, instance) = (Section::of(ini, "export")?, Section::of(ini, "instance")?);
+        head.required("version", "0", |version| (version == "0").then_some(()))?;
+        let params = self.instance_params(ini, &instance)?;
+        let disk_count = instance.count("disk_count", DISKS_MAX)?;
+        let nic_count = if self.op.no_nics { 0 } else { instance.count("nic_count", NICS_MAX)? };
+        // Ganeti gives PCI slots to the disks and then to the NICs, but none to SCSI disks.
+        let hv = resolve(&[&params.hv.changed(&self.op.hv).map_err(|why| why.0)?]);
+        let (first_disk, first_nic) =
+            if hv.disk_type == DiskType::ScsiHd { (nic_count, 0) } else { (0, disk_count) };
+        let disks = (0..disk_count).map(|index| disk(&instance, index, Slot::Port(first_disk + index)));
+        let (disks, dumps) = disks.collect::<Result<_, _>>()?;
+        let nics = (0..nic_count).map(|index| self.nic(&instance, index, Slot::Port(first_nic + index)));
+        let nics = Some(nics.collect::<Result<_, _>>()?);
+        let os = head.optional("os", "the name of an OS", |name| OsName::parse(name).ok())?;
+        let seconds: Option<u64> = head.optional("timestamp", "a number", parsed)?;
+        let export = Export {
+            uuid: Uuid::nil(),
+            instance: instance.required("name", "a host name", |name| InstanceName::parse(name).ok())?,
+            node: self.source.node.clone(),
+            path: self.source.export.clone(),
+            disks,
+            params,
+            os: os.unwrap_or_else(|| OsName::parse("none").expect("none is a valid name")),
+            created_ms: seconds.unwrap_or(0).saturating_mul(1000),
+            did_shutdown: false,
+            nics,
+            tags: self.tags(&instance)?,
+            os_is_image: false,
+            cloud_init: None,
+            generation: None,
+        };
+        if !self.obstacles.is_empty() {
+            return Err(self.obstacles.join("; "));
+        }
+        manifest::check_settings(&export).map_err(|why| why.to_string())?;
+        Ok((export, GanetiExport { dumps, warnings: self.warnings }))
+    }
+
+    fn instance_params(&mut self, ini: &Ini, instance: &Section) -> Result<InstanceParams, String> {
+        let pairs = |name| Section::of(ini, name).map(|section| section.pairs);
+        let hv = self.hypervisor_pairs(instance, pairs("hypervisor")?);
+        let mut be = pairs("backend")?;
+        be.remove("memory");
+        // Old releases wrote these only in [instance].
+        for (name, key) in [("maxmem", "memory"), ("vcpus", "vcpus")] {
+            if let Some(value) = instance.get(key) {
+                be.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
+        let (op, mut public, private) = (self.op, pairs("os")?, pairs("os_private")?);
+        // A name that is in both sections stays private.
+        public.retain(|name, _| !private.contains_key(name));
+        Ok(InstanceParams {
+            hv: self.table_params(hv, &op.hv, "-H ")?,
+            be: self.table_params(be, &op.be, "-B ")?,
+            os: self.params(public, &op.os_params, "-O ")?,
+            os_private: self.params(private, &op.os_params_private, "--os-parameters-private ")?,
+        })
+    }
+
+    fn hypervisor_pairs(&mut self, instance: &Section, mut pairs: Pairs) -> Pairs {
+        if let Some(other) = instance.get("hypervisor").filter(|name| *name != "kvm" && !pairs.is_empty()) {
+            let names = Vec::from_iter(pairs.keys().map(|name| shown(name))).join(", ");
+            self.warnings
+                .push(format!("the parameters of hypervisor {} are not imported: {names}", shown(other)));
+            return Pairs::new();
+        }
+        pairs.values_mut().filter(|value| *value == "None").for_each(String::clear);
+        for (name, theirs, ours) in EQUIVALENTS {
+            if pairs.get(name).is_none_or(|value| value == theirs) {
+                pairs.insert(name.to_owned(), ours.to_owned());
+            }
+        }
+        pairs
+    }
+
+    /// Translates a family that has a table. No request can override an unknown name, so that only gets a warning.
+    fn table_params<T: Params>(
+        &mut self,
+        mut pairs: Pairs,
+        requested: &ParamChange<T>,
+        flag: &str,
+    ) -> Result<Overrides<T>, String> {
+        pairs.retain(|name, value| match T::def(name).filter(|def| !def.is_cluster_only) {
+            Some(def) => matches!(def.support, Support::Honoured(_)) || def.default != value,
+            None => {
+                let (kind, name, value) = (T::NAME, shown(name), shown(value));
+                self.warnings.push(format!(
+                    "{kind} parameter {name}={value} is not imported: instances have no such parameter"
+                ));
+                false
+            }
+        });
+        self.params(pairs, requested, flag)
+    }
+
+    /// Validates the parameters that the request does not override. `flag` precedes such an override.
+    fn params<T: ParamSet>(
+        &mut self,
+        mut pairs: Pairs,
+        requested: &ParamChange<T>,
+        flag: &str,
+    ) -> Result<Overrides<T>, String> {
+        pairs.retain(|name, _| requested.get(name).is_none());
+        pairs.retain(|name, value| {
+            let why = match ParamChange::<T>::from_pairs([(name, &*value)]) {
+                Ok(_) if value == RESET => {
+                    self.warnings.push(format!(
+                        "{} parameter {name} is not imported: Muster cannot store its value",
+                        T::KIND
+                    ));
+                    return false;
+                }
+                Ok(change) => {
+                    self.warnings.extend(change.warnings());
+                    return true;
+                }
+                Err(why) if T::expand(name).is_ok() => format!("{why} ({flag}{name}={RESET} overrides it)"),
+                Err(why) => why.0,
+            };
+            self.obstacles.push(why);
+            false
+        });
+        Overrides::from_pairs(pairs).map_err(|why| why.0)
+    }
+
+    fn nic(&mut self, instance: &Section, index: u8, slot: Slot) -> Result<ExportedNic, String> {
+        let key = |name: &str| format!("nic{index}_{name}");
+        let requested = self.op.nics.get(usize::from(index)).cloned().unwrap_or_default();
+        let is_kept = requested.network.is_none() && !self.source.omitted.network;
+        let network =
+            instance.get(&key("network")).filter(|_| is_kept).and_then(|id| self.network(id, index));
+        // A network supplies the parameters of its NICs.
+        let has_params = network.is_none() && !matches!(requested.network, Some(Change::Set(_)));
+        let pair = |name: &str| {
+            let value = instance.pairs.get(&key(name)).filter(|value| has_params && *value != "None")?;
+            Some((name.to_owned(), value.clone()))
+        };
+        let pairs = ["mode", "link", "vlan"].into_iter().filter_map(pair).collect();
+        Ok(ExportedNic {
+            name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
+            slot,
+            mac: instance.required(&key("mac"), "a unicast MAC address", Mac::parse)?,
+            ip: instance.optional(&key("ip"), "an IP address", parsed::<IpAddr>)?.map(|ip| ip.to_canonical()),
+            network,
+            params: self.params(pairs, &requested.params, &format!("--net {index}:"))?,
+        })
+    }
+
+    /// Finds a network by its UUID, or by its name, which old releases wrote.
+    fn network(&mut self, id: &str, index: u8) -> Option<(Uuid, NetworkName)> {
+        let found =
+            self.cluster.networks.values().find(|it| parsed(id) == Some(it.uuid) || it.name.as_str() == id);
+        if found.is_none() {
+            self.obstacles.push(format!(
+                "NIC {index} is in the unknown network {} (--net {index}:network=NAME or --net {index}:network=none overrides it)",
+                shown(id)
+            ));
+        }
+        found.map(|it| (it.uuid, it.name.clone()))
+    }
+
+    fn tags(&self, instance: &Section) -> Result<Tags, String> {
+        let tags =
+            instance.pairs.get("tags").filter(|_| !self.source.omitted.tags && self.op.tags.is_empty());
+        let tags = tags.into_iter().flat_map(|tags| tags.split_whitespace()).map(Tag::parse);
+        let refuse = |why: String| format!("{why} (--no-tags omits the tags)");
+        let tags = tags.collect::<Result<Tags, _>>().map_err(|why| refuse(why.to_string()))?;
+        Tags::default().with(&tags).map_err(|why| refuse(why.to_string()))
+    }
+}
+
+fn disk(instance: &Section, index: u8, slot: Slot) -> Result<(ExportedDisk, DumpName), String> {
+    let key = |name: &str| format!("disk{index}_{name}");
+    let size = |text: &str| parsed(text).filter(|mib| (1..=DISK_MIB_MAX).contains(mib));
+    let disk = ExportedDisk {
+        name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
+        slot,
+        size_mib: instance.required(&key("size"), &format!("1 to {DISK_MIB_MAX} MiB"), size)?,
+        params: Overrides::default(),
+    };
+    Ok((disk, instance.required(&key("dump"), "a file name without a directory", DumpName::parse)?))
+}
