@@ -16,6 +16,22 @@ pub(super) const MISSING: [(&str, &str); 1] = [(
     "the cluster's name is not looked up in DNS; specify the address, or omit both flags",
 )];
 
+/// Words that many of Ganeti's commands take, with the hint for any command that refuses them.
+pub(super) const COMMON: &[(&[&str], &str)] = &[
+    (&["-d", "--debug"], "omit this flag; `gnt-job info 17` shows the steps and scripts of a job"),
+    (&["-v", "--verbose"], "omit this flag: this command has no verbose mode"),
+    (
+        &["--reason", "--priority", "--submit", "--print-jobid", "--dry-run"],
+        "omit this flag: this command takes no job options",
+    ),
+    (&["--roman"], "omit this flag: numbers are always decimal"),
+    (
+        &["debug"],
+        "there is no gnt-debug; `gnt-job info 17` shows the lock that a job waits for, and \
+         `gnt-hooks explain instance start web1` what an operation would do",
+    ),
+];
+
 pub(super) const HINTS: &[Hint] = &[
     (
         ANY_INSTANCE,
@@ -24,7 +40,7 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (
         ANY_INSTANCE,
-        &["--ext-params"],
+        &["-e", "--ext-params"],
         "give each disk its provider: `gnt-instance modify --disk 0:provider=san web1`",
     ),
     (
@@ -42,7 +58,7 @@ pub(super) const HINTS: &[Hint] = &[
     (
         &["instance add", "instance modify"],
         &["-c", "--communication"],
-        "instance communication is not supported",
+        "instance communication is not supported; `--user-data FILE` passes data to cloud-init",
     ),
     (
         &["instance modify"],
@@ -68,7 +84,19 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (
         &["instance reinstall"],
-        &["--select-os", "--all", "--force-multiple", "--node", "--primary", "--secondary", "--tags"],
+        &[
+            "--select-os",
+            "--all",
+            "--force-multiple",
+            "--node",
+            "--primary",
+            "--secondary",
+            "--tags",
+            "--instance",
+            "--node-tags",
+            "--pri-node-tags",
+            "--sec-node-tags",
+        ],
         "specify one instance and its OS definition: `gnt-instance reinstall -o debian web1`",
     ),
     (
@@ -91,6 +119,26 @@ pub(super) const HINTS: &[Hint] = &[
         &["--disks"],
         "all disks are replaced together; `gnt-instance add-mirror -b 0 -n node2 web1` adds a replica of one disk",
     ),
+    (
+        &["instance add", "backup import"],
+        &["--helper-startup-timeout", "--helper-shutdown-timeout"],
+        "omit this flag: OS scripts run on the node, without a helper guest",
+    ),
+    (
+        &["instance move"],
+        &["--ignore-consistency"],
+        "a move reads the disks on the primary node; if that is lost, use `gnt-instance failover --ignore-consistency web1`",
+    ),
+    (
+        &["instance activate-disks"],
+        &["--ignore-size", "--wait-for-sync"],
+        "omit this flag; `gnt-instance sync-mirrors --wait web1` waits for the replicas",
+    ),
+    (
+        &["instance deactivate-disks"],
+        &["-f", "--force"],
+        "stop the guest first: `gnt-instance shutdown web1`",
+    ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
     (
         &["instance change-group", "group evacuate"],
@@ -105,7 +153,13 @@ pub(super) const HINTS: &[Hint] = &[
     ),
     (
         &["backup export", "backup import", "instance move"],
-        &["--compress", "--transport-compression", "--zero-free-space"],
+        &[
+            "--compress",
+            "--transport-compression",
+            "--zero-free-space",
+            "--zeroing-timeout-fixed",
+            "--zeroing-timeout-per-mib",
+        ],
         "omit this flag: disks are copied as they are",
     ),
     (
@@ -128,6 +182,14 @@ pub(super) const HINTS: &[Hint] = &[
         &[],
         "out-of-band management is not supported; `gnt-instance shutdown --all` stops all instances",
     ),
+    (&["node list-drbd"], &[], "there is no DRBD; `gnt-instance info web1` shows the replicas of each disk"),
+    (
+        &["node add"],
+        &["--force-join", "--no-node-setup"],
+        "omit this flag: a host prepares itself when it joins with a token from `gnt-node token create`",
+    ),
+    (&["node modify"], &["--node-powered"], "the power state is not recorded; use `--offline yes`"),
+    (&["storage diagnose"], &[], "`gnt-storage info` shows each pool with its problems"),
     (
         &["node restricted-command"],
         &[],
@@ -209,9 +271,83 @@ pub(super) const HINTS: &[Hint] = &[
             "--new-spice-certificate",
             "--new-rapi-certificate",
             "--rapi-certificate",
+            "--cluster-domain-secret",
+            "--spice-certificate",
+            "--spice-ca-certificate",
+            "--no-ssh-key-check",
+            "--ssh-key-bits",
+            "--ssh-key-type",
         ],
         "the cluster has only its CA and the nodes' certificates: `--new-cluster-certificate --new-node-certificates`; \
          the configuration of muster-web names the remote API's certificate",
+    ),
+    (
+        &["cluster activate-master-ip", "cluster deactivate-master-ip"],
+        &[],
+        "the master always holds its address; `gnt-cluster modify --master-ip none` removes it from the cluster",
+    ),
+    (
+        &["cluster show-ispecs-cmd", "group show-ispecs-cmd"],
+        &[],
+        "`gnt-cluster info` and `gnt-group info` show the instance policies",
+    ),
+    (
+        &["cluster upgrade"],
+        &[],
+        "install the new packages host by host; `gnt-cluster version` shows the version in use",
+    ),
+    (CLUSTER, &["-C"], "there is no candidate pool; use `gnt-node modify --master-candidate yes node2`"),
+    (CLUSTER, &["--maintain-node-health"], "omit this flag: an outdated copy of a guest is always stopped"),
+    (
+        CLUSTER,
+        &["--use-external-mip-script"],
+        "use hook scripts in master-ip-turnup-post.d and master-ip-turndown-pre.d",
+    ),
+    (
+        CLUSTER,
+        &["--install-image", "--zeroing-image", "--compression-tools"],
+        "omit this flag: OS scripts run on the node, and disks are copied as they are",
+    ),
+    (
+        &["cluster modify"],
+        &["--max-running-jobs", "--max-tracked-jobs"],
+        "a job filter with the action RATE_LIMIT limits the running jobs: see `gnt-filter add --help`",
+    ),
+    (
+        &["cluster modify"],
+        &["--instance-communication-network"],
+        "use cloud-init to pass data to a guest: `gnt-instance modify --user-data FILE web1`",
+    ),
+    (
+        &["cluster modify"],
+        &["--enabled-data-collectors", "--data-collector-interval"],
+        "there is no monitoring daemon; read /metrics of muster-web instead",
+    ),
+    (&["cluster destroy"], &["--ya-rly"], "use `--yes-do-it`"),
+    (
+        &["cluster redist-conf", "job cancel"],
+        &["--yes-do-it", "--ya-rly"],
+        "omit this flag: this command needs no confirmation",
+    ),
+    (
+        &["cluster verify"],
+        &["--debug-simulate-errors", "--verify-ssh-clutter"],
+        "omit this flag: Muster neither simulates errors nor uses SSH",
+    ),
+    (
+        &["cluster verify", "cluster verify-disks"],
+        &["-g", "--node-group"],
+        "omit this flag: all groups are checked",
+    ),
+    (
+        &["cluster master-failover", "cluster masterfailover"],
+        &["--ignore-offline-nodes"],
+        "omit this flag: only the master candidates vote, and a majority of them is enough",
+    ),
+    (
+        &["cluster copyfile"],
+        &["--use-replication-network"],
+        "omit this flag: files go to the nodes' primary addresses",
     ),
     (&["cluster repair-disk-sizes"], &[], "`gnt-cluster verify-disks` checks the disks"),
     (
@@ -219,6 +355,7 @@ pub(super) const HINTS: &[Hint] = &[
         &["--pending", "--queued", "--waiting"],
         "specify the jobs; `gnt-job list --pending --no-headers -o id` prints their IDs",
     ),
+    (&["job list"], &["--archived"], "archived jobs are not listed, but `gnt-job info 17` still finds one"),
     (
         &["job change-priority"],
         &[],

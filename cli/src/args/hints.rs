@@ -6,7 +6,7 @@ use std::{ffi::OsString, path::Path};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::hint_table::{HINTS, Hint, MISSING};
+use super::hint_table::{COMMON, HINTS, Hint, MISSING};
 
 /// What is never offered for a word that looks like it: verbs (by their beginning) and flags that may cost data.
 const NEVER_OFFERED: [&str; 8] =
@@ -26,6 +26,7 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
     error.remove(ContextKind::Suggested);
     let mut hints = hints(&words(argv), error.get(ContextKind::InvalidSubcommand));
     hints.extend(missing);
+    hints.extend(common_hint(&error));
     for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg] {
         let guesses = match error.remove(kind) {
             Some(ContextValue::String(guess)) => vec![guess],
@@ -43,6 +44,13 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(hints));
     }
     error
+}
+
+/// Returns the hint for an unknown word that many of Ganeti's commands take.
+fn common_hint(error: &clap::Error) -> Option<String> {
+    let unknown = error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
+    let word = unknown.or_else(|| error.get(ContextKind::InvalidSubcommand))?.to_string();
+    COMMON.iter().find(|(words, _)| words.contains(&word.as_str())).map(|(_, text)| (*text).to_owned())
 }
 
 /// Returns the hints for missing flags that Ganeti does not require.
