@@ -25,11 +25,11 @@ from qa import qa_config, qa_rapi, qa_utils
 import qa_config as qa_config_again
 import qa_utils as qa_utils_again
 
-TEMPLATE = "file"
+TEMPLATE = "drbd"
 NAMES = ["qa-inst1", "qa-inst2", "qa-inst3", "qa-inst4", "qa-inst5"]
 settings = {
     "name": "cluster",
-    "enabled-hypervisors": "fake",
+    "enabled-hypervisors": "kvm",
     "enabled-disk-templates": [TEMPLATE, "diskless"],
     "os": os_name,
     "maxmem": "128M",

@@ -14,17 +14,18 @@ const FAILING: &[(&str, &str)] = &[
     ("cluster copyfile", "the allow list needs the exact path, and the step's is random"),
     ("job queue", "there is no gnt-debug"),
     ("node modify", "master candidates are chosen by an admin: there is no pool size"),
-    ("node storage", "there are no storage pools to list or modify"),
+    ("node storage", "there is no modify-storage: LVM's own tools change physical volumes"),
     ("group add with options", "there are no node parameters"),
     (
         "group assign-nodes",
-        "it expects a refusal to split a mirrored instance, and none exists at that point",
+        "it expects a refusal to split a mirrored instance between groups, which Muster allows",
     ),
     ("instance rename", "it expects a refusal because of /etc/hosts, but names are not resolved"),
 ];
 
 const STEPS: usize = 51;
-const PASSING_MIN: usize = 37;
+/// One of these is the hotplug step, which the suite itself skips with the fake hypervisor.
+const PASSING_MIN: usize = 43;
 /// The steps run several hundred commands, each in a shell.
 const LIMIT: Duration = Duration::from_secs(600);
 

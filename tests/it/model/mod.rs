@@ -1,7 +1,9 @@
 //! Instances with several disks and NICs, and their parameters.
 
+mod batch;
 mod compat;
 mod devices;
+mod ganeti_commands;
 mod ganeti_qa;
 mod grpc;
 mod guests;

@@ -1,39 +1,45 @@
 //! Ganeti's own tests of the remote API, and its tools.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{Web, ask, ganeti, htools_env, serve};
-use crate::cluster::{Cluster, run};
+use crate::cluster::{Cluster, run, start};
+use crate::guests;
 use crate::python::{python, tests_dir};
 
 /// Steps of Ganeti's tests that fail here, and why. This list may only get shorter.
-const FAILING: [(&str, &str); 4] = [
-    ("filters", "Muster's queue has no filters"),
-    ("instance", "disks need not be activated, and nothing is sent to other clusters"),
-    ("add several", "there is no job that only makes others"),
-    ("remove several", "they were not added"),
-];
+const FAILING: [(&str, &str); 1] =
+    [("instance", "it ends with prepare-export, but nothing is sent to other clusters")];
+/// The steps boot a guest several times.
+const LIMIT: Duration = Duration::from_secs(600);
 
 #[test]
 fn ganetis_own_tests_of_the_api_pass() {
     let Some(ganeti) = ganeti() else { return };
-    let cluster = Cluster::up(2);
-    for node in [1, 2] {
-        cluster.os(node, "noop", "exit 0");
-    }
+    let cluster = guests::cluster(2);
     let web = serve(&cluster, "");
+    // Only admins change job filters.
+    fs::write(cluster.dir().join("web/users"), "admin admin admin\n").unwrap();
     let mut command = Command::new(python());
     command.arg(tests_dir().join("python/ganeti_qa.py")).arg(ganeti);
-    command.args([&web.address, "writer", "writer", "node1", "node2", "noop"]);
-    let output = run(command).exits(0);
+    command.args([&web.address, "admin", "admin", "node1", "node2", "tiny"]);
+    let output = start(command, "").finish_within(LIMIT).exits(0);
     let steps: Vec<(&str, &str)> = output.stdout.lines().filter_map(|line| line.split_once('\t')).collect();
     assert_eq!(steps.len(), 26, "{output}");
     let failed: Vec<&str> =
         steps.iter().filter(|(_, result)| *result != "ok").map(|(step, _)| *step).collect();
     assert_eq!(failed, FAILING.map(|(step, _)| step), "{output}");
+    assert!(output.stdout.contains("prepare-export"), "{output}");
+    // The suite skips these steps unless the disks are mirrored.
+    let jobs = cluster.ok("job list --no-headers --separator=: -o status,summary").stdout;
+    for operation in ["INSTANCE_MIGRATE", "INSTANCE_FAILOVER"] {
+        assert_eq!(jobs.matches(&format!("success:{operation}(")).count(), 2, "{jobs}");
+    }
 }
 
 /// A program of Debian's package, which is not installed.
