@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The settings that Muster lacks, each with its default in JSON, and with advice.
-const LACKING: [(&str, &str, &str); 11] = [
+const LACKING: [(&str, &str, &str); 14] = [
     ("mac_prefix", "\"aa:00:00\"", "a network can have a MAC prefix"),
     ("default_iallocator", "\"hail\"", "give -I to each command"),
     ("hidden_os", "[]", "every OS definition is listed"),
@@ -37,6 +37,9 @@ const LACKING: [(&str, &str, &str); 11] = [
     ("ndparams/oob_program", "\"\"", "see gnt cluster modify --fence-command"),
     ("ndparams/exclusive_storage", "false", "use a storage pool for each device"),
     ("ndparams/ovs", "false", "set up Open vSwitch ports in the tap script"),
+    ("diskparams/plain/stripes", "1", "new logical volumes are linear"),
+    ("diskparams/drbd/data-stripes", "1", "new logical volumes are linear"),
+    ("diskparams/drbd/protocol", "\"C\"", "mirrors are always synchronous"),
 ];
 
 /// A Ganeti cluster.
@@ -238,7 +241,8 @@ impl GanetiConfig {
     }
 
     fn note_lacking(&self, notes: &mut Assessment) {
-        let others = Value::from_iter(self.cluster.others.clone());
+        let mut others = Value::from_iter(self.cluster.others.clone());
+        others["diskparams"] = serde_json::json!(self.cluster.diskparams);
         for (path, default, advice) in LACKING {
             let value = others.pointer(&format!("/{path}")).map(Value::to_string);
             if let Some(value) = value.filter(|it| ![default, "null", "\"\""].contains(&it.as_str())) {
@@ -271,7 +275,7 @@ impl GanetiConfig {
             );
         }
         if !self.filters.is_empty() {
-            notes.note("job filters are not imported", "a script in global-pre.d can deny jobs");
+            notes.note("job filters are not imported", "add them with gnt filter add");
         }
     }
 }

@@ -30,6 +30,7 @@ pub(super) type Names = BTreeMap<String, IgnoredAny>;
 /// The configuration of a Ganeti cluster.
 #[derive(Deserialize)]
 pub struct GanetiConfig {
+    pub(super) version: u64,
     pub(super) cluster: Cluster,
     pub(super) nodes: BTreeMap<Uuid, Node>,
     pub(super) nodegroups: BTreeMap<Uuid, Group>,

@@ -199,6 +199,9 @@ impl GanetiConfig {
                 values.insert("disk_cache".to_owned(), "none".to_owned());
             }
             own.hv = params::machine(values, found);
+            if self.version >= 3_010_000 && own.hv.get("disk_type") == Some("ide") {
+                found.note("its IDE disks get the positions of Ganeti 3.0, and so other serial numbers and by-path names", "make sure that the guest mounts by UUID or label");
+            }
         } else {
             found.refuse(
                 format!("its hypervisor is {:?}, but Muster runs only KVM guests", instance.hypervisor),
@@ -212,6 +215,12 @@ impl GanetiConfig {
             "-O ",
             found,
         );
+        if own.be.get("minmem") != own.be.get("maxmem") {
+            found.note(
+                "minmem has no effect, because Muster does not balloon guests",
+                "leave room for maxmem on its nodes",
+            );
+        }
         for name in instance.osparams_private.iter().flat_map(|it| it.keys()) {
             found.note(
                 format!("the private OS parameter {name} is not imported"),

@@ -20,6 +20,7 @@ pub use config::{AdminState, GanetiConfig};
 pub use disks::{SourceDisk, SourcePool, SourceVolume};
 pub use guest::SourceGuest;
 pub use instance::{SourceInstance, SourceNic};
+pub(crate) use params::{pin_machine, respell};
 
 /// The first VNC port of a node that is also in a Ganeti cluster. Ganeti assigns VNC and DRBD ports upwards from 11000.
 pub const VNC_PORT_FIRST: u16 = 14_000;

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::{Assessment, config::Values};
 use crate::params::{
-    Chipset, DiskType, HvParams, MachineLayout, Overrides, ParamChange, ParamSet, ParamValue, RESET, Support,
+    CdromType, Chipset, DiskType, HvParams, MachineLayout, Overrides, ParamChange, ParamSet, ParamValue,
+    RESET, Support,
 };
 
 /// The limits that Ganeti has unless a site changes them. With these, a busy guest never finishes migrating.
@@ -80,9 +81,61 @@ pub(super) fn hypervisor(mut values: Texts, found: &mut Assessment) -> Overrides
             "change it in Ganeti: gnt-instance modify -H kvm_extra=",
         );
     }
+    // So may a URL.
+    for name in
+        ["cdrom_image_path", "cdrom2_image_path"].into_iter().filter(|name| value(name).contains("://"))
+    {
+        values.remove(name);
+        found.refuse(
+            format!("{name} is a URL"),
+            format!("change it in Ganeti: gnt-instance modify -H {name}=FILE"),
+        );
+    }
     if values.remove("migration_mode").is_some_and(|mode| mode != "live") {
         found.note("migration_mode is not imported", "migrations are always live");
     }
+    respell(&mut values);
+    translate(&values, "-H ", found)
+}
+
+/// Translates the effective hypervisor parameters of an instance into those that give it the same machine.
+pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<HvParams> {
+    let value = |name: &str| values.get(name).map_or("", String::as_str);
+    if value("kvm_extra").contains("virtio-rng-pci,") {
+        found.reboot("the random number generator of kvm_extra has options", "import it with a reboot");
+        found.note(
+            "the options of the random number generator are not imported",
+            "it gets the first free PCI slot, and no rate limit",
+        );
+    }
+    pin_machine(&mut values);
+    let own =
+        hypervisor(values, found).without(|name| HvParams::def(name).is_some_and(|def| def.is_cluster_only));
+    let hv = crate::params::resolve(&[&own]);
+    if hv.machine_version.chipset() != Chipset::Pc {
+        found.refuse(
+            format!("machine_version={} is not a pc type", hv.machine_version.as_str()),
+            "move it with an export and an import",
+        );
+    }
+    if hv.disk_type == DiskType::Ide {
+        found.reboot("it has IDE disks", "import it with a reboot");
+    }
+    if hv.cdrom_types() != [None; 2] {
+        found.reboot("it has a CD-ROM image", "import it with a reboot");
+    }
+    if hv.cdrom_types().iter().flatten().any(|model| *model != CdromType::Ide) {
+        found.note(
+            "its CD-ROM drive gets an address after the disks, whose names may change",
+            "make sure that the guest mounts by UUID or label",
+        );
+    }
+    own
+}
+
+/// Replaces the hypervisor values that Ganeti reads differently with what they mean there.
+pub(crate) fn respell(values: &mut Texts) {
+    let value = |name: &str| values.get(name).map_or("", String::as_str);
     for (applies, name, meaning) in [
         (value("disk_cache") == "default", "disk_cache", "writeback"),
         (value("disk_aio") == "native", "disk_cache", "none"),
@@ -93,21 +146,13 @@ pub(super) fn hypervisor(mut values: Texts, found: &mut Assessment) -> Overrides
             values.insert(name.to_owned(), meaning.to_owned());
         }
     }
-    translate(&values, "-H ", found)
 }
 
-/// Translates the effective hypervisor parameters of an instance into those that give it the same machine.
-pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<HvParams> {
+/// Adds the hypervisor values that Ganeti's machine implies.
+pub(crate) fn pin_machine(values: &mut Texts) {
     let value = |name: &str| values.get(name).map_or("", String::as_str);
     let layout =
         if value("kvm_extra").trim().is_empty() { MachineLayout::Ganeti } else { MachineLayout::GanetiRng };
-    if value("kvm_extra").contains("virtio-rng-pci,") {
-        found.reboot("the random number generator of kvm_extra has options", "import it with a reboot");
-        found.note(
-            "the options of the random number generator are not imported",
-            "it gets the first free PCI slot, and no rate limit",
-        );
-    }
     let has_cdrom = !(value("cdrom_image_path").is_empty() && value("cdrom2_image_path").is_empty());
     let cdrom = if has_cdrom && value("disk_type") == "paravirtual" { "paravirtual" } else { "" };
     for (name, implied) in [
@@ -126,20 +171,4 @@ pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<Hv
             implied.clone_into(value);
         }
     }
-    let own =
-        hypervisor(values, found).without(|name| HvParams::def(name).is_some_and(|def| def.is_cluster_only));
-    let hv = crate::params::resolve(&[&own]);
-    if hv.machine_version.chipset() != Chipset::Pc {
-        found.refuse(
-            format!("machine_version={} is not a pc type", hv.machine_version.as_str()),
-            "move it with an export and an import",
-        );
-    }
-    if hv.disk_type == DiskType::Ide {
-        found.reboot("it has IDE disks", "import it with a reboot");
-    }
-    if has_cdrom {
-        found.reboot("it has a CD-ROM image, whose drive may get another address", "import it with a reboot");
-    }
-    own
 }

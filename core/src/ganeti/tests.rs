@@ -46,7 +46,8 @@ fn parameters_are_translated_or_reported() {
         ("kvm_extra", "-device virtio-rng-pci", Verdict::Live, "ganeti-rng"),
         ("security_model", "pool", Verdict::Live, "security_model=pool is not imported"),
         ("disk_type", "ide", Verdict::Reboot, "IDE"),
-        ("cdrom_image_path", "/srv/a.iso", Verdict::Reboot, "CD-ROM"),
+        ("cdrom_image_path", "/srv/a.iso", Verdict::Reboot, "whose names may change"),
+        ("cdrom_image_path", &format!("http://a:{}@b/", sample::SECRET), Verdict::Refused, "is a URL"),
         ("cpu_mask", "1-3", Verdict::Refused, "-H cpu_mask=all"),
         ("spice_bind", "0.0.0.0", Verdict::Refused, "SPICE"),
         ("nic_type", "pcnet", Verdict::Refused, "nic_type=pcnet"),
@@ -116,4 +117,44 @@ fn errors_name_the_place_and_never_the_value() {
     }
     let text = sample::config("/srv").to_string();
     assert!(GanetiConfig::parse(&text.as_bytes()[..900]).err().unwrap().contains("not valid JSON"));
+}
+
+/// Digests are stored, so a change would close the way back for instances that an earlier release has imported.
+#[test]
+fn the_digest_of_a_record_is_stable() {
+    assert_eq!(changed("drbd1", |_| ()).record.digest.to_string(), "2cd058c4-4c2f-5864-88cb-479bc64524ff");
+}
+
+#[test]
+fn settings_that_muster_lacks_are_noted() {
+    let mut config = sample::config("/srv");
+    config["cluster"]["diskparams"]["plain"]["stripes"] = json!(2);
+    config["cluster"]["mac_prefix"] = json!("aa:11:22");
+    config["cluster"]["default_iallocator"] = json!("hail");
+    let notes = Vec::from_iter(
+        parse(&config)
+            .unwrap()
+            .cluster()
+            .notes
+            .0
+            .into_iter()
+            .map(|it| it.reason.replace(" is not imported", "")),
+    );
+    assert_eq!(
+        notes,
+        ["mac_prefix=\"aa:11:22\"", "diskparams/plain/stripes=2", "the private parameter token of OS none"]
+    );
+    assert_verdict(
+        &changed("file1", |it| it["beparams"]["maxmem"] = json!(64)),
+        Verdict::Live,
+        "does not balloon",
+    );
+}
+
+#[test]
+fn ide_disks_of_ganeti_3_1_get_a_note() {
+    let mut config = sample::config("/srv");
+    config["version"] = json!(3_010_000);
+    config["cluster"]["hvparams"]["kvm"]["disk_type"] = json!("ide");
+    assert_verdict(&parse(&config).unwrap().instances()[0], Verdict::Reboot, "other serial numbers");
 }

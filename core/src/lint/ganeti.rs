@@ -28,12 +28,12 @@ const DEPENDENCIES: [(&str, &str, &str); 4] = [
         "use the files in GANETI_DATA_DIR, or the output of gnt",
     ),
     (
-        r"\b(gnt-(?:debug|filter)|ganeti-(?:watcher|cleaner|listrunner)|h(?:bal|check|info|roller|space) .*?(?:-L|--luxi)|harep)\b",
+        r"\b(gnt-debug|ganeti-(?:watcher|cleaner|listrunner)|h(?:bal|check|info|roller|space) .*?(?:-L|--luxi)|harep)\b",
         "needs Ganeti's daemons",
         "see the command equivalents in docs/from-ganeti.md",
     ),
     (
-        r"\b(gnt-(?:backup|cluster|group|instance|job|network|node|os|storage))\b",
+        r"\b(gnt-(?:backup|cluster|filter|group|instance|job|network|node|os|storage))\b",
         "reaches Ganeti for as long as that is installed, also when Muster runs the script",
         "run `gnt instance` and so on instead if GANETI_OPERATION_PATH is set, which only Muster does",
     ),

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use crate::{
     calls::DumpName,
     devices::{DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
+    ganeti,
     model::{Cluster, Export, ExportedDisk, ExportedNic, InstanceParams, backup::manifest},
     names::{InstanceName, NetworkName, OsName},
     ops::{Change, DISK_MIB_MAX, ImportSource, InstanceAdd},
@@ -21,14 +22,6 @@ use crate::{
 
 /// Ganeti writes about 160 keys for the largest instance. The limit bounds the warnings and errors.
 const KEYS_MAX: usize = 256;
-
-/// Values that mean something else in Muster: the parameter, Ganeti's value and its equivalent.
-const EQUIVALENTS: [(&str, &str, &str); 4] = [
-    ("machine_version", "", "pc"),
-    ("cpu_type", "", "qemu64"),
-    ("disk_cache", "default", "writeback"),
-    ("disk_discard", "default", "ignore"),
-];
 
 /// The parts of a Ganeti export that an [`Export`] lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,10 +184,10 @@ impl Translation<'_> {
             return Pairs::new();
         }
         pairs.values_mut().filter(|value| *value == "None").for_each(String::clear);
-        for (name, theirs, ours) in EQUIVALENTS {
-            if pairs.get(name).is_none_or(|value| value == theirs) {
-                pairs.insert(name.to_owned(), ours.to_owned());
-            }
+        ganeti::respell(&mut pairs);
+        ganeti::pin_machine(&mut pairs);
+        if self.op.hv.get("machine_version").is_some_and(|it| it == RESET || it.contains("q35")) {
+            pairs.remove("machine_layout");
         }
         pairs
     }
