@@ -17,8 +17,8 @@ echo 20 >ganeti_api_version
 echo default >variants.list
 printf 'colour any word\npassword a secret\n' >parameters.list
 for script in create rename verify export import; do echo '#!/bin/sh' >$script; done
-echo "exec gzip -1 <\"\$EXPORT_DEVICE\"" >>export
-echo "gunzip | dd of=\"\$IMPORT_DEVICE\" conv=notrunc bs=1M" >>import
+echo "exec gzip -1 <\"\$EXPORT_DEVICE\"" >>./export
+echo "gunzip | dd of=\"\$IMPORT_DEVICE\" conv=notrunc bs=1M" >>./import
 chmod 755 create rename verify export import
 
 cd /tmp/guest

@@ -94,12 +94,12 @@ const CANCELED: &str = "canceled: ";
 const LOST: &str = "lost: ";
 
 /// Phases of operations that these lines do not reach, and where they are shown: a change of masters is two daemons' business
-/// (`hooks_insight`), and guests migrate and are installed where they are real (`qemu`, `oses`, `corpus`). Nodes that are
-/// evacuated run the hooks of the jobs that follow.
+/// (`hooks_insight`), and guests move and are installed where they are real (`qemu`, `oses`, `corpus`, `moving_in`). Nodes
+/// that are evacuated run the hooks of the jobs that follow.
 fn elsewhere(version: HooksVersion) -> &'static [&'static str] {
     match version {
         HooksVersion::V1 => &["OP_MASTER_FAILOVER"],
-        HooksVersion::V2 => &["OP_INSTANCE_MIGRATE", "OP_INSTANCE_REINSTALL"],
+        HooksVersion::V2 => &["OP_INSTANCE_MIGRATE", "OP_INSTANCE_REINSTALL", "OP_GANETI_INSTANCE_IMPORT"],
     }
 }
 

@@ -114,7 +114,7 @@ fn a_guest_moves_in_live_and_back_and_in_again_with_a_reboot() {
         assert_eq!((in_guest("facts"), data()), (facts.clone(), after.clone()), "{system}");
         assert!(boots.insert(in_guest(BOOT_ID)));
         if system == "Ganeti" {
-            sh("gnt-backup export --noshutdown -n node1 web1");
+            sh("gnt-backup export --shutdown-timeout 0 -n node1 web1");
         }
     }
     cluster.ok("import ganeti finish -f");
@@ -141,7 +141,7 @@ fn scsi_disks_and_hotplugged_nics_keep_their_names() {
     in_guest("true");
     // Ganeti 3.1 hotplugs by default.
     sh(
-        "gnt-instance modify $(gnt-instance modify --help | grep -om1 ' --hotplug ') --net 1:remove web1; gnt-instance modify -B memory=320M web1",
+        "gnt-instance modify $(gnt-instance modify --help | grep -owm1 -e --hotplug) --net 1:remove web1; gnt-instance modify -B memory=320M web1",
     );
     let (facts, boot) = (in_guest("facts"), in_guest(BOOT_ID));
     assert!(facts.contains("nic ens14") && !facts.contains("ens13") && facts.contains("disk sda"), "{facts}");
@@ -156,7 +156,7 @@ fn scsi_disks_and_hotplugged_nics_keep_their_names() {
 #[test]
 fn after_a_failed_live_import_the_guest_runs_on_in_ganeti() {
     let Some(cluster) = site(&format!(
-        "{IDLE},vga=cirrus,serial_console=false,usb_mouse=mouse,use_chroot=true,security_model=user,security_domain=nobody"
+        "{IDLE},vga=cirrus,serial_console=false,use_chroot=true,security_model=user,security_domain=nobody"
     )) else {
         return;
     };
@@ -167,7 +167,10 @@ fn after_a_failed_live_import_the_guest_runs_on_in_ganeti() {
     sh("rm -r /etc/ganeti/hooks");
     // No file tells of this device, so the receiver rejects the guest at the very end.
     qmp(Path::new(MONITOR), "device_add", json!({ "driver": "usb-kbd", "id": "extra" }));
-    cluster.gnt(LIVE).exits(1).says(&["usb-kbd"]);
+    let client = until_death(&cluster, LIVE, "undo.after");
+    assert_eq!(runners(&cluster), ["Ganeti"]);
+    cluster.devcluster(&["start", "master"]).exits(0);
+    client.finish().exits(1).says(&["usb-kbd"]);
     assert_only_in(&cluster, "Ganeti");
     qmp(Path::new(MONITOR), "device_del", json!({ "id": "extra" }));
     assert_eq!((pid(), sh("stat -c %h:%u /srv/ganeti/file-storage/web1/*")), (before, "1:0".to_owned()));
@@ -203,8 +206,10 @@ fn dies(cluster: &Cluster, command: &str, point: &str) -> bool {
     if has_died {
         sh("gnt-instance startup web1 || true");
         assert!(runners(cluster).len() <= 1, "{command} at {point}");
-        cluster.devcluster(&["start", "master"]).exits(0);
+    } else {
+        cluster.devcluster(&["kill", "master"]).exits(0);
     }
+    cluster.devcluster(&["start", "master"]).exits(0);
     client.finish().exits(0);
     has_died
 }

@@ -33,8 +33,18 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 9] =
-    ["base64", "configparser", "humantime", "regex-lite", "rpds", "serde", "serde_json", "thiserror", "uuid"];
+const CORE_DEPENDENCIES: [&str; 10] = [
+    "base64",
+    "configparser",
+    "humantime",
+    "regex-lite",
+    "rpds",
+    "serde",
+    "serde_json",
+    "serde_path_to_error",
+    "thiserror",
+    "uuid",
+];
 
 fn manifest(name: &str) -> toml::Table {
     read(&format!("{name}/Cargo.toml")).parse().unwrap()

@@ -50,12 +50,13 @@ pub(super) fn cluster_import() -> GanetiClusterImport {
     GanetiClusterImport { node: None, found: Some(Box::new(config().cluster())) }
 }
 
-/// Imports `file1` live, and any other instance with a reboot. `drbd1` has no NIC.
+/// Imports `file1` live, and any other instance with a reboot. `file1` loses its NIC.
 pub(super) fn import(name: &str) -> GanetiInstanceImport {
     let (instance, live, (runtime, line)) = (instance_name(name), name == "file1", sample::runtime());
     let mut source = config().instance_named(&instance).expect("the sample has it");
-    source.nics.retain(|_| name != "drbd1");
+
     source.set_guest(SourceGuest::parse(runtime.to_string().as_bytes(), &line).ok().filter(|_| live));
+    source.nics.retain(|_| !live);
     GanetiInstanceImport { instance, live, shutdown_timeout_s: None, found: Some(Box::new(source)) }
 }
 

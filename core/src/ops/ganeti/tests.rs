@@ -44,13 +44,13 @@ fn names_and_addresses_are_reserved_while_ganeti_has_them() {
         nics: examples::devices(&[nic]),
         ..examples::instance_add(DiskTemplate::Diskless, None)
     };
-    for cluster in [moving(), after(&imported("file1"), &give_back("file1")).unwrap()] {
+    for cluster in [moving(), after(&imported("plain1"), &give_back("plain1")).unwrap()] {
         for op in [
-            add("0:mac=aa:00:00:77:00:00"),
-            add("0:network=old,ip=10.77.0.2"),
-            InstanceAdd { name: instance_name("file1"), ..add("0:link=br0") },
+            add("0:mac=aa:00:00:77:00:02"),
+            add("0:network=old,ip=10.77.0.4"),
+            InstanceAdd { name: instance_name("plain1"), ..add("0:link=br0") },
         ] {
-            assert_refused(&cluster, &op, "reserved for the Ganeti instance file1");
+            assert_refused(&cluster, &op, "reserved for the Ganeti instance plain1");
         }
         let added = after(&cluster, &add("0:network=old,ip=pool")).unwrap();
         assert_eq!(added.instances.values().next().unwrap().ip().unwrap().to_string(), "10.77.0.9");

@@ -468,18 +468,13 @@ fn rows_of_snapshots() -> Vec<Row> {
 
 fn rows_of_moves_from_ganeti() -> Vec<Row> {
     let of = |op_id, prefix| Row {
-        example: 1,
-        target: "drbd1",
-        pre: MAIL,
-        post: MAIL,
-        variables: "INSTANCE_DISK0_VG=xenvg",
+        target: "file1",
+        pre: "node1 node2",
+        post: "node1 node2",
         ..row(op_id, op_id, prefix, Object::Instance)
     };
     vec![
-        Row {
-            variables: "MIGRATE_LIVE=False;INSTANCE_DISK0_VG=xenvg",
-            ..of("OP_GANETI_INSTANCE_IMPORT", "instance-takeover")
-        },
+        Row { variables: "MIGRATE_LIVE=True", ..of("OP_GANETI_INSTANCE_IMPORT", "instance-takeover") },
         of("OP_GANETI_GIVE_BACK", "instance-giveback"),
     ]
 }
