@@ -114,7 +114,7 @@ fn a_guest_moves_in_live_and_back_and_in_again_with_a_reboot() {
         assert_eq!((in_guest("facts"), data()), (facts.clone(), after.clone()), "{system}");
         assert!(boots.insert(in_guest(BOOT_ID)));
         if system == "Ganeti" {
-            sh("gnt-backup export --shutdown-timeout 0 -n node1 web1");
+            sh("gnt-backup export --long-sleep --shutdown-timeout 0 -n node1 web1");
         }
     }
     cluster.ok("import ganeti finish -f");
