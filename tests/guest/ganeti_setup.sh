@@ -45,10 +45,12 @@ chmod 755 lab-init usr/bin/facts
 { cat /boot/initrd.img-*; find . | cpio --quiet -o -H newc | gzip; } >/srv/lab-initrd
 install -m 644 /boot/vmlinuz-* /srv/lab-kernel
 
+# Ganeti 3.1 fails to export over an address that has a name: it expects that name in the cluster's certificate.
+ip addr add 192.0.2.11/32 dev lo
 least=disk-size=0,cpu-count=1,disk-count=0,memory-size=1,nic-count=0,spindle-use=0
 most=disk-size=65536,cpu-count=8,disk-count=16,memory-size=8192,nic-count=8,spindle-use=12
 boot="kernel_path=/srv/lab-kernel,initrd_path=/srv/lab-initrd,kernel_args=quiet no_timer_check rdinit=/lab-init"
 gnt-cluster init --no-etc-hosts --no-ssh-init --master-netdev=br0 --enabled-hypervisors=kvm -N link=br0 \
     --enabled-disk-templates=file,diskless --file-storage-dir=/srv/ganeti/file-storage \
     -H "kvm:kvm_path=/usr/bin/qemu-system-x86_64,vhost_net=false,$boot" \
-    --ipolicy-bounds-specs="min:$least/max:$most" cluster.lab.test
+    --ipolicy-bounds-specs="min:$least/max:$most" --secondary-ip=192.0.2.11 cluster.lab.test
