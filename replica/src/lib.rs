@@ -19,6 +19,7 @@
 //! | `encoding` | the versioned encoding of everything that is stored or sent |
 
 mod encoding;
+mod leader_contact;
 mod log;
 mod log_file;
 mod machine;

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, watch};
 use uuid::Uuid;
 
 use crate::{
+    leader_contact::LeaderContact,
     log::Log,
     log_file::LogError,
     machine::Machine,
@@ -88,7 +89,7 @@ pub(crate) struct Inner {
     pub(crate) change: Mutex<()>,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) log: Log,
-    leader_contact: std::sync::Mutex<Option<std::time::Instant>>,
+    leader_contact: std::sync::Mutex<LeaderContact>,
     store: Store,
     copies: SnapshotFiles,
 }
@@ -196,13 +197,13 @@ impl Replica {
 
     /// A message from another member; the caller has checked who sends it.
     pub async fn receive(&self, message: &[u8]) -> io::Result<Vec<u8>> {
-        let on_append = || *lock(&self.0.leader_contact) = Some(std::time::Instant::now());
+        let on_append = || lock(&self.0.leader_contact).hear(std::time::Instant::now());
         wire::answer(&self.0.raft, self.0.format, message, on_append).await
     }
 
-    /// Returns the time at which this process last heard from another member as the leader.
+    /// Returns the time at which this process last followed another member as the leader.
     pub fn last_leader_contact(&self) -> Option<std::time::Instant> {
-        *lock(&self.0.leader_contact)
+        lock(&self.0.leader_contact).followed
     }
 
     /// A copy of the store from another member. The file may be gone afterwards.
