@@ -68,6 +68,8 @@ fn guests_that_qemu_could_not_start_are_refused() {
     for (disks, hv, nic, why) in [
         (1, "disk_aio=native", "", "disk_aio=native"),
         (1, "disk_aio=native,disk_cache=none", "", ""),
+        (1, "machine_layout=ganeti", "", "unless machine_version is a pc type"),
+        (1, "machine_layout=ganeti,machine_version=pc", "", ""),
         (1, "kernel_path=/srv/boot/vmlinuz", "", ""),
         (1, "kernel_path=/srv/boots/vmlinuz", "", "below an allowed directory (/srv/boot)"),
         (1, "initrd_path=/etc/shadow", "", "initrd_path=/etc/shadow"),

@@ -62,6 +62,7 @@ fn context(setting: &str) -> Result<&'static str, &'static str> {
             Ok("cdrom_image_path=/bin/sh cdrom2_image_path=/bin/sh")
         }
         _ if setting.starts_with("scsi_controller_type=") => Ok("disk_type=scsi-hd"),
+        _ if setting.starts_with("machine_layout=") => Ok("machine_version=pc"),
         _ => Ok(""),
     }
 }
