@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use muster_client::{Master, answer, words::denial};
+use muster_client::{Master, answer, balance::operation_of, words::denial};
 use muster_core::{
     engine::{Dependency, Ending},
     placement::{self, Model},
@@ -11,7 +11,7 @@ use muster_core::{
 use muster_host::{UserFile, error_chain};
 use muster_proto::{
     convert::placement::{balance_plan, capacity_request},
-    v1::{self, BalancePlan, BalanceStep, Job, operation::Operation},
+    v1::{self, BalancePlan, Job},
 };
 use serde_json::json;
 use tonic::{Response, Status};
@@ -124,27 +124,6 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
     result
 }
 
-/// Returns the job of a step. Its target is named, so a job fails if its instance has moved since the plan was made.
-fn job_of(step: &BalanceStep) -> v1::Operation {
-    let instance = step.instance.clone();
-    let operation = if render::is_migration(step) {
-        let node = Some(step.primary.clone());
-        Operation::InstanceMigrate(v1::InstanceMigrate {
-            instance,
-            node,
-            allow_failover: true,
-            ..Default::default()
-        })
-    } else {
-        Operation::DisksReplace(v1::DisksReplace {
-            instance,
-            new_secondary: step.secondary.clone(),
-            ..Default::default()
-        })
-    };
-    v1::Operation { operation: Some(operation) }
-}
-
 /// The jobs of a plan so far.
 #[derive(Default)]
 struct Run {
@@ -167,9 +146,10 @@ impl Run {
         for batch in plan.steps.chunk_by(|one, next| one.batch == next.batch) {
             let first = self.ids.len();
             for step in batch {
-                let id = operation::submit(master, job_of(step), &flags)
-                    .await
-                    .inspect_err(|_| self.note_stop(plan))?;
+                let id =
+                    operation::submit(master, v1::Operation { operation: Some(operation_of(step)) }, &flags)
+                        .await
+                        .inspect_err(|_| self.note_stop(plan))?;
                 self.ids.push(id);
             }
             let ids = self.ids[first..].to_vec();

@@ -1,5 +1,6 @@
 //! Balancing plans and capacity, as text and as JSON.
 
+use muster_client::balance::is_migration;
 use muster_core::text::{counted, size, visible};
 use muster_proto::v1::{BalancePlan, BalanceStep, Capacity};
 use serde_json::{Value as Json, json};
@@ -8,10 +9,6 @@ use super::list::Columns;
 
 /// The remaining violations that the text names.
 const REMAINING_SHOWN: usize = 10;
-
-pub(crate) fn is_migration(step: &BalanceStep) -> bool {
-    step.primary != step.from_primary
-}
 
 fn action(step: &BalanceStep) -> &'static str {
     if is_migration(step) { "migrate" } else { "replace-disks" }
