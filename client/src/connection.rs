@@ -23,8 +23,8 @@ use muster_proto::{
         job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
         master_service_client::MasterServiceClient, operation_service_client::OperationServiceClient,
         placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
-        schedule_service_client::ScheduleServiceClient, token_service_client::TokenServiceClient,
-        watcher_service_client::WatcherServiceClient,
+        schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
+        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -295,6 +295,11 @@ impl Master {
     /// Asks about the cluster.
     pub fn queries(&self) -> QueryServiceClient<Line> {
         QueryServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client of the reduced listings.
+    pub fn summaries(&self) -> SummaryServiceClient<Line> {
+        SummaryServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Runs commands on nodes and copies files to them.

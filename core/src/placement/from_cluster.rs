@@ -1,5 +1,7 @@
 //! Builds the model of a live cluster from its configuration and its hosts.
 
+use std::collections::BTreeMap;
+
 use super::{
     hosts::{Host, Hosts},
     layout::{self, Amounts, Group, Layout, NodeState, amount, real, whole},
@@ -124,6 +126,18 @@ pub fn committed<'a>(
         let replica = Amounts { disk: guest.replica_disk, ..Amounts::default() };
         sum.plus(if instance.primary == *node { guest.on_primary() } else { replica }, 1)
     })
+}
+
+/// Returns the memory that a node needs to take over those of its secondary instances that any one node runs.
+pub fn reserved_memory<'a>(cluster: &Cluster, secondaries: impl Iterator<Item = &'a Instance>) -> u64 {
+    let mut by_primary = BTreeMap::<_, u64>::new();
+    for instance in secondaries.filter(|instance| !instance.offline) {
+        let be = cluster.be_of(instance);
+        if be.auto_balance {
+            *by_primary.entry(&instance.primary).or_default() += be.memory_mib();
+        }
+    }
+    by_primary.into_values().max().unwrap_or_default()
 }
 
 fn fields(node: &Node, group: &Group, host: Option<&Host>) -> NodeFields {

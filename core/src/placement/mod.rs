@@ -40,7 +40,7 @@ pub use balance::{BalanceOptions, BalancePlan, Move, balance};
 pub use capacity::{Capacity, CapacityRequest, Size, capacity};
 pub use choose::{Candidates, Choice, Request};
 pub use explain::by_reason;
-pub use from_cluster::{committed, limits_of};
+pub use from_cluster::{committed, limits_of, reserved_memory};
 pub use hosts::{Host, Hosts, PoolState};
 pub use layout::Amounts;
 pub use ledger::Ledger;

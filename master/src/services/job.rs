@@ -3,7 +3,7 @@
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::Stream;
-use muster_core::engine::{Job, WaitReason};
+use muster_core::engine::{Job, JobBrief, WaitReason};
 use muster_proto::{
     convert::job as convert,
     transport::Peer,
@@ -25,6 +25,37 @@ const FOLLOW_EVENTS_MAX: usize = 64;
 const CYCLE_PERIOD: Duration = Duration::from_secs(5);
 /// Jobs that one request may archive by their numbers.
 const ARCHIVE_IDS_MAX: usize = 10_000;
+
+/// The jobs that a listing looks at.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Active,
+    /// All that are not archived.
+    All,
+}
+
+/// Lists the jobs that pass a filter, by ID.
+pub(super) async fn list(
+    handle: &ClusterHandle,
+    scope: Scope,
+    is_wanted: impl Fn(&JobBrief) -> bool,
+) -> Result<v1::ListJobsResponse, Status> {
+    let waiting = handle.ask(Command::Waiting).await?;
+    // In this order: a job that is finished meanwhile is in one of them at least.
+    let mut present = handle.view.jobs();
+    let finished = if scope == Scope::All { handle.view.finished_jobs() } else { Vec::new() };
+    present.retain(|view| (scope == Scope::All || !view.job.over()) && is_wanted(&view.job.brief()));
+    let cluster = handle.view.cluster();
+    let present = present.into_iter().map(|view| v1::Job {
+        progress: view.progress.as_ref().map(Into::into),
+        ..convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref())
+    });
+    let finished = finished.iter().filter(|job| is_wanted(job)).map(|job| convert::job_finished(job));
+    let mut jobs: Vec<v1::Job> = finished.chain(present).collect();
+    jobs.sort_by_key(|job| job.id);
+    jobs.dedup_by_key(|job| job.id);
+    Ok(v1::ListJobsResponse { jobs })
+}
 
 pub(crate) struct Jobs(pub(crate) ClusterHandle);
 
@@ -49,22 +80,8 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::ListJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
-        let active = request.into_inner().active;
-        let waiting = self.0.ask(Command::Waiting).await?;
-        // In this order: a job that is finished meanwhile is in one of them at least.
-        let present = self.0.view.jobs();
-        let finished = if active { Vec::new() } else { self.0.view.finished_jobs() };
-        let present = present.into_iter().filter(|view| !active || !view.job.over());
-        let cluster = self.0.view.cluster();
-        let present = present.map(|view| v1::Job {
-            progress: view.progress.as_ref().map(Into::into),
-            ..convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref())
-        });
-        let mut jobs: Vec<v1::Job> =
-            finished.iter().map(|job| convert::job_finished(job)).chain(present).collect();
-        jobs.sort_by_key(|job| job.id);
-        jobs.dedup_by_key(|job| job.id);
-        Ok(Response::new(v1::ListJobsResponse { jobs }))
+        let scope = if request.into_inner().active { Scope::Active } else { Scope::All };
+        list(&self.0, scope, |_| true).await.map(Response::new)
     }
 
     type FollowJobStream = Pin<Box<dyn Stream<Item = Result<v1::JobEvent, Status>> + Send>>;

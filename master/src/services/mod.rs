@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
 //! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
-//! | `query`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
+//! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
 //! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
 //! | `images` | uploads of images, and their verification |
@@ -37,6 +37,7 @@ mod preflight;
 mod query;
 mod rehearse;
 mod schedules;
+mod summary;
 mod verify;
 mod watch;
 mod watcher;
@@ -49,7 +50,8 @@ use muster_proto::v1::{
     image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
     job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
     placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
-    schedule_service_server::ScheduleServiceServer, watcher_service_server::WatcherServiceServer,
+    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -77,6 +79,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
         .add_service(QueryServiceServer::new(queries))
+        .add_service(SummaryServiceServer::new(summary::Summaries(term.clone())))
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
         .add_service(HookRunsServiceServer::new(hook_runs))
         .add_service(CommandServiceServer::new(command::Commands(handle.clone())))

@@ -1,17 +1,16 @@
 //! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
 mod agents;
-mod reports;
+pub(super) mod reports;
+mod running;
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     locks::LockMode,
     model::{Cluster, Instance, Node},
     names::{self, InstanceName, NodeName},
     placement::limits_of,
-    spec::GuestSpec,
-    status::{ObservedGuest, ObservedInstance, status_of},
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
@@ -22,14 +21,14 @@ use muster_proto::{
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-pub(super) use self::reports::bounded_restart;
+pub(super) use self::{reports::bounded_restart, running::RunningGuests};
 use super::{console, explain, groups, oses, verify, watch};
 use crate::{
     candidate::CopyState,
     leader::{
         cluster_handle::ClusterHandle,
         master::Master,
-        mirrors::{ObservedMirrors, degraded, mirror_of, mirrors_of},
+        mirrors::{ObservedMirrors, degraded, mirror_of},
         roll,
         state::LeaderState,
     },
@@ -51,11 +50,12 @@ pub(crate) struct Queries {
 impl QueryService for Queries {
     async fn get_cluster(
         &self,
-        _: Request<v1::GetClusterRequest>,
+        request: Request<v1::GetClusterRequest>,
     ) -> Result<Response<v1::ClusterInfo>, Status> {
         let cluster = self.term.handle.cluster()?;
         let mut info = convert::cluster_info(&cluster);
         let keys = &self.term.authority;
+        info.caller_role = Peer::of(&request)?.role().to_string();
         info.epoch = self.term.epoch();
         info.version = muster_host::VERSION.to_owned();
         info.ca_digest = keys.digest().map(|digest| digest.to_string()).unwrap_or_default();
@@ -271,7 +271,7 @@ impl Queries {
     }
 
     fn node_info(&self, cluster: &Cluster, node: &Node) -> v1::NodeInfo {
-        let mut info = convert::node_info(cluster, node);
+        let mut info = node_without_reports(&self.term, cluster, node);
         if let Some((state, age)) = self.term.handle.nodes.state(&node.name) {
             let mut state = Arc::unwrap_or_clone(state);
             // Told beside it, from the record.
@@ -289,11 +289,18 @@ impl Queries {
             info.hook_backlog = u32::try_from(backlog.jobs.len()).unwrap_or(u32::MAX);
             info.hook_backlog_dropped = backlog.dropped;
         }
-        info.commit_limit =
-            limits_of(cluster, &node.name, self.term.host_facts.host(&node.name).as_deref()).map(Into::into);
-        info.incompatible = self.term.handle.nodes.is_incompatible(&node.name);
-        info.not_reached = if node.offline { None } else { self.term.handle.nodes.not_reached(&node.name) };
         info
+    }
+}
+
+/// Describes a node's configuration, limits and reachability.
+pub(super) fn node_without_reports(term: &LeaderState, cluster: &Cluster, node: &Node) -> v1::NodeInfo {
+    v1::NodeInfo {
+        commit_limit: limits_of(cluster, &node.name, term.host_facts.host(&node.name).as_deref())
+            .map(Into::into),
+        incompatible: term.handle.nodes.is_incompatible(&node.name),
+        not_reached: if node.offline { None } else { term.handle.nodes.not_reached(&node.name) },
+        ..convert::node_info(cluster, node)
     }
 }
 
@@ -340,137 +347,6 @@ fn blocked_locks(handle: &ClusterHandle) -> BTreeMap<String, u64> {
 /// Whole milliseconds of a duration.
 pub(crate) fn millis(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The cached state of each guest, as reported by the nodes.
-#[derive(Default)]
-pub(crate) struct RunningGuests {
-    guests: BTreeMap<String, Vec<GuestSaid>>,
-    /// The states of the nodes that are reached.
-    known: BTreeMap<NodeName, Arc<v1::NodeState>>,
-}
-
-/// What a node says of a guest.
-struct GuestSaid {
-    node: NodeName,
-    /// The index of the guest in that node's state.
-    index: usize,
-    seen: ObservedGuest,
-    generation: u64,
-    mirrors: ObservedMirrors,
-}
-
-impl GuestSaid {
-    fn is_up(&self) -> bool {
-        matches!(self.seen, ObservedGuest::Running | ObservedGuest::Paused)
-    }
-}
-
-impl RunningGuests {
-    /// Looks at all nodes' states.
-    pub(crate) fn new(handle: &ClusterHandle, cluster: &Cluster) -> Self {
-        let mut guests = RunningGuests::default();
-        for node in cluster.nodes.keys() {
-            if let Some((state, _)) = handle.nodes.state(node) {
-                guests.add(node, state, handle.nodes.not_reached(node).is_none());
-            }
-        }
-        guests
-    }
-
-    /// Takes in a node's state; it is the last known one of a node that is not reached.
-    pub(super) fn add(&mut self, node: &NodeName, state: Arc<v1::NodeState>, reached: bool) {
-        for (index, guest) in state.guests.iter().enumerate() {
-            let said = GuestSaid {
-                node: node.clone(),
-                index,
-                seen: guest_seen(guest.state()),
-                generation: guest.generation,
-                mirrors: mirrors_of(guest),
-            };
-            self.guests.entry(guest.instance_uuid.clone()).or_default().push(said);
-        }
-        if reached {
-            self.known.insert(node.clone(), state);
-        }
-    }
-
-    fn said(&self, instance: &Instance) -> &[GuestSaid] {
-        self.guests.get(&instance.uuid.to_string()).map_or(&[][..], Vec::as_slice)
-    }
-
-    /// Returns the report of the guest, if its primary node is reached and has it up.
-    fn on_primary(&self, instance: &Instance) -> Option<&GuestSaid> {
-        let up = |said: &&GuestSaid| said.node == instance.primary && said.is_up();
-        self.said(instance).iter().find(up).filter(|_| self.known.contains_key(&instance.primary))
-    }
-
-    /// The mirrors of the guest on its primary, where it is up there as far as anybody knows.
-    pub(crate) fn mirrors(&self, instance: &Instance) -> Option<&ObservedMirrors> {
-        self.on_primary(instance).map(|said| &said.mirrors)
-    }
-
-    /// Returns that guest as its node reported it.
-    fn state(&self, instance: &Instance) -> Option<&v1::GuestState> {
-        self.known.get(&instance.primary)?.guests.get(self.on_primary(instance)?.index)
-    }
-
-    /// Returns the state of the guest on its primary, up or not; unspecified if that node is not reached or has none.
-    pub(super) fn run_state(&self, instance: &Instance) -> v1::RunState {
-        let said = self.said(instance).iter().find(|said| said.node == instance.primary);
-        let guest = said.and_then(|said| self.known.get(&said.node)?.guests.get(said.index));
-        guest.map_or(v1::RunState::Unspecified, v1::GuestState::state)
-    }
-
-    /// Returns the I/O error for which the guest is paused.
-    pub(super) fn io_error(&self, instance: &Instance) -> Option<v1::GuestIoError> {
-        reports::io_error(self.state(instance)?)
-    }
-
-    /// Decodes the specification of that guest.
-    pub(super) fn spec(&self, instance: &Instance) -> Option<GuestSpec> {
-        decode_spec(&self.state(instance)?.spec)
-    }
-
-    /// Returns the address of that guest's VNC port, if it has one.
-    pub(super) fn vnc_address(&self, instance: &Instance) -> Option<SocketAddr> {
-        self.state(instance)?.vnc_address.parse().ok()
-    }
-
-    /// Where else the guest is up, and of which generation it is there. One that is being received does not count: it is of a
-    /// generation that is not the instance's yet, and does not run.
-    pub(super) fn elsewhere(&self, instance: &Instance) -> impl Iterator<Item = (&NodeName, u64)> {
-        let here = |said: &&GuestSaid| {
-            let received = said.seen == ObservedGuest::Paused && said.generation > instance.generation;
-            said.node != instance.primary && said.is_up() && !received
-        };
-        self.said(instance).iter().filter(here).map(|said| (&said.node, said.generation))
-    }
-
-    /// The instance's status in a word.
-    pub(crate) fn status(&self, cluster: &Cluster, instance: &Instance) -> &'static str {
-        let offline = cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline);
-        let on_primary = self.said(instance).iter().find(|said| said.node == instance.primary);
-        let seen = ObservedInstance {
-            primary_offline: offline,
-            primary_known: self.known.contains_key(&instance.primary),
-            on_primary: on_primary.map_or(ObservedGuest::Absent, |said| said.seen),
-            elsewhere: self.elsewhere(instance).next().is_some(),
-        };
-        status_of(instance, seen)
-    }
-}
-
-fn guest_seen(state: v1::RunState) -> ObservedGuest {
-    match state {
-        v1::RunState::Running => ObservedGuest::Running,
-        v1::RunState::Paused => ObservedGuest::Paused,
-        v1::RunState::ShutDown => ObservedGuest::ShutDown,
-        v1::RunState::Crashed => ObservedGuest::Crashed,
-        v1::RunState::Stopped | v1::RunState::HostShutdown | v1::RunState::Unspecified => {
-            ObservedGuest::Absent
-        }
-    }
 }
 
 /// What a node says of its hook directories.
@@ -528,7 +404,7 @@ pub(super) fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'
 
 #[cfg(test)]
 mod tests {
-    use muster_core::ops::examples;
+    use muster_core::{ops::examples, spec::GuestSpec};
 
     use super::*;
 

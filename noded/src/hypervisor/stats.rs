@@ -9,6 +9,8 @@ use uuid::Uuid;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GuestStats {
     pub uptime: Duration,
+    /// The uptime at which the counters were read.
+    pub sampled_uptime: Duration,
     pub cpu: Duration,
     pub resident_bytes: u64,
     pub disks: Vec<DiskStats>,
@@ -56,6 +58,7 @@ impl From<GuestStats> for v1::GuestStats {
         };
         v1::GuestStats {
             uptime_ms: millis(stats.uptime),
+            sampled_uptime_ms: millis(stats.sampled_uptime),
             cpu_ms: millis(stats.cpu),
             resident_bytes: stats.resident_bytes,
             disks: stats.disks.into_iter().map(disk).collect(),

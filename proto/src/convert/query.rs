@@ -6,7 +6,7 @@ use muster_core::{
     disk_template::DiskTemplate,
     model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
     params::{HvParams, Layer, MachineLayout, NicParams, Overrides, ParamValue, Params, resolve, settings},
-    placement::committed,
+    placement::{committed, reserved_memory},
     spec::{GuestSpec, PendingChange},
 };
 
@@ -113,6 +113,7 @@ pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
         hook_backlog_dropped: 0,
         committed: Some(committed(cluster, &node.name, primaries.iter().chain(&secondaries).copied()).into()),
         commit_limit: None,
+        reserved_memory_mib: reserved_memory(cluster, secondaries.iter().copied()),
         mode: node.mode().map(|mode| mode.as_str().to_owned()).unwrap_or_default(),
     }
 }
@@ -167,6 +168,29 @@ fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
     }
 }
 
+/// Returns the configured fields of an instance that `SummarizeInstances` has.
+pub fn instance_summary(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo {
+    let be = cluster.be_of(instance);
+    let disk = |disk: &Disk| v1::DiskInfo { size_mib: disk.size_mib, ..v1::DiskInfo::default() };
+    let nic = |nic: &Nic| v1::NicInfo { ip: nic.ip.map(|ip| ip.to_string()), ..v1::NicInfo::default() };
+    v1::InstanceInfo {
+        name: instance.name.to_string(),
+        uuid: instance.uuid.to_string(),
+        primary: instance.primary.to_string(),
+        secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
+        disk_template: instance.template_name(DiskTemplate::as_str).to_owned(),
+        memory_mib: be.memory_mib(),
+        vcpus: be.vcpus.0,
+        tags: instance.tags.to_texts(),
+        os: instance.os.to_string(),
+        admin_up: instance.up,
+        admin_offline: instance.offline,
+        disks: instance.data_disks().iter().map(disk).collect(),
+        nics: instance.nics.iter().map(nic).collect(),
+        ..v1::InstanceInfo::default()
+    }
+}
+
 /// An instance, without its status.
 pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo {
     let (be, defaults) = (cluster.be_of(instance), &cluster.defaults);
@@ -180,26 +204,14 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
     let mut os_params = params::sparse(&defaults.os_layers(instance));
     os_params.retain(|parameter| private.get(&parameter.name).is_none());
     v1::InstanceInfo {
-        name: instance.name.to_string(),
-        uuid: instance.uuid.to_string(),
-        primary: instance.primary.to_string(),
-        secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
-        disk_template: instance.template_name(DiskTemplate::as_str).to_owned(),
         disks_active: instance.disks_active,
         ganeti_way_back: cluster.tracked(instance.uuid).map(|it| {
             it.way_back(instance).map_or_else(|why| format!("closed: {why}"), |_| "open".to_owned())
         }),
         snapshots: instance.snapshots.iter().map(|it| backup::snapshot_info(it)).collect(),
-        memory_mib: be.memory_mib(),
-        vcpus: be.vcpus.0,
         ip: nics.first().and_then(|nic| nic.ip.clone()),
         mac: nics.first().map(|nic| nic.mac.clone()).unwrap_or_default(),
         network: nics.first().and_then(|nic| nic.network.clone()),
-        tags: instance.tags.to_texts(),
-        os: instance.os.to_string(),
-        admin_up: instance.up,
-        admin_offline: instance.offline,
-        status: String::new(),
         disks: instance
             .data_disks()
             .iter()
@@ -219,13 +231,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         created_ms: instance.created_ms,
         modified_ms: instance.modified_ms,
         serial: instance.serial,
-        state_age_ms: None,
-        blocked_by: None,
-        degraded: false,
-        running: None,
-        restart: None,
-        recovery: None,
-        guest_state: v1::RunState::Unspecified.into(),
+        ..instance_summary(cluster, instance)
     }
 }
 

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 99] = [
+const TABLE: [(&str, Callers); 103] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -64,6 +64,10 @@ const TABLE: [(&str, Callers); 99] = [
     ("/muster.v1.QueryService/Verify", READERS),
     ("/muster.v1.QueryService/ListNodeOses", READERS),
     ("/muster.v1.QueryService/ListPools", READERS),
+    ("/muster.v1.SummaryService/SummarizeInstances", READERS),
+    ("/muster.v1.SummaryService/SummarizeNodes", READERS),
+    ("/muster.v1.SummaryService/FindJobs", READERS),
+    ("/muster.v1.SummaryService/FindExports", READERS),
     ("/muster.v1.ScheduleService/ListSchedules", READERS),
     ("/muster.v1.QueryService/GetMetrics", READERS),
     ("/muster.v1.QueryService/WatchCluster", READERS),

@@ -187,6 +187,7 @@ Automatic restarts:
             writes: 3,
         };
         let stats = GuestStats {
+            sampled_uptime_ms: 0,
             uptime_ms: 7_500_000,
             cpu_ms: 2_500,
             resident_bytes: 1 << 30,

@@ -21,7 +21,7 @@ pub(super) fn printable(text: &str, chars_max: usize) -> String {
 }
 
 /// Returns the I/O error for which a guest is paused.
-pub(super) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestIoError> {
+pub(in crate::services) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestIoError> {
     guest.io_error.as_ref().map(|error| v1::GuestIoError {
         volume_uuid: printable(&error.volume_uuid, UUID_CHARS),
         no_space: error.no_space,
@@ -34,13 +34,14 @@ pub(super) fn disk_io(guest: &v1::GuestState) -> String {
 }
 
 /// Returns the counters of a guest, with its uptime advanced by the age of the report.
-pub(super) fn stats(guest: &v1::GuestState, age: Duration) -> Option<v1::GuestStats> {
+pub(in crate::services) fn stats(guest: &v1::GuestState, age: Duration) -> Option<v1::GuestStats> {
     let stats = guest.stats.as_ref()?;
     let disks = stats.disks.iter().filter(|disk| disk.volume_uuid.len() == UUID_CHARS);
     let nics = stats.nics.iter().filter(|nic| nic.nic_uuid.len() == UUID_CHARS);
     // A device that was removed from the configuration stays in the guest until its next start.
     Some(v1::GuestStats {
         uptime_ms: stats.uptime_ms.saturating_add(super::millis(age)),
+        sampled_uptime_ms: stats.sampled_uptime_ms,
         cpu_ms: stats.cpu_ms,
         resident_bytes: stats.resident_bytes,
         disks: disks.take(2 * DISKS_MAX).cloned().collect(),

@@ -35,7 +35,8 @@ static SEARCH: Semaphore = Semaphore::const_new(1);
 /// The last sample of a guest.
 #[derive(Default)]
 pub(crate) struct Sample {
-    process: Mutex<Option<ProcessUsage>>,
+    /// With the uptime at which it was read.
+    process: Mutex<Option<(ProcessUsage, Duration)>>,
     disks: Mutex<Vec<DiskStats>>,
     nics: Mutex<Vec<NicStats>>,
 }
@@ -43,10 +44,11 @@ pub(crate) struct Sample {
 /// Returns the counters of a guest that is up, without waiting for it.
 pub(super) fn report(guest: &Guest) -> Option<GuestStats> {
     let Sample { process, disks, nics } = &guest.sample;
-    let process = lock(process).filter(|_| !guest.has_ended())?;
+    let (process, sampled_uptime) = lock(process).filter(|_| !guest.has_ended())?;
     let (disks, nics) = (lock(disks).clone(), lock(nics).clone());
     Some(GuestStats {
         uptime: process.uptime(),
+        sampled_uptime,
         cpu: process.cpu,
         resident_bytes: process.resident_bytes,
         disks,
@@ -79,8 +81,8 @@ async fn watch_host(guest: &Guest) {
         let age_max = if taps == known_taps { PERIOD / 5 } else { Duration::ZERO };
         *lock(&guest.sample.nics) = procfs::nic_stats(&taps, age_max);
         known_taps = taps;
-        if usage.is_some() {
-            *lock(&guest.sample.process) = usage;
+        if let Some(usage) = usage {
+            *lock(&guest.sample.process) = Some((usage, usage.uptime()));
         }
         sleep(PERIOD).await;
     }

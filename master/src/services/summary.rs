@@ -1,0 +1,111 @@
+//! The service of reduced listings, for clients that show a whole large cluster at once.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use muster_core::{
+    engine::Ending,
+    model::{Cluster, Instance},
+};
+use muster_proto::{
+    convert::query as convert,
+    v1::{self, summary_service_server::SummaryService},
+};
+use tonic::{Request, Response, Status};
+
+use super::{
+    job,
+    query::{RunningGuests, bounded_restart, node_without_reports, reports},
+};
+use crate::leader::{mirrors::degraded, state::LeaderState};
+
+pub(super) struct Summaries(pub(super) Arc<LeaderState>);
+
+impl Summaries {
+    fn instance(&self, cluster: &Cluster, guests: &RunningGuests, instance: &Instance) -> v1::InstanceInfo {
+        let LeaderState { handle, watcher, .. } = &*self.0;
+        let age = handle.nodes.state(&instance.primary).map(|(_, age)| age).unwrap_or_default();
+        v1::InstanceInfo {
+            status: guests.status(cluster, instance).to_owned(),
+            degraded: degraded(cluster, instance, guests.mirrors(instance)),
+            guest_state: guests.run_state(instance).into(),
+            restart: watcher.restart_info(handle, cluster, instance).map(bounded_restart),
+            running: guests.state(instance).map(|guest| v1::RunningGuest {
+                vcpus: guest.vcpus,
+                io_error: reports::io_error(guest),
+                stats: reports::stats(guest, age),
+                ..v1::RunningGuest::default()
+            }),
+            ..convert::instance_summary(cluster, instance)
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl SummaryService for Summaries {
+    async fn summarize_instances(
+        &self,
+        _: Request<v1::SummarizeRequest>,
+    ) -> Result<Response<v1::ListInstancesResponse>, Status> {
+        let cluster = self.0.handle.cluster()?;
+        let guests = RunningGuests::new(&self.0.handle, &cluster);
+        let mut instances = Vec::with_capacity(cluster.instances.len());
+        instances.extend(cluster.instances.values().map(|it| self.instance(&cluster, &guests, it)));
+        Ok(Response::new(v1::ListInstancesResponse { instances }))
+    }
+
+    async fn summarize_nodes(
+        &self,
+        _: Request<v1::SummarizeRequest>,
+    ) -> Result<Response<v1::ListNodesResponse>, Status> {
+        let cluster = self.0.handle.cluster()?;
+        let nodes = cluster.nodes.values().map(|node| v1::NodeInfo {
+            state: self.0.handle.nodes.state(&node.name).map(|(state, _)| v1::NodeState {
+                memory_total_mib: state.memory_total_mib,
+                memory_free_mib: state.memory_free_mib,
+                disk_total_mib: state.disk_total_mib,
+                disk_free_mib: state.disk_free_mib,
+                ..v1::NodeState::default()
+            }),
+            ..node_without_reports(&self.0, &cluster, node)
+        });
+        Ok(Response::new(v1::ListNodesResponse { nodes: nodes.collect() }))
+    }
+
+    async fn find_jobs(
+        &self,
+        request: Request<v1::FindJobsRequest>,
+    ) -> Result<Response<v1::ListJobsResponse>, Status> {
+        let v1::FindJobsRequest { target, ids, unsuccessful } = request.into_inner();
+        let ids = BTreeSet::from_iter(ids);
+        let found = job::list(&self.0.handle, job::Scope::All, |job| {
+            target.as_ref().is_none_or(|target| job.target == *target)
+                && (ids.is_empty() || ids.contains(&job.id))
+                && !(unsuccessful && job.ending == Some(Ending::Success))
+        });
+        found.await.map(Response::new)
+    }
+
+    async fn find_exports(
+        &self,
+        request: Request<v1::FindExportsRequest>,
+    ) -> Result<Response<v1::ListExportsResponse>, Status> {
+        let cluster = self.0.handle.cluster()?;
+        let all = cluster.exports.values();
+        let exports = if let Some(name) = request.into_inner().instance {
+            all.filter(|export| export.instance.as_str() == name).map(convert::export_info).collect()
+        } else {
+            let mut newest = BTreeMap::new();
+            for export in all {
+                let kept = newest.entry(&export.instance).or_insert(export);
+                if export.created_ms > kept.created_ms {
+                    *kept = export;
+                }
+            }
+            newest.into_values().map(convert::export_info).collect()
+        };
+        Ok(Response::new(v1::ListExportsResponse { exports }))
+    }
+}
