@@ -78,6 +78,7 @@ if [ "$purpose" = tests ]; then
     if lacks jq; then missing="$missing jq"; fi
     if lacks xz; then missing="$missing xz-utils"; fi
     if lacks shellcheck; then missing="$missing shellcheck"; fi
+    if lacks npm; then missing="$missing npm"; fi
     if lacks mkfs.ext2; then missing="$missing e2fsprogs"; fi
     if lacks faketime; then missing="$missing faketime"; fi
     if lacks chromedriver; then missing="$missing chromium chromium-driver"; fi
@@ -143,6 +144,10 @@ if [ "$purpose" = tests ] && [ ! -d tests/.cache/ganeti ]; then
 fi
 
 if [ "$purpose" = tests ]; then
+    tests/js/prepare.sh || {
+        as_root deploy/prepare.sh install
+        tests/js/prepare.sh
+    }
     venv=tests/.cache/venv
     if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff, yaml' 2>/dev/null; then
         echo "Creating $venv for the Python client ..."

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs shellcheck and ruff on all scripts, except those in tests/lint-exempt.txt, which are older than these checks.
+# Runs shellcheck, ruff, ESLint and the TypeScript checker on all scripts, except those in tests/lint-exempt.txt, which are
+# older than these checks.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -10,3 +11,6 @@ scripts() {
 
 scripts '*.sh' | xargs -r shellcheck deploy/debian/*.post* deploy/examples/hooks/30-second-person
 scripts '*.py' | xargs -r tests/.cache/venv/bin/ruff check --quiet --no-cache
+js=tests/.cache/js/node_modules/.bin
+scripts '*.js' | xargs -r $js/eslint --config tests/js/eslint.config.js
+scripts '*.js' | grep -v '^tests/' | xargs -r $js/tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 --module es2022

@@ -1,4 +1,5 @@
 //! The HTTPS listener. It serves one request per connection, and limits each client's connections, time and bytes.
+//! A connection that becomes a WebSocket leaves these limits for those of the console.
 
 use std::{
     collections::HashMap,
@@ -8,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use http::StatusCode;
+use http::{HeaderValue, StatusCode, header};
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use muster_host::{lock, log_refusal};
@@ -122,20 +123,18 @@ async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAccepto
     let service = service_fn(move |request| {
         let site = site.clone();
         async move {
-            Ok::<_, Infallible>(match site {
+            let mut response = match site {
                 Ok(site) => site.answer(request, address).await,
                 Err(refusal) => refused(&refusal),
-            })
+            };
+            // An idle connection would hold a slot. Only the upgrade to a WebSocket has this header already.
+            response.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
+            Ok::<_, Infallible>(response)
         }
     });
     let mut server = http1::Builder::new();
-    // Ganeti's clients make a connection for each request, and one that waits for its next request would hold a place.
-    server
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_LIMIT)
-        .keep_alive(false)
-        .max_buf_size(HEAD_BYTES_MAX);
-    if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
+    server.timer(TokioTimer::new()).header_read_timeout(HEAD_LIMIT).max_buf_size(HEAD_BYTES_MAX);
+    if let Err(error) = server.serve_connection(TokioIo::new(stream), service).with_upgrades().await {
         tracing::debug!(%address, %error, "connection closed early");
     }
 }

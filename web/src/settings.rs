@@ -22,7 +22,7 @@ use crate::{
 /// The settings that are read for each connection or request.
 pub(crate) struct Current {
     pub(crate) certificate: Certificate,
-    pub(crate) open_reads: bool,
+    pub(crate) config: WebConfig,
 }
 
 /// A view of the current settings.
@@ -52,8 +52,7 @@ impl Reloader {
         config: WebConfig,
         log: Arc<Log>,
     ) -> Result<Self, Box<dyn Error>> {
-        let current =
-            Current { certificate: certificate::load(&config.state_dir)?, open_reads: config.open_reads };
+        let current = Current { certificate: certificate::load(&config.state_dir)?, config: config.clone() };
         let users = Users::new(config.users.clone());
         users.check()?;
         let (logins, current) = (Arc::new(Logins::new(users)), watch::Sender::new(current));
@@ -68,6 +67,8 @@ impl Reloader {
             users: changes.merge("users", Applied, &old.users, new.users),
             state_dir: changes.merge("state_dir", Applied, &old.state_dir, new.state_dir),
             open_reads: changes.merge("open_reads", Applied, &old.open_reads, new.open_reads),
+            novnc_dir: changes.merge("novnc_dir", Applied, &old.novnc_dir, new.novnc_dir),
+            xterm_dir: changes.merge("xterm_dir", Applied, &old.xterm_dir, new.xterm_dir),
             log: changes.merge("log", Applied, &old.log, new.log),
             listen: changes.merge("listen", NeedsRestart, &old.listen, new.listen),
             master: changes.merge("master", NeedsRestart, &old.master, new.master),
@@ -83,7 +84,7 @@ impl Reloader {
         users.check()?;
         self.log.reopen(config.log.as_deref())?;
         self.logins.set_users(users);
-        self.current.send_replace(Current { certificate, open_reads: config.open_reads });
+        self.current.send_replace(Current { certificate, config: config.clone() });
         self.config = config;
         Ok(changes)
     }

@@ -75,7 +75,7 @@ impl AsRef<[u8]> for Sending {
 impl Site {
     pub(crate) fn new(master: Master, logins: Arc<Logins>, settings: Settings) -> Self {
         Self {
-            console: Console::new(master.clone(), logins.clone()),
+            console: Console::new(master.clone(), logins.clone(), settings.clone()),
             master,
             logins,
             settings,
@@ -166,7 +166,7 @@ impl Site {
                 let (role, _) = self.logins.login(from, &name, &password).await?;
                 (name, role)
             }
-            None if is_read && self.settings.borrow().open_reads && !rapi::needs_login(&path) => {
+            None if is_read && self.settings.borrow().config.open_reads && !rapi::needs_login(&path) => {
                 ("anybody".to_owned(), Role::Reader)
             }
             None => return Err(Refusal::new(StatusCode::UNAUTHORIZED, "username and password are required")),

@@ -26,6 +26,9 @@ pub struct WebConfig {
     /// Whether anybody may read without a password, as Ganeti lets them.
     pub open_reads: bool,
     pub log: Option<PathBuf>,
+    /// The directories of noVNC and xterm.js. Either may be missing.
+    pub novnc_dir: PathBuf,
+    pub xterm_dir: PathBuf,
     /// Where the master is, and what it knows this program by, when it is not on this host.
     pub master: Option<String>,
     pub cert: Option<PathBuf>,
@@ -41,6 +44,8 @@ impl Default for WebConfig {
             state_dir: "/var/lib/muster-web".into(),
             open_reads: false,
             log: None,
+            novnc_dir: "/usr/share/novnc".into(),
+            xterm_dir: "/usr/share/nodejs/xterm".into(),
             master: None,
             cert: None,
             key: None,

@@ -8,5 +8,6 @@ pub(crate) mod hook_reference;
 mod layout;
 mod operations;
 mod parameters;
+mod remedies;
 mod rules_shown;
 mod sources;

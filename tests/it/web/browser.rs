@@ -16,7 +16,8 @@ const SEE_LIMIT: Duration = Duration::from_secs(60);
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Without these Chromium looks for Google's hosts, and for a screen.
-const ARGUMENTS: [&str; 7] = [
+const ARGUMENTS: [&str; 8] = [
+    "--window-size=1280,900",
     "--headless",
     "--disable-gpu",
     "--disable-quic",
@@ -183,14 +184,62 @@ impl Browser {
     pub(super) fn enter(&self, field: &str, text: &str) {
         let field = format!("//*[@name='{field}']");
         self.run(&format!("const e = document.evaluate(\"{field}\", document, null, 9).singleNodeValue; if (e?.tagName === 'INPUT') e.value = ''"));
-        self.with(&field, "value", &json!({ "text": text }));
+        self.type_into(&field, text);
     }
 
     /// Presses the button, or follows the link, that shows exactly this.
     #[track_caller]
     pub(super) fn press(&self, title: &str) {
         let button = format!("//*[self::a or self::button][normalize-space()='{title}']");
-        self.with(&button, "click", &json!({}));
+        self.click(&button);
+    }
+
+    #[track_caller]
+    pub(super) fn click(&self, xpath: &str) {
+        self.with(xpath, "click", &json!({}));
+    }
+
+    #[track_caller]
+    pub(super) fn type_into(&self, xpath: &str, text: &str) {
+        self.with(xpath, "value", &json!({ "text": text }));
+    }
+
+    /// Waits until a script returns true.
+    #[track_caller]
+    pub(super) fn until(&self, script: &str) {
+        self.retry(|| {
+            let value = self.try_ask("POST", "/execute/sync", &json!({ "script": script, "args": [] }))?;
+            if value == true { Ok(()) } else { Err(format!("{script} returns {value}")) }
+        });
+    }
+
+    /// Fills in the form of an action, submits it, and waits for the success of its job.
+    #[track_caller]
+    pub(super) fn confirm(&self, values: &[(&str, &str)]) {
+        self.until("return !!document.querySelector('form[data-check]')");
+        values.iter().for_each(|(field, text)| self.enter(field, text));
+        // By key: the preview may move the button at any time.
+        self.type_into("//form[@data-check]//button", "\n");
+        self.until("return document.querySelector('#state .badge').innerText == 'success'");
+    }
+
+    pub(super) fn resize(&self, width: u32) {
+        let params = json!({ "width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false });
+        self.ask(
+            "POST",
+            "/goog/cdp/execute",
+            &json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": params }),
+        );
+    }
+
+    /// Opens a path below `/console` on the current server.
+    pub(super) fn visit(&self, path: &str) {
+        self.go(&format!("{}/console/{path}", self.address().split("/console").next().unwrap()));
+    }
+
+    /// Opens the overview as a user; `None` where there is no browser.
+    pub(super) fn logged_in(web: &super::Web, user: &str) -> Option<Self> {
+        Self::open(&format!("https://{}/console", web.address)).inspect(|browser| browser.log_in(user))
     }
 
     #[track_caller]

@@ -1,6 +1,5 @@
 //! The console as people use it: in a browser.
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use super::{browser::Browser, serve};
@@ -19,7 +18,7 @@ fn wait_for_file(cluster: &Cluster, node: u32, directory: &str, then: &str) -> s
 #[test]
 fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     let cluster = guests::cluster(2);
-    let web = serve(&cluster, "");
+    let web = serve(&cluster, "novnc_dir = '/nonexistent'\nxterm_dir = '/nonexistent'");
     let Some(browser) = Browser::open(&format!("https://{}/", web.address)) else { return };
     browser.enter("name", "writer");
     browser.enter("password", "nonsense");
@@ -28,15 +27,14 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.log_in("writer");
     browser.see(&["dev", "2 of 2 nodes up"]);
 
-    browser.press("Instances");
-    browser.press("Create instance");
+    browser.visit("new-instance");
+    browser.click("//summary[.='Storage and placement']");
     for (field, value) in [
         ("name", "web1"),
         ("primary", "node9"),
         ("template", "on one node"),
         ("disk", "16"),
         ("memory", "96"),
-        ("vcpus", "1"),
         ("os", "tiny"),
     ] {
         browser.enter(field, value);
@@ -72,7 +70,10 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.see(&["canceled"]);
 
     guests::booted(&cluster, 1, "web1", 1);
-    browser.go(&format!("https://{}/console/instances/web1/terminal", web.address));
+    browser.visit("instances/web1/screen");
+    browser.see(&["apt install novnc"]);
+    browser.press("Serial console");
+    browser.see(&["apt install node-xterm"]);
     browser.enter("line", "record write 3; record count\n");
     browser.see(&["RECORDS 3"]);
     assert_eq!(cluster.instance("web1").memory_mib, 96);
@@ -95,56 +96,6 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     ]);
 }
 
-/// All pages that links lead to, each with what a person could press there.
-fn pages(browser: &Browser, start: &str) -> Vec<(String, String)> {
-    let (mut waiting, mut known, mut pages) = (vec![start.to_owned()], BTreeSet::new(), Vec::new());
-    while let Some(address) = waiting.pop() {
-        browser.go(&address);
-        let pressed = browser.run(
-            "return [...document.querySelectorAll('form[method=post] button:not([formmethod]), a.button')].map(e => e.innerText).join()",
-        );
-        let text = browser.text();
-        assert!(!text.contains("Request failed") && !text.contains("Page not found"), "{address}: {text}");
-        pages.push((address, pressed.as_str().unwrap().to_owned()));
-        let links = browser.run("return [...document.links].map(e => e.href.split('#')[0])");
-        for link in links.as_array().unwrap() {
-            let link = link.as_str().unwrap();
-            // The same list in another order says nothing new.
-            if !link.contains("sort=") && known.insert(link.to_owned()) {
-                waiting.push(link.to_owned());
-            }
-        }
-    }
-    pages
-}
-
-#[test]
-fn every_page_is_there_and_a_reader_finds_nothing_that_would_be_refused() {
-    let cluster = Cluster::up(2);
-    cluster.ok("instance add -t mirror -s 16M -n node1:node2 -o none web1");
-    cluster.ok("instance add -t diskless -n node2 -o none --no-start web2");
-    cluster.script(2, "instance-start-pre.d", "10-quota", "exit 0");
-    cluster.ok("instance start web2");
-    cluster.ok("instance add -t diskless -n node1 -o none --no-start web3");
-    cluster.ok("node modify --drained yes node2");
-    let web = serve(&cluster, "");
-    let start = format!("https://{}/console", web.address);
-    let Some(browser) = Browser::open(&start) else { return };
-    browser.log_in("writer");
-    let of_writer = pages(&browser, &start);
-    assert!(of_writer.len() > 25, "{of_writer:#?}");
-    let writers_can = |what: &str| of_writer.iter().any(|(_, pressed)| pressed.contains(what));
-    for what in ["Create instance", "Migrate", "Shut down", "Remove", "Evacuate", "Undrain"] {
-        assert!(writers_can(what), "{what}: {of_writer:#?}");
-    }
-    browser.press("Log out");
-    browser.log_in("reader");
-    for (address, pressed) in pages(&browser, &start) {
-        let harmless = pressed.split(',').all(|title| ["Log out", "Hook runs", ""].contains(&title));
-        assert!(harmless, "{address}: {pressed}");
-    }
-}
-
 #[test]
 fn everything_can_be_done_without_scripts() {
     let cluster = Cluster::up(1);
@@ -159,7 +110,7 @@ fn everything_can_be_done_without_scripts() {
     }
     browser.enter("memory", "much");
     browser.press("Update preview");
-    browser.see(&["memory is \"much\"; it must be a whole number"]);
+    browser.see(&["memory is \"much\": "]);
     browser.enter("memory", "256");
     browser.press("Modify");
     browser.see(&["Change of web1"]);

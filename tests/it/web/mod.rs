@@ -5,7 +5,10 @@
 mod browser;
 mod changes;
 mod console;
+mod crawl;
 mod filters;
+mod fleet;
+mod forms;
 mod ganeti;
 mod masters;
 pub(crate) mod metrics;
@@ -14,6 +17,7 @@ mod reload;
 mod requests;
 mod site_files;
 mod users;
+mod viewers;
 mod windows;
 
 use std::fs;
@@ -41,7 +45,7 @@ impl Drop for Web {
     }
 }
 
-/// Serves a cluster to the users `writer` and `reader`, whose passwords are their names, and lets nobody else read.
+/// Serves a cluster to the users `admin`, `writer` and `reader`, whose passwords are their names, and lets nobody else read.
 pub(crate) fn serve(cluster: &Cluster, more: &str) -> Web {
     serve_as(cluster, "web", &cluster.socket().display().to_string(), more)
 }
@@ -51,7 +55,7 @@ fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
     let directory = cluster.dir().join(name);
     fs::create_dir_all(&directory).unwrap();
     let (users, log) = (directory.join("users"), directory.join("log"));
-    fs::write(&users, "writer writer write\nreader reader read\n").unwrap();
+    fs::write(&users, "writer writer write\nreader reader read\nadmin admin admin\n").unwrap();
     let config = format!(
         "listen = \"127.0.0.1:0\"\nusers = {users:?}\nstate_dir = {directory:?}\nlog = {log:?}\n{more}\n"
     );

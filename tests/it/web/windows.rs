@@ -1,4 +1,4 @@
-//! However many windows show the console, the master is watched once.
+//! However many windows show the console, the master is watched once. And it works with a master that lacks the summaries.
 
 use std::{
     convert::Infallible,
@@ -23,13 +23,13 @@ use tonic::{
     transport::{Channel, Server},
 };
 
-use super::serve_as;
+use super::{pages, serve_as};
 use crate::cluster::{Cluster, run};
 use crate::python::{python, tests_dir};
 
 const WINDOWS: u32 = 200;
 
-/// Passes all calls on to the master, and counts those that watch it.
+/// Passes all calls on to the master, and counts those that watch it. Like an older master, it has no `SummaryService`.
 #[derive(Clone)]
 struct Between {
     master: Channel,
@@ -53,6 +53,9 @@ impl Service<http::Request<Body>> for Between {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         if request.uri().path().ends_with("/WatchCluster") {
             self.watching.fetch_add(1, Ordering::SeqCst);
+        }
+        if request.uri().path().contains("SummaryService") {
+            return Box::pin(async { Ok(Status::unimplemented("").into_http()) });
         }
         let mut master = self.master.clone();
         Box::pin(async move {
@@ -84,4 +87,11 @@ fn two_hundred_windows_watch_the_master_once() {
     windows.arg(tests_dir().join("python/console_windows.py")).args([&web.address, &WINDOWS.to_string()]);
     run(windows).exits(0).says(&["200 windows"]);
     assert_eq!(watching.load(Ordering::SeqCst), 1);
+
+    for (path, shown) in
+        [("instances", "web1"), ("nodes", "up, master"), ("instances/web1", "Creation of web1")]
+    {
+        let (_, page) = pages(&web, "reader", &[serde_json::json!([format!("/console/{path}")])]).remove(0);
+        assert!(page.contains(shown) && !page.contains("/console/jobs/1\""), "{page}");
+    }
 }

@@ -24,7 +24,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Console, request::PageRequest};
+use super::{pages::Pages, sessions::User, ui::markup_text};
 use crate::answer::{Body, whole};
 
 /// Changes that a page may miss before it is made anew all the same.
@@ -43,6 +43,7 @@ const SIGN_PERIOD: Duration = Duration::from_secs(5);
 
 /// The live pages that browsers are showing, and the cluster changes that refresh them.
 pub(crate) struct Live {
+    renderer: Arc<Pages>,
     changes: broadcast::Sender<Arc<ClusterChange>>,
     pages: Mutex<HashMap<Key, Arc<watch::Sender<RenderedPage>>>>,
 }
@@ -64,10 +65,27 @@ pub(crate) struct RenderedPage {
 
 impl Live {
     /// Watches the master from now on.
-    pub(crate) fn new(master: Master) -> Self {
+    pub(crate) fn start(master: Master, renderer: Arc<Pages>) -> Arc<Self> {
         let changes = broadcast::Sender::new(CHANGES_MAX);
         tokio::spawn(watch_master(master, changes.clone()));
-        Self { changes, pages: Mutex::default() }
+        Arc::new(Self { renderer, changes, pages: Mutex::default() })
+    }
+
+    /// Sends what changes on a page.
+    pub(crate) fn follow(self: &Arc<Self>, user: &User, address: &str) -> Response<Body> {
+        let key = Key { role: user.role, address: address.to_owned() };
+        let mut pages = lock(&self.pages);
+        let receiver = match pages.get(&key) {
+            Some(shown) => shown.subscribe(),
+            None => {
+                let (shown, receiver) = watch::channel(RenderedPage::default());
+                let shown = Arc::new(shown);
+                pages.insert(key.clone(), shown.clone());
+                tokio::spawn(make(self.clone(), key, user.clone(), shown));
+                receiver
+            }
+        };
+        events(receiver)
     }
 
     /// Forgets a page that nobody shows any more.
@@ -94,38 +112,17 @@ async fn watch_master(master: Master, changes: broadcast::Sender<Arc<ClusterChan
     }
 }
 
-/// Sends what changes on a page.
-pub(crate) fn follow(console: &Arc<Console>, visit: PageRequest, address: &str) -> Response<Body> {
-    let key = Key { role: visit.role, address: address.to_owned() };
-    let mut pages = lock(&console.live.pages);
-    let receiver = match pages.get(&key) {
-        Some(shown) => shown.subscribe(),
-        None => {
-            let (shown, receiver) = watch::channel(RenderedPage::default());
-            let shown = Arc::new(shown);
-            pages.insert(key.clone(), shown.clone());
-            tokio::spawn(make(console.clone(), key, visit, shown));
-            receiver
-        }
-    };
-    events(receiver)
-}
-
 /// Makes a page again and again, for as long as somebody shows it.
-async fn make(console: Arc<Console>, key: Key, visit: PageRequest, shown: Arc<watch::Sender<RenderedPage>>) {
-    let mut changes = console.live.changes.subscribe();
+async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<RenderedPage>>) {
+    let mut changes = live.changes.subscribe();
     loop {
-        let began = Instant::now();
-        let made = console.page(&visit, &key.address).await;
+        let (began, mut refreshed) = (Instant::now(), live.renderer.shared.refreshed.subscribe());
+        let made = live.renderer.render_url(&user, &key.address).await;
         let new = match made {
             // Nobody needs to be told of changes of one that stays as it is.
-            Ok(page) if !page.is_live => return drop(lock(&console.live.pages).remove(&key)),
+            Ok(page) if !page.is_live => return drop(lock(&live.pages).remove(&key)),
             Ok(page) => RenderedPage {
-                parts: page
-                    .parts
-                    .into_iter()
-                    .map(|(id, part)| (id, super::page::markup_text(&part).into()))
-                    .collect(),
+                parts: page.parts.into_iter().map(|(id, part)| (id, markup_text(&part).into())).collect(),
                 trouble: String::new(),
             },
             Err(refusal) => RenderedPage { parts: shown.borrow().parts.clone(), trouble: refusal.explain },
@@ -136,11 +133,14 @@ async fn make(console: Arc<Console>, key: Key, visit: PageRequest, shown: Arc<wa
             is_new
         });
         sleep((began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, AGE_MAX)).await;
-        if console.live.is_left(&key, &shown) {
+        if live.is_left(&key, &shown) {
             return;
         }
-        // Out of time is as good as a change.
-        let _ = timeout(AGE_MAX, next_change(&mut changes, job_of(&key.address))).await;
+        tokio::select! {
+            () = next_change(&mut changes, job_of(&key.address)) => {}
+            _ = refreshed.changed() => {}
+            () = sleep(AGE_MAX) => {}
+        }
     }
 }
 

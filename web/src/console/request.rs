@@ -1,28 +1,43 @@
 //! A request for a page: the user on whose behalf the master is queried, and the query or form values.
 
-use std::fmt::Write;
+use std::{fmt::Write, str::FromStr, sync::Arc};
 
-use muster_client::{Master, ask};
-use muster_proto::{
-    transport::Role,
-    v1::{
-        ClusterInfo, GetClusterRequest, InstanceInfo, Job, ListInstancesRequest, ListJobsRequest,
-        ListNodesRequest, NodeInfo,
-    },
+use http::StatusCode;
+use muster_client::Master;
+use muster_core::amounts;
+use muster_proto::transport::{ClientRole, Forwarded, Role};
+
+use super::{
+    data::{Shared, Source},
+    sessions::User,
 };
-
 use crate::answer::Refusal;
+
+/// Names and values: those of a URL, or of a form that was sent.
+pub(crate) type Values = Vec<(String, String)>;
 
 /// A logged-in user's request for a page.
 #[derive(Clone)]
 pub(crate) struct PageRequest {
-    pub(crate) master: Master,
-    pub(crate) role: Role,
-    /// Names and values: those of the address, or of a form that was sent.
-    pub(crate) values: Vec<(String, String)>,
+    /// With the role that the master grants, which is at most that of this daemon.
+    pub(crate) user: User,
+    pub(crate) data: Source,
+    pub(crate) values: Values,
 }
 
 impl PageRequest {
+    pub(crate) async fn new(
+        master: &Master,
+        shared: &Arc<Shared>,
+        user: &User,
+        values: Values,
+    ) -> Result<Self, Refusal> {
+        let asks_for = Forwarded { role: user.role, user: user.name.clone(), node: "web".to_owned() };
+        let data = Source::open(master.asking_for(asks_for), shared.clone()).await?;
+        let granted = data.cluster.caller_role.parse::<ClientRole>().map_or(user.role, Role::from);
+        Ok(Self { user: User { name: user.name.clone(), role: granted.min(user.role) }, data, values })
+    }
+
     /// The last value of a name; empty for none.
     pub(crate) fn value(&self, name: &str) -> &str {
         let known = self.values.iter().rev().find(|(known, _)| known == name);
@@ -34,41 +49,43 @@ impl PageRequest {
         self.values.iter().any(|(known, _)| known == name)
     }
 
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
+        Some(self.value(name).to_owned()).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn switch(&self, name: &str) -> bool {
+        !self.value(name).is_empty()
+    }
+
+    /// Returns the words of all values of a name. Commas separate them too.
+    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+        let values = self.values.iter().filter(|(known, _)| known == name);
+        values
+            .flat_map(|(_, value)| value.split(','))
+            .flat_map(str::split_whitespace)
+            .map(str::to_owned)
+            .collect()
+    }
+
+    pub(crate) fn number<N: FromStr>(&self, name: &str) -> Result<Option<N>, Refusal> {
+        let wrong = |_| Refusal::bad(format!("{name} is {:?}; it must be a whole number", self.value(name)));
+        self.text(name).map(|value| value.parse().map_err(wrong)).transpose()
+    }
+
+    /// Parses a size with an optional unit into MiB.
+    pub(crate) fn size(&self, name: &str) -> Result<Option<u64>, Refusal> {
+        let wrong = |why| Refusal::bad(format!("{name} is {:?}: {why}", self.value(name)));
+        self.text(name).map(|value| amounts::size(&value).map_err(wrong)).transpose()
+    }
+
     pub(crate) fn may_change(&self) -> bool {
-        self.role >= Role::Operator
+        self.user.role >= Role::Operator
     }
 
-    pub(crate) async fn cluster(&self) -> Result<ClusterInfo, Refusal> {
-        let get = |master: Master| async move { master.queries().get_cluster(GetClusterRequest {}).await };
-        Ok(ask(&self.master, get).await?)
-    }
-
-    /// All instances, or the one of this name.
-    pub(crate) async fn instances(&self, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
-        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let list = |master: Master| {
-            let request = ListInstancesRequest { names: names.clone(), live: false, ask_agents: false };
-            async move { master.queries().list_instances(request).await }
-        };
-        Ok(ask(&self.master, list).await?.instances)
-    }
-
-    /// All nodes, or the one of this name.
-    pub(crate) async fn nodes(&self, names: &[&str]) -> Result<Vec<NodeInfo>, Refusal> {
-        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let list = |master: Master| {
-            let request = ListNodesRequest { names: names.clone(), live: false };
-            async move { master.queries().list_nodes(request).await }
-        };
-        Ok(ask(&self.master, list).await?.nodes)
-    }
-
-    /// The newest job first.
-    pub(crate) async fn jobs(&self, active: bool) -> Result<Vec<Job>, Refusal> {
-        let list = |master: Master| async move { master.jobs().list_jobs(ListJobsRequest { active }).await };
-        let mut jobs = ask(&self.master, list).await?.jobs;
-        jobs.reverse();
-        Ok(jobs)
+    pub(crate) fn require_operator(&self) -> Result<(), Refusal> {
+        let refusal =
+            || Refusal::new(StatusCode::FORBIDDEN, format!("{} has read-only access", self.user.name));
+        self.may_change().then_some(()).ok_or_else(refusal)
     }
 }
 
@@ -88,6 +105,7 @@ pub(crate) fn encoded(text: &str) -> String {
 /// An address with what stands behind its question mark; empty values are left out.
 pub(crate) fn address(path: &str, values: &[(&str, &str)]) -> String {
     let values = values.iter().filter(|(_, value)| !value.is_empty());
-    let query: Vec<String> = values.map(|(name, value)| format!("{name}={}", encoded(value))).collect();
+    let query: Vec<String> =
+        values.map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
     if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
 }

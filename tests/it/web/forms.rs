@@ -1,0 +1,162 @@
+//! The console's forms, each reached by its button and checked by its effect.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{browser::Browser, pages, serve, serve_as};
+use crate::cluster::{Cluster, wait_for};
+
+/// Presses a button on a page, and submits its form.
+#[track_caller]
+fn act(browser: &Browser, page: &str, button: &str, values: &[(&str, &str)]) {
+    let (page, part) = page.split_once('#').unwrap_or((page, "main"));
+    browser.visit(page);
+    browser.click(&format!("//*[@id='{part}']//a[.='{button}']"));
+    browser.confirm(values);
+}
+
+#[test]
+fn networks_and_devices_are_edited() {
+    let cluster = Cluster::up(2);
+    let web = serve(&cluster, "");
+    let Some(browser) = &Browser::logged_in(&web, "writer") else { return };
+    act(
+        browser,
+        "networks",
+        "Add network",
+        &[("name", "lan"), ("subnet", "192.0.2.0/24"), ("gateway", "192.0.2.1")],
+    );
+    act(browser, "networks/lan", "Modify", &[("reserve", "192.0.2.2, 192.0.2.3")]);
+    act(browser, "networks/lan", "Connect", &[("group", "default"), ("link", "br0")]);
+    act(
+        browser,
+        "instances",
+        "Create instance",
+        &[("name", "web1"), ("os", "none"), ("memory", "0.25G"), ("disk", "4M")],
+    );
+    let web1 = || cluster.instance("web1");
+    assert_eq!((web1().memory_mib, web1().secondaries.len()), (256, 1));
+
+    act(browser, "instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
+    act(browser, "instances/web1#disks", "Remove", &[("confirm", "web1")]);
+    act(browser, "instances/web1", "Grow", &[("size", "3M")]);
+    assert_eq!(Vec::from_iter(web1().disks.iter().map(|it| (it.name.as_str(), it.size_mib))), [("data", 3)]);
+    act(browser, "instances/web1#nics", "Edit", &[("network", "lan"), ("ip", "pool")]);
+    assert_eq!(web1().ip(), "192.0.2.4");
+    act(browser, "instances/web1", "Add NIC", &[("name", "second")]);
+    act(browser, "instances/web1#nics", "Remove", &[]);
+    assert_eq!(Vec::from_iter(web1().nics.iter().map(|it| it.name())), ["second"]);
+    act(browser, "instances/web1", "Add tags", &[("tags", "a b")]);
+    act(browser, "instances/web1", "Remove tags", &[("tags", "a")]);
+    assert_eq!(web1().tags, ["b"]);
+
+    act(browser, "instances/web1", "Edit parameters", &[("memory", "0.5G")]);
+    browser.press("web1");
+    browser.see(&["512M pending"]);
+    act(browser, "instances/web1", "Apply with a reboot", &[]);
+    wait_for("the guest has the memory", || web1().running.is_some_and(|it| it.memory_mib == 512));
+    act(browser, "networks/lan", "Disconnect", &[]);
+    act(browser, "networks/lan", "Remove", &[]);
+    cluster.ok("network list").does_not_say("lan");
+}
+
+#[test]
+fn snapshots_backups_and_pools_are_managed() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -s 2M -m 100M -n node1 -o none --no-start web1");
+    let web = serve(&cluster, "");
+    let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
+    act(browser, "instances/web1", "Take snapshot", &[]);
+    cluster.ok("instance modify -m 200M web1");
+    act(browser, "instances/web1", "Back up", &[("node", "node1")]);
+    act(browser, "instances/web1", "Roll back", &[("confirm", "web1")]);
+    act(browser, "instances/web1#snapshots", "Remove", &[]);
+    assert_eq!((cluster.instance("web1").memory_mib, cluster.instance("web1").snapshots.len()), (100, 0));
+
+    cluster.ok("backup export -n node1 --incremental web1");
+    cluster.ok("instance remove -f web1");
+    browser.press("Backups");
+    browser.press("web1");
+    browser.click("//tr[contains(., 'generation 1')]//a[.='Restore']");
+    browser.confirm(&[("name", "web2")]);
+    assert_eq!(cluster.instance("web2").memory_mib, 200);
+    act(browser, "backups/web1", "Verify", &[]);
+    act(browser, "backups/web1", "Remove", &[]);
+    assert_eq!(Vec::from_iter(cluster.exports().into_iter().map(|it| it.generation.unwrap().number)), [1]);
+
+    act(browser, "backups", "Add schedule", &[("name", "nightly"), ("node", "node1"), ("tags", "prod")]);
+    act(browser, "backups", "Edit", &[("keep_daily", "3")]);
+    browser.press("Backups");
+    browser.see(&["3 daily, 4 weekly", "tags: prod"]);
+    act(browser, "backups", "Remove", &[]);
+    cluster.ok("backup schedule list").does_not_say("nightly");
+
+    let directory = cluster.dir().join("fast");
+    fs::create_dir(&directory).unwrap();
+    act(
+        browser,
+        "pools",
+        "Add pool",
+        &[("name", "fast"), ("params", &format!("dir={}", directory.display()))],
+    );
+    act(browser, "instances/web2", "Move disks", &[("pool", "fast")]);
+    assert_eq!(cluster.instance("web2").disks[0].pool, "fast");
+    act(browser, "instances/web2#state", "Remove", &[("confirm", "web2")]);
+    act(browser, "pools/fast", "Remove", &[]);
+    cluster.ok("storage list").does_not_say("fast");
+}
+
+#[test]
+fn maintenance_is_run_and_a_deferred_job_is_retried() {
+    let cluster = Cluster::up(2);
+    cluster.ok("instance add -t diskless -n node2 -o none web1");
+    let web = serve(&cluster, "");
+    let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
+    act(browser, "maintenance?q=node2", "Start maintenance", &[]);
+    browser.see(&["Jobs that it submitted", "web1"]);
+    wait_for("the node is empty", || cluster.instance("web1").primary == "node1");
+    act(browser, "", "End maintenance", &[]);
+    assert_eq!(cluster.nodes()[1].mode, "");
+    cluster.script(2, "node-roll.d", "10-fail", "exit 1");
+    act(browser, "maintenance", "Start roll", &[("nodes", "node2")]);
+    browser.press("Maintenance");
+    browser.see(&["stopped", "Resume roll"]);
+    act(browser, "maintenance", "Abort roll", &[]);
+    browser.press("Maintenance");
+    browser.press("Pause for an hour");
+    browser.press("Continue");
+    browser.see(&["No roll is in progress", "Pause for an hour"]);
+
+    cluster.script(1, "instance-shutdown-pre.d", "10-window", "echo not before six; exit 75");
+    cluster.ok("hooks policy set instance-shutdown-pre.d defer=on defer_interval=1h defer_deadline=3d");
+    browser.press("Deferred");
+    let job = cluster.submit("instance shutdown web1");
+    browser.see(&["not before six"]);
+    browser.press("Retry now");
+    // A part of the page that holds a form is updated too.
+    browser.see(&["Retried by", "Retry now"]);
+    cluster.ok(&format!("job cancel {job}"));
+    browser.until("return document.querySelector('#state .badge').innerText == 'canceled'");
+}
+
+#[test]
+fn buttons_follow_the_lower_of_the_users_and_the_daemons_role() {
+    let cluster = Cluster::up(1);
+    let (dir, master) = (cluster.dir().display(), cluster.address(1));
+    for (role, expected) in [("reader", [false, false]), ("operator", [true, false]), ("admin", [true, true])]
+    {
+        cluster.ok(&format!("cluster client-cert sign --gateway --role {role} --out {dir} {role}"));
+        let config = format!(
+            "master = '{master}:1810'\ncert = '{dir}/{role}.pem'\nkey = '{dir}/{role}.key'\nca = '{dir}/ca.pem'"
+        );
+        let (status, page) =
+            pages(&serve_as(&cluster, role, "", &config), "admin", &[json!(["/console/maintenance"])])
+                .remove(0);
+        assert_eq!(
+            (status, ["/drain", "/start-maintenance"].map(|it| page.contains(it))),
+            (200, expected),
+            "{page}"
+        );
+    }
+}

@@ -1,0 +1,92 @@
+//! The description of an action, and its buttons.
+
+use maud::{Markup, html};
+use muster_core::ops::{Row, Submitter};
+use muster_proto::v1::operation::Operation;
+
+use super::forms::Field;
+use crate::{
+    answer::Refusal,
+    console::{
+        request::{PageRequest, address, encoded},
+        ui::Tab,
+    },
+};
+
+/// The place of an action's page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Below one of the tab's objects, as in `/console/instances/web1/migrate`.
+    Object(Tab),
+    /// At the top, as in `/console/new-instance`.
+    Cluster(Tab),
+}
+
+/// An operation that the console offers, with its form.
+pub(crate) struct Action {
+    pub(super) scope: Scope,
+    /// The last part of its URL.
+    pub(crate) name: &'static str,
+    pub(crate) title: &'static str,
+    /// Its effect.
+    pub(super) about: &'static str,
+    /// Whether it stops guests or deletes something.
+    pub(super) is_harsh: bool,
+    pub(super) row: &'static Row,
+    pub(super) fields: &'static [Field],
+    /// Builds the operation from the object's name and the form.
+    pub(super) operation: fn(String, &PageRequest) -> Result<Operation, Refusal>,
+}
+
+impl Action {
+    pub(crate) fn is_permitted(&self, visit: &PageRequest) -> bool {
+        match self.row.submitter {
+            Submitter::Operator => visit.may_change(),
+            Submitter::Admin => visit.user.role.is_admin(),
+            Submitter::Local => false,
+        }
+    }
+
+    pub(crate) fn has_object(&self) -> bool {
+        matches!(self.scope, Scope::Object(_))
+    }
+
+    pub(super) fn address(&self, object: &str) -> String {
+        match self.scope {
+            Scope::Object(tab) => format!("{}/{}/{}", tab.path, encoded(object), self.name),
+            Scope::Cluster(_) => format!("/console/{}", self.name),
+        }
+    }
+
+    /// Returns the URL of its page for several instances.
+    pub(crate) fn selection_address(&self) -> String {
+        format!("/console/selection/{}", self.name)
+    }
+
+    /// Renders a link to its page, unless the user lacks the role.
+    pub(crate) fn button(&self, visit: &PageRequest, object: &str) -> Markup {
+        self.button_with(visit, object, self.title, &[])
+    }
+
+    /// Renders the same with another label, and with values for its form.
+    pub(crate) fn button_with(
+        &self,
+        visit: &PageRequest,
+        object: &str,
+        label: &str,
+        values: &[(&str, &str)],
+    ) -> Markup {
+        html! {
+            @if self.is_permitted(visit) { a .button .danger[self.is_harsh] href=(address(&self.address(object), values)) { (label) } }
+        }
+    }
+
+    /// Renders the command that does the same, for an operator who lacks the role.
+    pub(crate) fn admin_note(&self, visit: &PageRequest) -> Markup {
+        html! {
+            @if visit.may_change() && !self.is_permitted(visit) {
+                p .more { "“" (self.title) "” needs the role admin. On the master, root can run " code { (self.row.command) } "." }
+            }
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The form that creates an instance. It needs a name and an image; the cluster supplies the rest.
+
+use muster_core::{
+    cloud_init::SshKey,
+    disk_template::DiskTemplate,
+    ipolicy::Limit,
+    ops::{self, Operation as _},
+    params::{BeParams, HvParams, NicParams},
+    storage::KINDS,
+};
+use muster_proto::{
+    convert::params::policy,
+    v1::{self, operation::Operation},
+};
+
+use super::{
+    action::{Action, Scope},
+    forms::{BACKEND, Field, HYPERVISOR, Kind, NIC, Placeholders, SIZE_HINT, Suggest, optional, required},
+};
+use crate::{
+    answer::Refusal,
+    console::{request::PageRequest, ui::Tab},
+};
+
+/// Enough for common cloud images, which the built-in 128 MiB are not.
+const MEMORY_MIB_DEFAULT: u64 = 1024;
+const DISK_MIB_DEFAULT: u64 = 10 * 1024;
+/// In the order of preference: those that survive the loss of a node come first.
+const TEMPLATES: [DiskTemplate; 6] = [
+    DiskTemplate::Rbd,
+    DiskTemplate::Ext,
+    DiskTemplate::Mirror,
+    DiskTemplate::Plain,
+    DiskTemplate::File,
+    DiskTemplate::SharedFile,
+];
+
+pub(super) const TEMPLATE: Field = optional(
+    "template",
+    "Storage",
+    "",
+    Kind::Choice(&[
+        ("", "automatic"),
+        ("mirror", "mirrored on two nodes: survives the loss of one"),
+        ("file", "on one node"),
+        ("plain", "on one node, in LVM"),
+        ("sharedfile", "in a shared directory"),
+        ("rbd", "in Ceph"),
+        ("ext", "in ExtStorage"),
+        ("diskless", "none"),
+    ]),
+);
+pub(super) const PRIMARY: Field =
+    optional("primary", "Node", "Leave empty for the best node that has room", Kind::Name(Suggest::Nodes));
+const PLACEMENT: &[Field] = &[
+    TEMPLATE,
+    optional("pool", "Pool", "Leave empty for the default pool of that storage", Kind::Name(Suggest::Pools)),
+    PRIMARY,
+    optional("secondary", "Secondary node", "Only for a mirrored disk", Kind::Name(Suggest::Nodes)),
+    optional("tags", "Tags", "Separated by spaces", Kind::Text),
+    optional("no_start", "Do not start the instance", "", Kind::Switch),
+];
+
+pub(crate) const CREATE: Action = Action {
+    scope: Scope::Cluster(Tab::INSTANCES),
+    name: "new-instance",
+    title: "Create instance",
+    about: "Only the name and the image are required.",
+    is_harsh: false,
+    row: &ops::InstanceAdd::ROW,
+    fields: &[
+        required("name", "Name", "", Kind::Text),
+        required(
+            "os",
+            "Image",
+            "An image, an OS definition, or \"none\" for an empty disk",
+            Kind::Name(Suggest::Oses),
+        ),
+        optional(
+            "ssh_key",
+            "SSH public keys",
+            "One on each line. cloud-init installs them along with the cluster's default keys",
+            Kind::Lines,
+        ),
+        optional("memory", "Memory", SIZE_HINT, Kind::Text),
+        optional("vcpus", "vCPUs", "", Kind::Text),
+        optional("disk", "Disk size", SIZE_HINT, Kind::Text),
+        optional(
+            "network",
+            "Network",
+            "Leave empty for the cluster's default connection",
+            Kind::Name(Suggest::Networks),
+        ),
+        optional("ip", "IP address", "Optional; \"pool\" for the network's first free address", Kind::Text),
+        optional("placement", "Storage and placement", "", Kind::Group(PLACEMENT)),
+        NIC,
+        HYPERVISOR,
+        BACKEND,
+    ],
+    operation: |_, form| creation(form).map(Operation::InstanceAdd),
+};
+
+/// Returns the values of the fields that are left empty.
+pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal> {
+    let (cluster, images) = (&form.data.cluster, form.data.oses_of_master().await?.images);
+    let image =
+        images.iter().find(|image| image.name == form.value("os")).and_then(|image| image.content.as_ref());
+    let [memory, vcpus, disk] =
+        default_sizes(cluster, image.map_or(0, |it| it.virtual_bytes.div_ceil(1 << 20)));
+    let exact =
+        |mib: u64| if mib.is_multiple_of(1024) { format!("{}G", mib / 1024) } else { format!("{mib}M") };
+    let template = match form.text("pool") {
+        _ if form.switch("secondary") => DiskTemplate::Mirror,
+        Some(pool) => template_of_pool(form, &pool).await.unwrap_or(default_template(cluster)),
+        None => default_template(cluster),
+    };
+    let defaults = [
+        ("template", template.as_str().to_owned(), true),
+        ("memory", exact(memory), !form.switch("be.maxmem")),
+        ("vcpus", vcpus.to_string(), !form.switch("be.vcpus")),
+        ("disk", exact(disk), form.value("template") != "diskless"),
+    ];
+    Ok(defaults
+        .into_iter()
+        .filter(|(.., applies)| *applies)
+        .map(|(name, value, _)| (name.to_owned(), value))
+        .collect())
+}
+
+/// Returns memory, vCPUs and disk size: the cluster's own defaults, or else the policy's standard instance, within the
+/// policy's first range.
+fn default_sizes(cluster: &v1::ClusterInfo, image_mib: u64) -> [u64; 3] {
+    let policy = policy(&cluster.ipolicy);
+    let size = |limit: Limit, parameter: Option<&str>, fallback: u64| {
+        let set =
+            cluster.be_params.iter().find(|it| Some(it.name.as_str()) == parameter && it.source == "cluster");
+        let standard = policy.std.get(&limit).copied().filter(|value| *value > 0);
+        let value = set.and_then(|it| it.value.parse().ok()).or(standard).unwrap_or(fallback);
+        let Some(range) = policy.bounds.first() else { return value };
+        value.max(*range.min.get(&limit).unwrap_or(&0)).min(*range.max.get(&limit).unwrap_or(&u64::MAX))
+    };
+    [
+        size(Limit::MemorySize, Some("maxmem"), MEMORY_MIB_DEFAULT),
+        size(Limit::CpuCount, Some("vcpus"), 1),
+        size(Limit::DiskSize, None, DISK_MIB_DEFAULT).max(image_mib),
+    ]
+}
+
+fn default_template(cluster: &v1::ClusterInfo) -> DiskTemplate {
+    let allowed = policy(&cluster.ipolicy).disk_templates;
+    let is_usable = |template: &DiskTemplate| {
+        let name = template.ganeti_name().to_owned();
+        cluster.disk_templates.contains(&name)
+            && allowed.as_ref().is_none_or(|allowed| allowed.contains(&name))
+            && (cluster.nodes > 1 || !template.has_copies())
+    };
+    TEMPLATES.into_iter().find(is_usable).unwrap_or(DiskTemplate::File)
+}
+
+async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate> {
+    let listed = form.data.pools().await?.ok()?;
+    let pool = listed.pools.iter().filter_map(|it| it.pool.as_ref()).find(|pool| pool.name == name)?;
+    KINDS.iter().find(|kind| kind.name == pool.kind).map(|kind| kind.template)
+}
+
+/// Returns the cloud-init settings for the SSH keys that were entered, if any.
+fn cloud_init(form: &PageRequest) -> Result<Option<v1::CloudInitChange>, Refusal> {
+    let lines = form
+        .value("ssh_key")
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let items: Result<Vec<String>, _> = lines.map(|line| SshKey::parse(line).map(Into::into)).collect();
+    let items = items.map_err(|why| Refusal::bad(why.to_string()))?;
+    Ok((!items.is_empty())
+        .then(|| v1::CloudInitChange { ssh_keys: Some(v1::TextList { items }), ..Default::default() }))
+}
+
+fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
+    let values = form.parameters::<NicParams>(&NIC)?;
+    Ok(v1::InstanceAdd {
+        name: form.value("name").to_owned(),
+        primary: form.value("primary").to_owned(),
+        os: form.value("os").to_owned(),
+        secondary: form.text("secondary"),
+        network: form.text("network"),
+        pool: form.text("pool"),
+        disk_template: form.value("template").to_owned(),
+        disk_size_mib: form.size("disk")?.unwrap_or_default(),
+        memory_mib: form.size("memory")?.unwrap_or_default(),
+        vcpus: form.number("vcpus")?.unwrap_or_default(),
+        ip: form.text("ip"),
+        tags: form.words("tags"),
+        no_start: form.switch("no_start"),
+        nics: if values.is_empty() { Vec::new() } else { vec![v1::DeviceSettings { values }] },
+        hv_params: form.parameters::<HvParams>(&HYPERVISOR)?,
+        be_params: form.parameters::<BeParams>(&BACKEND)?,
+        cloud_init: cloud_init(form)?,
+        ..Default::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_core::params::Overrides;
+    use muster_proto::convert::query::cluster_info;
+
+    use super::*;
+
+    #[test]
+    fn defaults_follow_the_cluster_its_policy_and_the_image() {
+        let mut cluster = ops::examples::cluster();
+        let plain = cluster_info(&cluster);
+        assert_eq!(
+            (default_sizes(&plain, 0), default_template(&plain)),
+            ([1024, 1, 10_240], DiskTemplate::Mirror)
+        );
+        assert_eq!(default_template(&v1::ClusterInfo { nodes: 1, ..plain }), DiskTemplate::File);
+        cluster.defaults.be = Overrides::from_pairs([("maxmem", "4G")]).unwrap();
+        cluster.defaults.ipolicy.std.insert(Limit::CpuCount, 2);
+        cluster.defaults.ipolicy.disk_templates = Some(vec!["rbd".into(), "sharedfile".into()]);
+        let own = cluster_info(&cluster);
+        assert_eq!(
+            (default_sizes(&own, 20_480), default_template(&own)),
+            ([4096, 2, 20_480], DiskTemplate::SharedFile)
+        );
+    }
+}

@@ -1,0 +1,129 @@
+//! The preview of the hook scripts that an operation would run, shown before it is submitted.
+
+use maud::{Markup, html};
+use muster_client::{
+    Master, ask,
+    words::{
+        directory_title, skip_reason,
+        text::{counted, size, visible_line},
+    },
+};
+use muster_proto::v1::{
+    ExplainRequest, ExplainResponse, ExplainedNode, ExplainedPhase, HookPhase, NodeMaintenance,
+    operation::Operation,
+};
+
+use crate::console::{
+    request::PageRequest,
+    ui::{capitalized, link, message},
+};
+
+/// What would happen, or why it would be refused.
+pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup {
+    let has_jobs_of_its_own = matches!(
+        operation,
+        Operation::NodeEvacuate(_) | Operation::NodeMaintenance(NodeMaintenance { on: true, .. })
+    );
+    let size = size_of_new_instance(&operation);
+    let request = ExplainRequest {
+        operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),
+        reason: visit.value("reason").to_owned(),
+        ..ExplainRequest::default()
+    };
+    let explain = |master: Master| {
+        let request = request.clone();
+        async move { master.queries().explain(request).await }
+    };
+    match ask(&visit.data.master, explain).await {
+        Ok(explained) => html! {
+            @if let Some(size) = size { p { (size) } }
+            @if has_jobs_of_its_own { p { "Each move runs its own pre hooks, which can deny it." } }
+            (shown(&explained, has_jobs_of_its_own))
+        },
+        Err(status) => {
+            let why = format!("This would be refused: {}", status.message().trim_start_matches("refused: "));
+            html! { div .error { (message(&why)) } }
+        }
+    }
+}
+
+/// Describes what the defaults come to, since the image and the pool change them.
+fn size_of_new_instance(operation: &Operation) -> Option<String> {
+    let Operation::InstanceAdd(add) = operation else { return None };
+    (add.disk_size_mib > 0).then(|| {
+        format!("The instance gets a {} disk of the template {}.", size(add.disk_size_mib), add.disk_template)
+    })
+}
+
+/// What it runs by itself; of one whose parts have hooks it is no news that it has none.
+fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Markup {
+    let scripts = |wanted: HookPhase| -> usize {
+        let phases = explained.phases.iter().filter(|phase| phase.phase() == wanted);
+        phases.flat_map(|phase| &phase.nodes).map(|node| node.scripts.len()).sum()
+    };
+    let (before, after) = (scripts(HookPhase::Pre), scripts(HookPhase::Post));
+    html! {
+        p {
+            @if before == 0 { @if !is_in_parts { "No hook scripts run before this operation." } }
+            @else { (counted(before, "script")) " will run before this operation and can deny it." }
+        " " @if after > 0 { (counted(after, "script")) " will run afterwards." } }
+        @for explained in &explained.phases { (one_phase(explained)) }
+        (environment(explained))
+    }
+}
+
+fn one_phase(explained: &ExplainedPhase) -> Markup {
+    let (told, silent): (Vec<_>, Vec<_>) = explained.nodes.iter().partition(|node| has_something(node));
+    html! {
+        @if !told.is_empty() {
+            h3 { (directory_heading(&explained.directory)) }
+            dl .facts {
+                @for node in &told { div { dt { (link("nodes", &node.node)) } dd { (scripts(node)) } } }
+                @if !silent.is_empty() { div { dt {} dd .more { (counted(silent.len(), "node")) " without scripts" } } }
+            }
+        }
+    }
+}
+
+fn has_something(node: &ExplainedNode) -> bool {
+    !node.scripts.is_empty()
+        || !node.skipped.is_empty()
+        || node.not_reached.is_some()
+        || node.failure.is_some()
+}
+
+fn scripts(node: &ExplainedNode) -> Markup {
+    let names = node.scripts.iter().filter_map(|explained| explained.script.as_ref());
+    html! {
+        @for script in names {
+            div { code { (visible_line(&script.name)) } @if script.r#unsafe { " (writable by users other than root)" } }
+        }
+        @for entry in &node.skipped {
+            div .more { code { (visible_line(&entry.name)) } " is skipped: " (skip_reason(entry.reason())) }
+        }
+        @for why in node.not_reached.iter().chain(&node.failure) { div .error { (visible_line(why)) } }
+    }
+}
+
+/// What the scripts get to see, by the first node that has any.
+fn environment(explained: &ExplainResponse) -> Markup {
+    let nodes = explained.phases.iter().flat_map(|phase| &phase.nodes);
+    let node = nodes.into_iter().find(|node| !node.scripts.is_empty());
+    html! {
+        @if let Some(node) = node {
+            details #environment {
+                summary { "Environment on " (node.node) }
+                pre { @for variable in &node.env { (variable.name) "=" (visible_line(&variable.value)) "\n" } }
+            }
+        }
+    }
+}
+
+/// What a directory is for, and its name.
+pub(crate) fn directory_heading(directory: &str) -> Markup {
+    let title = directory_title(directory);
+    html! {
+        @if let Some(title) = title { (capitalized(title)) " " }
+        code { (visible_line(directory)) }
+    }
+}

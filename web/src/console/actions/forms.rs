@@ -1,0 +1,274 @@
+//! Form fields: their definitions, their HTML, and the parsing of parameter sections.
+
+use std::collections::{BTreeMap, HashMap};
+
+use maud::{Markup, html};
+use muster_client::words::text::size;
+use muster_core::params::{BeParams, HvParams, NicParams, ParamChange, ParamDef, Params, RESET, ValueKind};
+
+use crate::{
+    answer::Refusal,
+    console::{data::Source, request::PageRequest},
+};
+
+/// The values that apply where a field is left empty, by field name.
+pub(super) type Placeholders = HashMap<String, String>;
+
+/// A form field.
+pub(super) struct Field {
+    pub(super) name: &'static str,
+    pub(super) label: &'static str,
+    pub(super) hint: &'static str,
+    pub(super) kind: Kind,
+    pub(super) is_required: bool,
+}
+
+/// The input type of a form field.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Text,
+    /// Several lines.
+    Lines,
+    /// The name of an object; the browser suggests the existing ones.
+    Name(Suggest),
+    /// Values with their titles; the first is the default.
+    Choice(&'static [(&'static str, &'static str)]),
+    Switch,
+    /// A value that the link to the form has set.
+    Fixed,
+    /// The same, for a value that means nothing to people.
+    Hidden,
+    /// A collapsed section with an input `NAME.PARAMETER` for each row of a parameter table.
+    Parameters(&'static [ParamDef]),
+    /// A collapsed section of other fields.
+    Group(&'static [Field]),
+}
+
+pub(super) const fn optional(
+    name: &'static str,
+    label: &'static str,
+    hint: &'static str,
+    kind: Kind,
+) -> Field {
+    Field { name, label, hint, kind, is_required: false }
+}
+
+pub(super) const fn required(
+    name: &'static str,
+    label: &'static str,
+    hint: &'static str,
+    kind: Kind,
+) -> Field {
+    Field { name, label, hint, kind, is_required: true }
+}
+
+const fn parameters<T: Params>(name: &'static str, label: &'static str) -> Field {
+    let hint = "An empty field changes nothing, and \"default\" selects the cluster's value.";
+    optional(name, label, hint, Kind::Parameters(T::TABLE))
+}
+
+pub(super) const HYPERVISOR: Field = parameters::<HvParams>("hv", "Hypervisor parameters");
+pub(super) const BACKEND: Field = parameters::<BeParams>("be", "Backend parameters");
+pub(super) const NIC: Field = parameters::<NicParams>("nic", "NIC parameters");
+pub(super) const SIZE_HINT: &str = "Such as 512M or 20G";
+pub(super) const CONFIRM: Field = required("confirm", "Enter the instance name to confirm", "", Kind::Text);
+/// Shown only if the node is marked offline.
+pub(super) const FENCED: Field = optional(
+    "fenced",
+    "I have verified that the node is powered off",
+    "If it is still running, its instances will run twice and corrupt their data.",
+    Kind::Switch,
+);
+pub(super) const COPY_DISKS: Field =
+    optional("copy_disks", "Copy unmirrored local disks to the new node", "", Kind::Switch);
+
+/// The kind of object that a field names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Suggest {
+    Nodes,
+    Groups,
+    Oses,
+    Networks,
+    Pools,
+}
+
+impl Suggest {
+    /// Lists the names, each with a remark that helps to choose.
+    async fn names(self, data: &Source) -> Result<BTreeMap<String, String>, Refusal> {
+        Ok(match self {
+            Suggest::Nodes => {
+                let nodes = data.nodes().await?.into_iter().filter(|node| !node.offline && !node.drained);
+                let remarks = nodes.map(|node| {
+                    let free = node
+                        .commit_limit
+                        .zip(node.committed)
+                        .map(|(limit, used)| limit.memory_mib.saturating_sub(used.memory_mib));
+                    (
+                        node.name,
+                        free.map(|free| format!("{} of memory unassigned", size(free))).unwrap_or_default(),
+                    )
+                });
+                remarks.collect()
+            }
+            Suggest::Groups => data.groups().await?.into_iter().map(|it| (it.name, String::new())).collect(),
+            Suggest::Oses => {
+                let (current, others) = (
+                    data.oses_of_master().await?,
+                    data.oses().await.and_then(Result::ok).unwrap_or_default(),
+                );
+                let mut names = BTreeMap::new();
+                let definitions = current.nodes.iter().chain(&others.nodes).flat_map(|node| &node.oses);
+                for os in definitions.filter(|os| os.problem.is_none()) {
+                    let variants = os.variants.iter().map(|variant| format!("{}+{variant}", os.name));
+                    let all = variants.chain(os.variants.is_empty().then(|| os.name.clone()));
+                    names.extend(all.map(|name| (name, "OS definition".to_owned())));
+                }
+                names.extend(current.images.into_iter().map(|image| (image.name, "image".to_owned())));
+                names
+            }
+            Suggest::Networks => data.networks().await?.into_iter().map(|it| (it.name, it.subnet)).collect(),
+            Suggest::Pools => {
+                let listed = data.pools().await.and_then(Result::ok).unwrap_or_default();
+                listed
+                    .pools
+                    .iter()
+                    .filter_map(|it| it.pool.clone())
+                    .map(|pool| (pool.name, pool.kind))
+                    .collect()
+            }
+        })
+    }
+}
+
+/// Renders the suggestions that the fields refer to, each kind once.
+pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Markup, Refusal> {
+    let mut kinds = Vec::new();
+    for field in fields.iter().flat_map(Field::members) {
+        if let Kind::Name(kind) = field.kind
+            && !kinds.contains(&kind)
+        {
+            kinds.push(kind);
+        }
+    }
+    let lists =
+        futures::future::try_join_all(Vec::from_iter(kinds.iter().map(|kind| kind.names(data)))).await?;
+    Ok(html! {
+        @for (kind, names) in kinds.iter().zip(lists) {
+            datalist id=(format!("{kind:?}")) { @for (name, remark) in names { option value=(name) { (remark) } } }
+        }
+    })
+}
+
+impl Field {
+    fn members(&self) -> &[Field] {
+        if let Kind::Group(fields) = self.kind { fields } else { std::slice::from_ref(self) }
+    }
+
+    pub(super) fn render(&self, visit: &PageRequest, placeholders: &Placeholders) -> Markup {
+        let (name, value, placeholder) = (self.name, visit.value(self.name), placeholders.get(self.name));
+        let hint = html! { @if !self.hint.is_empty() { small { (self.hint) } } };
+        let labelled = |input: Markup| html! { label { (self.label) (input) (hint) } };
+        let text = |list: Option<String>| {
+            html! {
+                input name=(name) value=(value) placeholder=[placeholder] required[self.is_required] list=[list]
+                    autocomplete="off" autocapitalize="off" spellcheck="false";
+            }
+        };
+        match self.kind {
+            Kind::Text => labelled(text(None)),
+            Kind::Name(kind) => labelled(text(Some(format!("{kind:?}")))),
+            Kind::Lines => labelled(html! { textarea name=(name) rows="3" spellcheck="false" { (value) } }),
+            Kind::Choice(choices) => labelled(select(name, value, placeholder, choices.iter().copied())),
+            Kind::Switch => html! {
+                label .switch { input type="checkbox" name=(name) value="yes" checked[!value.is_empty()]; (self.label) } (hint)
+            },
+            Kind::Fixed => {
+                html! { @if !value.is_empty() { (labelled(html! { input name=(name) value=(value) readonly; })) } }
+            }
+            Kind::Hidden => html! { input type="hidden" name=(name) value=(value); },
+            Kind::Parameters(rows) => self.render_parameters(rows, visit, placeholders),
+            Kind::Group(fields) => html! {
+                details open[fields.iter().any(|field| visit.switch(field.name))] {
+                    summary { (self.label) }
+                    @for field in fields { (field.render(visit, placeholders)) }
+                }
+            },
+        }
+    }
+
+    fn render_parameters(
+        &self,
+        rows: &[ParamDef],
+        visit: &PageRequest,
+        placeholders: &Placeholders,
+    ) -> Markup {
+        let rows = rows.iter().filter(|def| !def.is_cluster_only);
+        let inputs = Vec::from_iter(rows.map(|def| (def, format!("{}.{}", self.name, def.name))));
+        html! {
+            details open[inputs.iter().any(|(_, name)| visit.switch(name))] {
+                summary { (self.label) }
+                small { (self.hint) }
+                @for (def, name) in &inputs {
+                    label { (def.name) (parameter_input(def, name, visit.value(name), placeholders.get(name))) small { (def.doc.replace('`', "")) } }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a choice. The empty option names the value that it stands for.
+fn select<'a>(
+    name: &str,
+    value: &str,
+    placeholder: Option<&String>,
+    choices: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Markup {
+    html! {
+        select name=(name) {
+            @for (choice, title) in choices {
+                option value=(choice) selected[choice == value] {
+                    (title) @if let Some(meaning) = placeholder.filter(|it| choice.is_empty() && !it.is_empty()) { " (" (meaning) ")" }
+                }
+            }
+        }
+    }
+}
+
+fn parameter_input(def: &ParamDef, name: &str, value: &str, placeholder: Option<&String>) -> Markup {
+    let words = match def.kind {
+        ValueKind::Bool => &["True", "False"],
+        ValueKind::Choice(words) => words,
+        ValueKind::Number | ValueKind::Size | ValueKind::Path | ValueKind::Text => {
+            return html! { input name=(name) value=(value) placeholder=[placeholder] autocomplete="off" autocapitalize="off" spellcheck="false"; };
+        }
+    };
+    select(name, value, placeholder, ["", RESET].iter().chain(words).map(|word| (*word, *word)))
+}
+
+/// Accessors of the submitted values.
+impl PageRequest {
+    /// Validates the parameters that were entered in a section.
+    pub(super) fn parameters<T: Params>(&self, section: &Field) -> Result<HashMap<String, String>, Refusal> {
+        let entered = T::TABLE
+            .iter()
+            .filter_map(|def| Some((def.name, self.text(&format!("{}.{}", section.name, def.name))?)));
+        let change = ParamChange::<T>::from_pairs(entered).map_err(|why| Refusal::bad(why.to_string()))?;
+        Ok(change.to_map().into_iter().collect())
+    }
+
+    /// Parses a field with one `NAME=VALUE` on each line.
+    pub(super) fn pairs<T: FromIterator<(String, String)>>(&self, field: &str) -> Result<T, Refusal> {
+        let pair = |line: &str| {
+            let (name, value) =
+                line.split_once('=').ok_or_else(|| Refusal::bad(format!("{line:?} is not NAME=VALUE")))?;
+            Ok((name.trim().to_owned(), value.trim().to_owned()))
+        };
+        self.value(field).lines().filter(|line| !line.trim().is_empty()).map(pair).collect()
+    }
+
+    /// Checks the field [`CONFIRM`].
+    pub(super) fn confirmed(&self, instance: &str) -> Result<(), Refusal> {
+        let refusal = || Refusal::bad(format!("enter {instance} to confirm"));
+        (self.value(CONFIRM.name) == instance).then_some(()).ok_or_else(refusal)
+    }
+}

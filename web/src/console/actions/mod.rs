@@ -1,0 +1,27 @@
+//! The console's actions. Each has its own page, which describes the effect, previews the hook scripts that will run, and
+//! takes the confirmation.
+//!
+//! To add one, define an [`Action`] in the file of its object, list it in that file's `ALL`, and put its button on a page.
+//! The role that it needs comes from the operation's row.
+
+mod action;
+pub(crate) mod backups;
+mod batch;
+mod confirm;
+pub(crate) mod creation;
+pub(crate) mod devices;
+mod explain;
+mod forms;
+pub(crate) mod instances;
+pub(crate) mod networks;
+pub(crate) mod nodes;
+pub(crate) mod storage;
+mod subject;
+mod submit;
+
+pub(crate) use self::{
+    action::Action,
+    confirm::{SELECTION_MAX, page},
+    explain::directory_heading,
+    submit::submit,
+};

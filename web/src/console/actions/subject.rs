@@ -1,0 +1,104 @@
+//! The current state of an action's object, as far as its form shows it.
+
+use http::StatusCode;
+use maud::{Markup, html};
+use muster_client::words::text::size;
+use muster_core::params::{BeParams, HvParams, NicParams, Params};
+use muster_proto::{convert::params::settings, v1::Parameter};
+
+use super::{
+    action::Scope,
+    forms::{BACKEND, Field, HYPERVISOR, NIC, Placeholders},
+};
+use crate::{
+    answer::Refusal,
+    console::{
+        request::PageRequest,
+        ui::{Tab, links, status::instance_table},
+    },
+};
+
+#[derive(Default)]
+pub(super) struct Subject {
+    /// The device that the action is about, in words.
+    pub(super) device: Option<String>,
+    /// The instances that are affected.
+    pub(super) contents: Markup,
+    /// Whether its node is marked offline.
+    pub(super) is_offline: bool,
+    pub(super) placeholders: Placeholders,
+}
+
+impl Subject {
+    pub(super) async fn load(visit: &PageRequest, scope: Scope, name: &str) -> Result<Self, Refusal> {
+        let mut subject = Self::default();
+        match scope {
+            Scope::Object(Tab::INSTANCES) => subject.load_instance(visit, name).await?,
+            Scope::Object(Tab::NODES) => {
+                let node = visit.data.node(name).await?;
+                subject.is_offline = node.offline;
+                subject.contents = html! {
+                    (instance_table(&visit.data.instances_named(&node.primary_instances).await?))
+                    @if let Some(names) = links("instances", &node.secondary_instances) { p { "Replicas of " (names) } }
+                };
+            }
+            Scope::Object(Tab::NETWORKS) => {
+                let network = visit.data.network(name).await?;
+                subject.show([
+                    ("gateway", network.gateway),
+                    ("subnet6", network.subnet6),
+                    ("gateway6", network.gateway6),
+                    ("dns", Some(network.dns.join(" "))),
+                ]);
+            }
+            Scope::Cluster(Tab::INSTANCES) => {
+                let cluster = &visit.data.cluster;
+                subject.show_parameters::<HvParams>(&HYPERVISOR, &cluster.hv_params);
+                subject.show_parameters::<NicParams>(&NIC, &cluster.nic_params);
+            }
+            Scope::Object(_) | Scope::Cluster(_) => {}
+        }
+        Ok(subject)
+    }
+
+    async fn load_instance(&mut self, visit: &PageRequest, name: &str) -> Result<(), Refusal> {
+        let instance = visit.data.instance(name).await?;
+        self.is_offline = instance.status == "ERROR_nodeoffline";
+        self.show([("memory", Some(size(instance.memory_mib))), ("vcpus", Some(instance.vcpus.to_string()))]);
+        self.show_parameters::<HvParams>(&HYPERVISOR, &instance.hv_params);
+        self.show_parameters::<BeParams>(&BACKEND, &instance.be_params);
+        let device = visit.value("device");
+        if let Some(disk) = instance.disks.iter().find(|disk| disk.id == device) {
+            self.device = Some(format!("Disk {}: {} in pool {}", disk.name, size(disk.size_mib), disk.pool));
+        } else if let Some((index, nic)) =
+            instance.nics.iter().enumerate().find(|(_, nic)| nic.uuid == device)
+        {
+            self.device = Some(format!("NIC {index}: {}", nic.mac));
+            self.show([
+                ("network", nic.network.clone()),
+                ("ip", nic.ip.clone()),
+                ("mac", Some(nic.mac.clone())),
+                ("name", nic.name.clone()),
+            ]);
+            self.show_parameters::<NicParams>(&NIC, &nic.params);
+        } else if !device.is_empty() {
+            return Err(Refusal::new(
+                StatusCode::NOT_FOUND,
+                format!("{name} has no device with the UUID {device:?}"),
+            ));
+        }
+        self.contents = instance_table(&[instance]);
+        Ok(())
+    }
+
+    fn show<const N: usize>(&mut self, values: [(&str, Option<String>); N]) {
+        self.placeholders
+            .extend(values.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+    }
+
+    fn show_parameters<T: Params>(&mut self, section: &Field, set: &[Parameter]) {
+        self.placeholders.extend(
+            settings::<T>(set).into_iter().map(|it| (format!("{}.{}", section.name, it.def.name), it.value)),
+        );
+    }
+}

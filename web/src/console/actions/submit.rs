@@ -1,0 +1,108 @@
+//! Carries out what a posted form asks for.
+
+use std::collections::{HashMap, HashSet};
+
+use http::{Response, StatusCode};
+use muster_client::{answer, balance::operation_of};
+use muster_host::hex_of;
+use muster_proto::v1::{CancelJobRequest, RetryJobRequest, SetWatcherRequest};
+use sha2::{Digest, Sha256};
+
+use super::{
+    batch::{Batch, request},
+    confirm::{Confirmation, IN_TURN, Target},
+};
+use crate::{
+    answer::{Body, Refusal},
+    console::{
+        request::PageRequest,
+        ui::{Tab, document, redirect},
+    },
+};
+
+/// Handles a POST to a path below `/console`.
+pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Response<Body>, Refusal> {
+    visit.require_operator()?;
+    let master = &visit.data.master;
+    match *path {
+        ["jobs", id, "cancel"] => {
+            let id = visit.data.job(id).await?.id;
+            answer(master.jobs().cancel_job(CancelJobRequest { id, kill: visit.switch("kill") })).await?;
+            Ok(to_job(id))
+        }
+        ["jobs", id, "retry"] => {
+            let id = visit.data.job(id).await?.id;
+            answer(master.jobs().retry_job(RetryJobRequest { id })).await?;
+            Ok(to_job(id))
+        }
+        ["watcher"] => {
+            let minutes: u32 = visit.number("minutes")?.ok_or_else(|| Refusal::bad("minutes is missing"))?;
+            answer(master.watcher().set_watcher(SetWatcherRequest { pause_ms: u64::from(minutes) * 60_000 }))
+                .await?;
+            Ok(redirect(Tab::MAINTENANCE.path, None))
+        }
+        ["balance"] => run_plan(visit).await,
+        _ => {
+            let confirmation = Confirmation::find(visit, path).await?;
+            let refusal = match run_action(visit, &confirmation).await {
+                Ok(response) => return Ok(response),
+                Err(refusal) => refusal,
+            };
+            let mut response = document(visit, &confirmation.page(visit, Some(&refusal.explain)).await?, "");
+            *response.status_mut() = refusal.status;
+            Ok(response)
+        }
+    }
+}
+
+fn to_job(id: u64) -> Response<Body> {
+    redirect(&format!("/console/jobs/{id}"), None)
+}
+
+async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<Response<Body>, Refusal> {
+    // A form that is sent twice makes its jobs once.
+    let id = hex_of(&Sha256::digest(format!("{} {:?}", confirmation.address(), visit.values)));
+    let reason = visit.value("reason").to_owned();
+    match &confirmation.target {
+        Target::One(object) => {
+            let request = request(confirmation.operation(visit, object)?, &reason, id);
+            Ok(to_job(muster_client::submit(&visit.data.master, request, |_| {}).await?))
+        }
+        Target::Selection(names) if names.is_empty() => Err(Refusal::bad("select at least one instance")),
+        Target::Selection(names) => {
+            let jobs = names.iter().map(|name| Ok((name.clone(), confirmation.operation(visit, name)?)));
+            let jobs = jobs.collect::<Result<Vec<_>, Refusal>>()?;
+            let stages = if visit.switch(IN_TURN.name) {
+                jobs.into_iter().map(|job| vec![job]).collect()
+            } else {
+                vec![jobs]
+            };
+            Batch { stages, reason, id }.submit(visit).await
+        }
+    }
+}
+
+/// Runs exactly the balancing plan that was previewed, unless one of its instances has moved since.
+async fn run_plan(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
+    let outdated = |why: &str| {
+        Refusal::new(StatusCode::CONFLICT, format!("cannot run the plan: {why}; preview a new one"))
+    };
+    let plan = visit.data.previewed_plan(visit.value("plan")).ok_or_else(|| outdated("it has expired"))?;
+    let (steps, instances) = (&plan.moves.steps, visit.data.instances().await?);
+    let nodes: HashMap<_, _> =
+        instances.iter().map(|it| (&it.name, (&it.primary, it.secondaries.first()))).collect();
+    let mut seen = HashSet::new();
+    for step in steps {
+        if seen.insert(&step.instance)
+            && nodes.get(&step.instance) != Some(&(&step.from_primary, step.from_secondary.as_ref()))
+        {
+            return Err(outdated(&format!("{} has been moved or removed", step.instance)));
+        }
+    }
+    let stages = steps.chunk_by(|one, next| one.batch == next.batch);
+    let stages = stages
+        .map(|steps| steps.iter().map(|step| (step.instance.clone(), operation_of(step))).collect())
+        .collect();
+    let reason = visit.text("reason").unwrap_or_else(|| "balancing".to_owned());
+    Batch { stages, reason, id: plan.id.clone() }.submit(visit).await
+}

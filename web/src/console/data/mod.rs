@@ -1,0 +1,9 @@
+//! The data that pages show.
+
+pub(crate) mod cache;
+pub(crate) mod history;
+mod queries;
+mod shared;
+mod surveys;
+
+pub(crate) use self::{queries::Source, shared::Shared, surveys::Plan};

@@ -1,0 +1,209 @@
+//! Queries that the master answers from its memory. Pages run them each time.
+
+use std::sync::Arc;
+
+use muster_client::{Master, ask};
+use muster_proto::v1::{
+    ClusterInfo, ExportInfo, FindExportsRequest, FindJobsRequest, GetClusterRequest, GetJobRequest,
+    GroupInfo, InstanceInfo, Job, JobStatus, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
+    ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListSchedulesRequest, NetworkInfo, NodeInfo,
+    ScheduleInfo, SummarizeRequest,
+};
+use tonic::{Code, Response, Status};
+
+use super::Shared;
+use crate::answer::Refusal;
+
+/// One user's access to the cluster, for one page.
+#[derive(Clone)]
+pub(crate) struct Source {
+    pub(crate) master: Master,
+    pub(crate) cluster: Arc<ClusterInfo>,
+    pub(crate) shared: Arc<Shared>,
+}
+
+/// Sends a request, and again if the master changes meanwhile.
+pub(super) async fn query<R: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
+    master: &Master,
+    request: R,
+    call: impl Fn(Master, R) -> F,
+) -> Result<T, Status> {
+    ask(master, |master| call(master, request.clone())).await
+}
+
+/// Falls back to the full listing during an upgrade, while the master has no `SummaryService`.
+async fn or_full<T>(
+    summary: Result<T, Status>,
+    full: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    match summary {
+        Err(status) if status.code() == Code::Unimplemented => full.await,
+        answered => answered,
+    }
+}
+
+pub(super) async fn list_instances(
+    master: &Master,
+    request: ListInstancesRequest,
+) -> Result<Vec<InstanceInfo>, Status> {
+    Ok(query(master, request, async |master, it| master.queries().list_instances(it).await).await?.instances)
+}
+
+pub(super) async fn instance_summaries(master: &Master) -> Result<Vec<InstanceInfo>, Refusal> {
+    let summary =
+        ask(master, async |master| master.summaries().summarize_instances(SummarizeRequest {}).await).await;
+    Ok(or_full(summary.map(|it| it.instances), list_instances(master, ListInstancesRequest::default()))
+        .await?)
+}
+
+impl Source {
+    pub(crate) async fn open(master: Master, shared: Arc<Shared>) -> Result<Self, Refusal> {
+        let cluster =
+            ask(&master, async |master| master.queries().get_cluster(GetClusterRequest {}).await).await?;
+        Ok(Self { master, cluster: Arc::new(cluster), shared })
+    }
+
+    /// Lists all instances, with the fields of `SummarizeInstances`.
+    pub(crate) async fn instances(&self) -> Result<Vec<InstanceInfo>, Refusal> {
+        instance_summaries(&self.master).await
+    }
+
+    /// Lists those of the named instances that exist, with at least the same fields.
+    pub(crate) async fn instances_named(&self, names: &[String]) -> Result<Vec<InstanceInfo>, Refusal> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        match list_instances(
+            &self.master,
+            ListInstancesRequest { names: names.to_vec(), ..Default::default() },
+        )
+        .await
+        {
+            Err(status) if status.code() == Code::NotFound => {
+                Ok(self.instances().await?.into_iter().filter(|it| names.contains(&it.name)).collect())
+            }
+            listed => Ok(listed?),
+        }
+    }
+
+    pub(crate) async fn instance(&self, name: &str) -> Result<InstanceInfo, Refusal> {
+        let request = ListInstancesRequest { names: vec![name.to_owned()], ..Default::default() };
+        only(list_instances(&self.master, request).await)
+    }
+
+    async fn list_nodes(&self, names: Vec<String>) -> Result<Vec<NodeInfo>, Status> {
+        let request = ListNodesRequest { names, live: false };
+        Ok(query(&self.master, request, async |master, it| master.queries().list_nodes(it).await)
+            .await?
+            .nodes)
+    }
+
+    /// Lists all nodes, with the fields of `SummarizeNodes`.
+    pub(crate) async fn nodes(&self) -> Result<Vec<NodeInfo>, Refusal> {
+        let summary =
+            ask(&self.master, async |master| master.summaries().summarize_nodes(SummarizeRequest {}).await)
+                .await;
+        Ok(or_full(summary.map(|it| it.nodes), self.list_nodes(Vec::new())).await?)
+    }
+
+    pub(crate) async fn node(&self, name: &str) -> Result<NodeInfo, Refusal> {
+        only(self.list_nodes(vec![name.to_owned()]).await)
+    }
+
+    /// Lists jobs, the newest first.
+    pub(crate) async fn jobs(&self, wanted: FindJobsRequest) -> Result<Vec<Job>, Refusal> {
+        let found =
+            query(&self.master, wanted.clone(), async |master, it| master.summaries().find_jobs(it).await)
+                .await;
+        let full = async {
+            let mut all =
+                ask(&self.master, async |master| master.jobs().list_jobs(ListJobsRequest::default()).await)
+                    .await?;
+            all.jobs.retain(|job| {
+                wanted.target.as_ref().is_none_or(|target| job.summary.ends_with(&format!("({target})")))
+                    && (wanted.ids.is_empty() || wanted.ids.contains(&job.id))
+                    && !(wanted.unsuccessful && job.status() == JobStatus::Success)
+            });
+            Ok(all)
+        };
+        let mut jobs = or_full(found, full).await?.jobs;
+        jobs.reverse();
+        Ok(jobs)
+    }
+
+    pub(crate) async fn unsuccessful_jobs(&self) -> Result<Vec<Job>, Refusal> {
+        self.jobs(FindJobsRequest { unsuccessful: true, ..Default::default() }).await
+    }
+
+    /// Lists those of the jobs that are not archived, the oldest first.
+    pub(crate) async fn jobs_numbered(&self, ids: &[u64]) -> Result<Vec<Job>, Refusal> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(self
+            .jobs(FindJobsRequest { ids: ids.to_vec(), ..Default::default() })
+            .await?
+            .into_iter()
+            .rev()
+            .collect())
+    }
+
+    pub(crate) async fn job(&self, id: &str) -> Result<Job, Refusal> {
+        let id = id.parse().map_err(|_| Refusal::bad(format!("{id:?} is not a valid job ID")))?;
+        let job =
+            query(&self.master, GetJobRequest { id }, async |master, it| master.jobs().get_job(it).await)
+                .await;
+        only(job.map(|job| vec![job]))
+    }
+
+    /// Lists the backups of an instance, or the newest one of each instance; the newest first.
+    pub(crate) async fn backups(&self, instance: Option<&str>) -> Result<Vec<ExportInfo>, Refusal> {
+        let request = FindExportsRequest { instance: instance.map(str::to_owned) };
+        let found =
+            query(&self.master, request, async |master, it| master.summaries().find_exports(it).await).await;
+        let full = ask(&self.master, async |master| {
+            master.queries().list_exports(ListExportsRequest::default()).await
+        });
+        let mut exports = or_full(found, full).await?.exports;
+        exports.retain(|export| instance.is_none_or(|name| export.instance == name));
+        exports.sort_by_key(|export| std::cmp::Reverse(export.created_ms));
+        Ok(exports)
+    }
+
+    pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleInfo>, Refusal> {
+        Ok(ask(&self.master, async |master| master.schedules().list_schedules(ListSchedulesRequest {}).await)
+            .await?
+            .schedules)
+    }
+
+    pub(crate) async fn groups(&self) -> Result<Vec<GroupInfo>, Refusal> {
+        Ok(ask(&self.master, async |master| master.queries().list_groups(ListGroupsRequest::default()).await)
+            .await?
+            .groups)
+    }
+
+    async fn list_networks(&self, names: Vec<String>) -> Result<Vec<NetworkInfo>, Status> {
+        let request = ListNetworksRequest { names };
+        Ok(query(&self.master, request, async |master, it| master.queries().list_networks(it).await)
+            .await?
+            .networks)
+    }
+
+    pub(crate) async fn networks(&self) -> Result<Vec<NetworkInfo>, Refusal> {
+        Ok(self.list_networks(Vec::new()).await?)
+    }
+
+    pub(crate) async fn network(&self, name: &str) -> Result<NetworkInfo, Refusal> {
+        only(self.list_networks(vec![name.to_owned()]).await)
+    }
+}
+
+/// Returns the one object of a listing. If it is unknown, the master's message names it, unlike that of the remote API.
+fn only<T>(listed: Result<Vec<T>, Status>) -> Result<T, Refusal> {
+    match listed {
+        Err(status) if status.code() == Code::NotFound => {
+            Err(Refusal::new(http::StatusCode::NOT_FOUND, status.message()))
+        }
+        listed => listed?.pop().ok_or_else(Refusal::not_found),
+    }
+}

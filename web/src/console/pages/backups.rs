@@ -1,0 +1,169 @@
+//! The backup pages: schedules, the newest backup of each instance, and all backups of one.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use muster_client::{
+    fields::byte_count,
+    words::text::{counted, size},
+};
+use muster_proto::v1::{ExportInfo, ScheduleInfo, ScheduledBackup, TextList};
+
+use crate::{
+    answer::Refusal,
+    console::{
+        actions::backups::{ADD_SCHEDULE, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY},
+        request::PageRequest,
+        ui::{
+            Column, List, Order, Page, Severity, Tab, badge, link, message, moment, name, section, table,
+            title,
+        },
+    },
+};
+
+/// The backup state of one instance, which may be gone.
+#[derive(Default)]
+struct State<'a> {
+    newest: Option<&'a ExportInfo>,
+    /// Its entry in a schedule; a failing one, if there is any.
+    scheduled: Option<&'a ScheduledBackup>,
+}
+
+impl State<'_> {
+    fn status(&self) -> &str {
+        self.scheduled.map_or("not scheduled", |it| &it.status)
+    }
+
+    fn severity(&self) -> Severity {
+        match self.status() {
+            "ok" => Severity::Good,
+            "failed" | "missed" => Severity::Bad,
+            "running" | "waiting" => Severity::Busy,
+            _ => Severity::Off,
+        }
+    }
+
+    fn detail(&self) -> &str {
+        self.scheduled.map_or("", |it| &it.detail)
+    }
+
+    fn node(&self) -> &str {
+        self.newest.map_or("", |it| &it.node)
+    }
+}
+
+pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
+    let (schedules, exports) = tokio::try_join!(visit.data.schedules(), visit.data.backups(None))?;
+    let mut states: BTreeMap<&String, State<'_>> = BTreeMap::new();
+    for export in &exports {
+        states.entry(&export.instance).or_default().newest.get_or_insert(export);
+    }
+    for entry in schedules.iter().flat_map(|schedule| &schedule.backups) {
+        let state = states.entry(&entry.instance).or_default();
+        if state.severity() != Severity::Bad {
+            state.scheduled = Some(entry);
+        }
+    }
+    let mut states = Vec::from_iter(states);
+    states.sort_by_key(|(_, state)| state.severity() != Severity::Bad);
+    let list: List<'_, (&String, State<'_>)> = List {
+        what: "instance",
+        columns: &[
+            Column::new("name", "Instance", |(name, _)| link("backups", name), |(name, _)| Order::text(name)),
+            Column::new(
+                "status",
+                "Schedule",
+                |(_, it)| badge(it.severity(), it.status()),
+                |(_, it)| Order::text(it.status()),
+            ),
+            Column::new(
+                "time",
+                "Newest backup (UTC)",
+                |(_, it)| it.newest.map_or(name("none"), |it| moment(it.created_ms)),
+                |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
+            ),
+            Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
+            Column::new(
+                "detail",
+                "Details",
+                |(_, it)| message(it.detail()),
+                |(_, it)| Order::text(it.detail()),
+            ),
+        ],
+        found_by: |(name, it)| [name.as_str(), it.status(), it.node()].join(" "),
+    };
+    let columns = ["Schedule", "Selects", "Stored on", "Keeps", "Next run (UTC)", ""];
+    let schedules = table(columns, schedules.iter().filter_map(|it| schedule(visit, it)));
+    let parts = vec![
+        ("title", title("Backups", html! {})),
+        (
+            "schedules",
+            html! { (section("Schedules", ADD_SCHEDULE.button(visit, ""), schedules)) (ADD_SCHEDULE.admin_note(visit)) },
+        ),
+        (
+            "rows",
+            section(
+                "Instances with a backup or a schedule",
+                html! {},
+                list.render(visit, &states, |_| html! {}),
+            ),
+        ),
+    ];
+    Ok(Page::live("Backups", Tab::BACKUPS, parts))
+}
+
+fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]> {
+    let settings = schedule.settings.as_ref()?;
+    let joined = |list: &Option<TextList>| list.as_ref().map(|it| it.items.join(" ")).unwrap_or_default();
+    let (tags, daily, weekly) =
+        (joined(&settings.tags), settings.keep_daily().to_string(), settings.keep_weekly().to_string());
+    let values = [
+        ("name", schedule.name.as_str()),
+        ("node", settings.node()),
+        ("at", settings.at()),
+        ("instances", &joined(&settings.instances)),
+        ("tags", &tags),
+        ("keep_daily", &daily),
+        ("keep_weekly", &weekly),
+    ];
+    Some([
+        name(&schedule.name),
+        html! { span .name { (counted(schedule.backups.len(), "instance")) @if !tags.is_empty() { " (tags: " (tags) ")" } } },
+        link("nodes", settings.node()),
+        name(format!("{daily} daily, {weekly} weekly")),
+        moment(schedule.next_ms),
+        html! { (EDIT_SCHEDULE.button_with(visit, "", "Edit", &values)) (REMOVE_SCHEDULE.button_with(visit, "", "Remove", &values[..1])) },
+    ])
+}
+
+pub(super) async fn page(visit: &PageRequest, instance: &str) -> Result<Page, Refusal> {
+    let (exports, heading) = (visit.data.backups(Some(instance)).await?, format!("Backups of {instance}"));
+    let content = html! { h1 { (heading) } (rows(visit, exports.iter())) @if exports.is_empty() { p .empty { "No backups." } } };
+    Ok(Page::live(heading, Tab::BACKUPS, vec![("content", content)]))
+}
+
+/// Explains the state in which a snapshot or a backup has the disks.
+pub(super) fn consistency(keyword: &str) -> Markup {
+    name(match keyword {
+        "stopped" => "guest stopped",
+        "frozen" => "file systems frozen",
+        "crash" => "crash-consistent",
+        other => other,
+    })
+}
+
+pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a ExportInfo>) -> Markup {
+    let rows = exports.map(|it| {
+        let number = it.generation.as_ref().map(|it| it.number.to_string()).unwrap_or_default();
+        let which = [("node", it.node.as_str()), ("generation", &number), ("export", &it.uuid)];
+        let (kind, stored) = match &it.generation {
+            Some(it) => (format!("generation {number}"), byte_count(it.stored_bytes)),
+            None => ("plain export".to_owned(), String::new()),
+        };
+        let buttons = html! {
+            @for (action, label) in [(RESTORE, "Restore"), (VERIFY, "Verify"), (REMOVE, "Remove")] { (action.button_with(visit, &it.instance, label, &which)) }
+        };
+        [name(kind), moment(it.created_ms), link("nodes", &it.node), name(size(it.size_mib)), name(stored), consistency(&it.consistency), buttons]
+    });
+    table(["Backup", "Taken (UTC)", "Stored on", "Disks", "Space added", "Consistency", ""], rows)
+}

@@ -1,0 +1,146 @@
+//! The page of a single instance.
+
+use maud::{Markup, html};
+use muster_client::{
+    fields,
+    words::text::{counted, size, visible_line},
+};
+use muster_proto::v1::{FindJobsRequest, InstanceInfo, RestartInfo};
+
+use super::{
+    backups,
+    hardware::{self, pending_mark},
+    jobs, usage,
+};
+use crate::{
+    answer::Refusal,
+    console::{
+        actions::{
+            self,
+            backups::{REMOVE_SNAPSHOT, ROLL_BACK},
+            instances::REMOVE_TAGS,
+        },
+        request::{PageRequest, encoded},
+        ui::{
+            Page, Severity, Tab, badge, facts, link, links, moment, name, section, status::instance_badge,
+            table, tags, text, title,
+        },
+    },
+};
+
+const JOBS_MAX: usize = 10;
+const BACKUPS_MAX: usize = 5;
+
+pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
+    let instance = &visit.data.instance(name).await?;
+    let (data, name) = (&visit.data, &instance.name);
+    let (own_jobs, exports, agents) = tokio::join!(
+        data.jobs(FindJobsRequest { target: Some(name.clone()), ..Default::default() }),
+        data.backups(Some(name)),
+        data.agents(name, Vec::from_iter(has_real_guest(visit, instance).then(|| name.clone()))),
+    );
+    // Jobs cannot be listed without a majority, and the page is worth having without them.
+    let own_jobs = own_jobs
+        .map_or_else(|why| html! { p .error { (why.explain) } }, |all| jobs::rows(all.iter().take(JOBS_MAX)));
+    let exports = exports?;
+    let all_backups = html! { @if exports.len() > BACKUPS_MAX { a href={ "/console/backups/" (encoded(name)) } { "Show all " (exports.len()) } } };
+    let parts = vec![
+        ("state", head(visit, instance)),
+        ("facts", about(visit, instance)),
+        ("pending", hardware::pending(visit, instance)),
+        ("usage", usage::render(visit, instance)),
+        ("disks", hardware::disks(visit, instance)),
+        ("nics", hardware::nics(visit, instance)),
+        ("agent", agents.get(name).map(hardware::agent).unwrap_or_default()),
+        ("parameters", hardware::parameters(visit, instance)),
+        ("snapshots", snapshots(visit, instance)),
+        ("backups", section("Backups", all_backups, backups::rows(visit, exports.iter().take(BACKUPS_MAX)))),
+        ("jobs", section("Recent jobs", html! {}, own_jobs)),
+    ];
+    Ok(Page::live(name, Tab::INSTANCES, parts))
+}
+
+pub(super) fn has_real_guest(visit: &PageRequest, instance: &InstanceInfo) -> bool {
+    fields::is_running(instance) == Some(true) && visit.data.cluster.hypervisor != "fake"
+}
+
+/// Renders the buttons that the instance's state and the user's role allow.
+pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    html! {
+        @if visit.may_change() && has_real_guest(visit, instance) {
+            @for (page, label, parameter, absent) in [("screen", "Screen", "vga", "none"), ("terminal", "Console", "serial_console", "False")] {
+                @if running_value(instance, parameter).is_none_or(|value| value != absent) {
+                    a .button .primary href={ "/console/instances/" (encoded(&instance.name)) "/" (page) } { (label) }
+                }
+            }
+        }
+        @for action in actions::instances::offered(instance) { (action.button(visit, &instance.name)) }
+    }
+}
+
+/// Returns a hypervisor parameter of the running guest, unless it is built in or the listing omits it.
+fn running_value<'a>(instance: &'a InstanceInfo, parameter: &str) -> Option<&'a String> {
+    let pending =
+        instance.running.as_ref()?.pending.iter().find(|it| it.field.strip_prefix("hv/") == Some(parameter));
+    pending.map(|it| &it.running).or(instance
+        .hv_params
+        .iter()
+        .find(|it| it.name == parameter)
+        .map(|it| &it.value))
+}
+
+fn head(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    let badges = html! {
+        (instance_badge(instance))
+        @if let Some(job) = instance.blocked_by { (badge(Severity::Warning, "locked by a killed job")) (link("jobs", &job.to_string())) }
+    };
+    html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance)) } }
+}
+
+fn about(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    let remove_tags =
+        REMOVE_TAGS.button_with(visit, &instance.name, "Remove tags", &[("tags", &instance.tags.join(" "))]);
+    facts(vec![
+        ("Paused", fields::pause_text(instance).and_then(text)),
+        ("Automatic restarts", instance.restart.as_ref().map(restarts)),
+        ("Recovery", fields::recovery_text(instance).and_then(text)),
+        ("Node", Some(link("nodes", &instance.primary))),
+        ("Secondary node", links("nodes", &instance.secondaries)),
+        ("Memory", Some(html! { (size(instance.memory_mib)) (pending_mark(instance, "be", "maxmem")) })),
+        ("vCPUs", Some(html! { (instance.vcpus) (pending_mark(instance, "be", "vcpus")) })),
+        ("OS", text(&instance.os)),
+        ("IP address", instance.ip.as_ref().and_then(text)),
+        ("Uptime", usage::uptime(instance).and_then(text)),
+        ("Created (UTC)", Some(moment(instance.created_ms))),
+        ("Tags", tags(&instance.tags).map(|tags| html! { (tags) (remove_tags) })),
+    ])
+}
+
+fn restarts(restart: &RestartInfo) -> Markup {
+    html! {
+        (counted(restart.attempts, "attempt"))
+        @if let Some(when) = fields::next_attempt(restart) { ", the next " (when) }
+        @if let Some(what) = &restart.waiting_for { div { "Waiting: " (visible_line(what)) } }
+        @if let Some(failure) = &restart.last_failure { div { "Last failure: " (visible_line(failure)) } }
+        @if let Some(job) = restart.last_job { div { "Last job: " (link("jobs", &job.to_string())) } }
+    }
+}
+
+fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    let rows = instance.snapshots.iter().rev().map(|it| {
+        let which = &[("name", it.name.as_str())];
+        let buttons = html! {
+            @if !instance.admin_up { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
+            (REMOVE_SNAPSHOT.button_with(visit, &instance.name, "Remove", which))
+        };
+        [
+            name(&it.name),
+            moment(it.created_ms),
+            name(size(it.size_mib)),
+            backups::consistency(&it.consistency),
+            buttons,
+        ]
+    });
+    let note = html! { @if instance.admin_up && !instance.snapshots.is_empty() { small { "To roll back, shut the instance down first." } } };
+    section("Snapshots", note, table(["Snapshot", "Taken (UTC)", "Size", "Consistency", ""], rows))
+}

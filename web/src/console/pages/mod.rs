@@ -1,0 +1,25 @@
+//! The pages. `routes` maps a path to its page.
+
+mod backups;
+mod balance;
+mod hardware;
+mod hooks;
+mod images;
+mod instance;
+mod instances;
+mod job;
+mod job_status;
+mod jobs;
+mod maintenance;
+mod map;
+mod matrix;
+mod networks;
+mod nodes;
+mod overview;
+mod pools;
+mod problems;
+mod remedies;
+mod routes;
+mod usage;
+
+pub(crate) use self::routes::Pages;

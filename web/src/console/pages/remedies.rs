@@ -1,0 +1,142 @@
+//! What to do about each finding of a verification. A test in `tests/it/tidy` fails if a code has no row here.
+
+use maud::{Markup, html};
+use muster_proto::v1::{InstanceInfo, VerifyFinding};
+
+use crate::console::{
+    actions::{Action, backups, instances, nodes},
+    request::PageRequest,
+    ui::Tab,
+};
+
+/// The step that fixes a problem.
+#[derive(Clone, Copy)]
+pub(super) enum Fix {
+    /// It takes work outside the console.
+    Manual,
+    /// An action on the finding's object.
+    Run(&'static Action),
+    /// The repair of the job that the finding names.
+    Repair,
+    Balance,
+    Open(Tab),
+}
+
+/// A kind of problem.
+#[derive(Clone, Copy)]
+pub(super) struct Remedy {
+    pub(super) title: &'static str,
+    pub(super) advice: &'static str,
+    pub(super) fix: Fix,
+}
+
+/// Code, title, advice and fix.
+#[rustfmt::skip]
+const BY_CODE: &[(&str, &str, &str, Fix)] = &[
+    ("EBLOCKED", "Blocked job", "Bring its node back. If the host is off for good, a repair frees the locks.", Fix::Repair),
+    ("EUNDO", "Failed undo", "Remove the cause on the node, then repair the job.", Fix::Repair),
+    ("ECLEANUP", "Failed cleanup", "Remove the cause on the node. The master retries by itself.", Fix::Manual),
+    ("ECLUSTERBACKUP", "Outdated backup schedule", "Correct its instances and tags, or remove it.", Fix::Open(Tab::BACKUPS)),
+    ("ECLUSTERCERT", "Cluster keys", "Run the command in the message as root on the master.", Fix::Manual),
+    ("ECLUSTEREPOCH", "The master takes no jobs", "Check that most master candidates run and reach each other.", Fix::Manual),
+    ("ECLUSTERIMAGE", "Missing image", "Bring back a node that has it, or remove it and add it again.", Fix::Open(Tab::IMAGES)),
+    ("ECLUSTERRECOVERY", "No automatic recovery", "Until you remove the cause, fail over by hand if a node dies.", Fix::Open(Tab::MAINTENANCE)),
+    ("ECLUSTERROLL", "Stopped roll", "Resume the roll, skip the node, or abort.", Fix::Open(Tab::MAINTENANCE)),
+    ("ECLUSTERWATCHER", "Automatic restarts paused", "End the pause when your work is done.", Fix::Open(Tab::MAINTENANCE)),
+    ("EHOOKSET", "Hook set not distributed", "Correct the master's hook source, then run gnt-hooks sync.", Fix::Manual),
+    ("EINSTANCEBACKUP", "Failed or missed backup", "Remove the cause; the schedule retries. A manual backup covers the gap.", Fix::Run(&backups::BACK_UP)),
+    ("EINSTANCEMIRROR", "Replica out of sync", "A failover would lose writes. Once the secondary node is up, resync.", Fix::Run(&instances::RESYNC)),
+    ("EINSTANCEPLACEMENT", "Broken placement rule", "Move the instance, or change the rule.", Fix::Balance),
+    ("EINSTANCEPOLICY", "Outside the instance policy", "Resize the instance, or widen the policy.", Fix::Run(&instances::MODIFY)),
+    ("EINSTANCERECOVERY", "Instance not recoverable", "Remove the obstacle, or fail over by hand if its node is dead.", Fix::Manual),
+    ("EINSTANCERESTART", "Restart loop", "Find the cause with gnt-instance console --log. A shutdown ends the attempts.", Fix::Run(&instances::SHUTDOWN)),
+    ("EINSTANCESTATE", "Unexpected instance status", "The instance's page has its current status and its jobs.", Fix::Manual),
+    ("EINSTANCEWRONGNODE", "Guest on the wrong node", "The master kills the older generation. If it stays, check that node's log.", Fix::Manual),
+    ("ENODECERT", "Node certificate", "Renew it. A node that can no longer connect must be added again.", Fix::Run(&nodes::RENEW)),
+    ("ENODECOPY", "Master candidate out of date", "Check muster-masterd on that host, its disk and its network.", Fix::Manual),
+    ("ENODECPU", "vCPUs overcommitted", "Move instances away, or raise the policy's vCPU ratio.", Fix::Balance),
+    ("ENODEDISK", "Node disks", "Check the node's pools: restore what is missing, or make room.", Fix::Open(Tab::POOLS)),
+    ("ENODEEPOCH", "Node obeys a newer master", "Find the current master with gnt-cluster getmaster on that node.", Fix::Manual),
+    ("ENODEEXPORT", "Missing backup files", "Mount the node's export directory, or remove these backups and take new ones.", Fix::Open(Tab::BACKUPS)),
+    ("ENODEHOOKBACKLOG", "Missed post hooks", "Bring the node back; runs that still wait are then delivered.", Fix::Manual),
+    ("ENODEHOOKS", "Hook scripts", "Correct the file on the node. gnt-hooks lint checks it there.", Fix::Open(Tab::HOOKS)),
+    ("ENODEHOOKSET", "Different hook set", "Compare with gnt-hooks diff, then run gnt-hooks sync.", Fix::Manual),
+    ("ENODEHV", "Node cannot run instances", "Install or enable what it lacks.", Fix::Manual),
+    ("ENODEMAINTENANCE", "Node in maintenance", "End the maintenance when your work is done.", Fix::Run(&nodes::END_MAINTENANCE)),
+    ("ENODEMEM", "Memory overcommitted", "Move instances away, or give them less memory.", Fix::Balance),
+    ("ENODEN1", "No room for a node failure (N+1)", "Balance the cluster. If that does not help, add memory or a node.", Fix::Balance),
+    ("ENODENET", "Duplicate master address", "Remove it from the node's network configuration.", Fix::Manual),
+    ("ENODEOFFLINE", "Node offline", "Mark it online once it is repaired, or evacuate and remove it.", Fix::Run(&nodes::ONLINE)),
+    ("ENODEORPHAN", "Leftovers on a node", "Check that nothing needs them, then remove them on the node.", Fix::Manual),
+    ("ENODEREACH", "Node unreachable", "Check the host and muster-noded. If it is dead, mark it offline, then evacuate it.", Fix::Run(&nodes::OFFLINE)),
+    ("ENODERECOVERY", "Node in recovery", "The master continues by itself. Find out why the host fell silent.", Fix::Open(Tab::MAINTENANCE)),
+    ("ENODESERIAL", "Commits may be lost", "Compare the node's guests and disks with the instance list before any change.", Fix::Manual),
+    ("ENODESTOPPING", "Node shutting down", "Wait for its reboot, or run the command in the message.", Fix::Manual),
+    ("ENODESTORAGE", "Node storage", "Check the node's free space, mounts and pools.", Fix::Open(Tab::POOLS)),
+    ("ENODETIME", "Wrong clock", "Synchronize the node and the master with NTP.", Fix::Manual),
+    ("ENODEVERSION", "Different version", "Install the same release on all nodes, and restart their daemons.", Fix::Manual),
+];
+
+impl Remedy {
+    /// Chooses by the finding's code, and by the current status of its instance.
+    pub(super) fn of(finding: &VerifyFinding, instance: Option<&InstanceInfo>) -> Self {
+        let by_status = instance.filter(|_| finding.code == "EINSTANCESTATE").and_then(by_status);
+        let by_code = || {
+            BY_CODE
+                .iter()
+                .find(|(code, ..)| *code == finding.code)
+                .map(|&(_, title, advice, fix)| (title, advice, fix))
+        };
+        let (title, advice, fix) =
+            by_status.or_else(by_code).unwrap_or(("Other problem", "Run gnt-cluster verify.", Fix::Manual));
+        Self { title, advice, fix }
+    }
+
+    /// Renders the button for one finding.
+    pub(super) fn button(&self, visit: &PageRequest, finding: &VerifyFinding) -> Markup {
+        match self.fix {
+            Fix::Run(action)
+                if action.name == nodes::OFFLINE.name && finding.object == visit.data.cluster.master =>
+            {
+                html! {}
+            }
+            Fix::Run(action) => action.button(visit, &finding.object),
+            Fix::Repair => {
+                let job =
+                    finding.text.rsplit_once("gnt-job repair ").map(|(_, job)| job.trim_end_matches('`'));
+                html! { @if let Some(job) = job { (nodes::REPAIR.button_with(visit, "", nodes::REPAIR.title, &[("job", job)])) } }
+            }
+            Fix::Manual | Fix::Balance | Fix::Open(_) => html! {},
+        }
+    }
+}
+
+fn by_status(instance: &InstanceInfo) -> Option<(&'static str, &'static str, Fix)> {
+    Some(match instance.status.as_str() {
+        "ERROR_down" | "ERROR_crashed" | "USER_down" => (
+            "Instance down",
+            "Start it, or shut it down to record that it should stay off.",
+            Fix::Run(&instances::START),
+        ),
+        "ERROR_up" => ("Instance should be down", "Shut it down again.", Fix::Run(&instances::SHUTDOWN)),
+        "paused" => (
+            "Instance paused",
+            "If its storage is full or failing, make room or repair it.",
+            Fix::Open(Tab::POOLS),
+        ),
+        "ERROR_nodedown" => (
+            "Instance on an unreachable node",
+            "It may still be running. Deal with its node first.",
+            Fix::Manual,
+        ),
+        "ERROR_nodeoffline" if instances::can_fail_over(instance) => (
+            "Instance on an offline node",
+            "Make sure that the host is off, then fail over.",
+            Fix::Run(&instances::FAILOVER),
+        ),
+        "ERROR_nodeoffline" => {
+            ("Disks on an offline node", "Bring the node back, or restore a backup.", Fix::Open(Tab::BACKUPS))
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,149 @@
+//! The frame that all pages share.
+
+use http::{Response, StatusCode, header};
+use maud::{DOCTYPE, Markup, html};
+use muster_client::words::text::{visible_line, without_layout_controls};
+
+use crate::{
+    answer::{Body, whole},
+    console::{
+        assets,
+        request::{PageRequest, encoded},
+    },
+};
+
+/// An entry of the navigation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Tab {
+    pub(crate) title: &'static str,
+    pub(crate) path: &'static str,
+}
+
+impl Tab {
+    pub(crate) const OVERVIEW: Tab = Tab { title: "Overview", path: "/console" };
+    pub(crate) const INSTANCES: Tab = Tab { title: "Instances", path: "/console/instances" };
+    pub(crate) const NODES: Tab = Tab { title: "Nodes", path: "/console/nodes" };
+    pub(crate) const NETWORKS: Tab = Tab { title: "Networks", path: "/console/networks" };
+    pub(crate) const POOLS: Tab = Tab { title: "Storage", path: "/console/pools" };
+    pub(crate) const IMAGES: Tab = Tab { title: "Images", path: "/console/images" };
+    pub(crate) const BACKUPS: Tab = Tab { title: "Backups", path: "/console/backups" };
+    pub(crate) const BALANCE: Tab = Tab { title: "Balancing", path: "/console/balance" };
+    pub(crate) const MAINTENANCE: Tab = Tab { title: "Maintenance", path: "/console/maintenance" };
+    pub(crate) const JOBS: Tab = Tab { title: "Jobs", path: "/console/jobs" };
+    pub(crate) const DEFERRED: Tab = Tab { title: "Deferred", path: "/console/deferred" };
+    pub(crate) const HOOKS: Tab = Tab { title: "Hooks", path: "/console/hooks" };
+}
+
+const NAVIGATION: [Tab; 12] = [
+    Tab::OVERVIEW,
+    Tab::INSTANCES,
+    Tab::NODES,
+    Tab::NETWORKS,
+    Tab::POOLS,
+    Tab::IMAGES,
+    Tab::BACKUPS,
+    Tab::BALANCE,
+    Tab::MAINTENANCE,
+    Tab::JOBS,
+    Tab::DEFERRED,
+    Tab::HOOKS,
+];
+
+/// A page's own content.
+#[derive(Debug)]
+pub(crate) struct Page {
+    pub(crate) title: String,
+    pub(crate) tab: Tab,
+    /// By the names that browsers replace them by.
+    pub(crate) parts: Vec<(&'static str, Markup)>,
+    /// Whether it changes by itself.
+    pub(crate) is_live: bool,
+}
+
+impl Page {
+    /// A page that changes by itself.
+    pub(crate) fn live(title: impl Into<String>, tab: Tab, parts: Vec<(&'static str, Markup)>) -> Self {
+        Self { title: title.into(), tab, parts, is_live: true }
+    }
+
+    /// A page that stays as it is.
+    pub(crate) fn still(title: impl Into<String>, tab: Tab, content: Markup) -> Self {
+        Self { title: title.into(), tab, parts: vec![("content", content)], is_live: false }
+    }
+}
+
+/// Renders the whole document; `address` is the page's own.
+pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Response<Body> {
+    let live = page.is_live.then(|| format!("/console/live?page={}", encoded(address)));
+    let content = html! {
+        a .skip href="#main" { "Skip to content" }
+        header {
+            a .brand href="/console" { "Muster · " (visit.data.cluster.name) }
+            form .person method="post" action="/console/logout" {
+                span { (visible_line(&visit.user.name)) " (" (visit.user.role) ")" }
+                button .quiet { "Log out" }
+            }
+            nav aria-label="Main" {
+                @for tab in NAVIGATION { a href=(tab.path) aria-current=[(tab == page.tab).then_some("page")] { (tab.title) } }
+            }
+        }
+        p #trouble role="status" hidden {}
+        main #main data-live=[live] {
+            @for (id, part) in &page.parts {
+                div id=(id) { (part) }
+            }
+        }
+    };
+    html_response(StatusCode::OK, &page.title, &content)
+}
+
+/// A page without the frame: to log in, or to say that something went wrong.
+pub(crate) fn plain(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {
+    html_response(status, title, &html! { main #main .plain { (content) } })
+}
+
+/// Renders markup for the browser. HTML escaping leaves direction overrides alone, and they can make a text read as another.
+pub(crate) fn markup_text(markup: &Markup) -> String {
+    without_layout_controls(&markup.0)
+}
+
+fn html_response(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Muster" }
+                link rel="stylesheet" href=(assets::address("style.css"));
+                link rel="icon" href=(assets::address("icon.svg"));
+                script type="module" src=(assets::address("script.js")) {}
+            }
+            body { (content) }
+        }
+    };
+    let mut response = whole("text/html; charset=utf-8", markup_text(&document));
+    *response.status_mut() = status;
+    response
+}
+
+/// Sends the browser elsewhere, after a form was sent.
+pub(crate) fn redirect(to: &str, cookie: Option<&str>) -> Response<Body> {
+    let mut response = whole("text/plain", String::new());
+    *response.status_mut() = StatusCode::SEE_OTHER;
+    let headers = [(header::LOCATION, Some(to)), (header::SET_COOKIE, cookie)];
+    let headers = headers.into_iter().filter_map(|(name, value)| Some((name, value?.parse().ok()?)));
+    response.headers_mut().extend(headers.map(|(name, value)| (Some(name), value)));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn direction_overrides_are_escaped_wherever_they_are() {
+        let text = markup_text(&html! { p title="a\u{2066}" { "no\u{202e}sey <b>" } });
+        assert_eq!(text, r#"<p title="a\u{2066}">no\u{202e}sey &lt;b&gt;</p>"#);
+    }
+}

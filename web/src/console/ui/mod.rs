@@ -1,0 +1,16 @@
+//! The building blocks of pages. Text reaches a page only through `maud`, which escapes it.
+
+pub(crate) mod graph;
+mod layout;
+mod list;
+pub(crate) mod status;
+mod widgets;
+
+pub(crate) use self::{
+    layout::{Page, Tab, document, markup_text, plain, redirect},
+    list::{Column, List, Order},
+    widgets::{
+        Severity, badge, capitalized, facts, link, links, loaded, message, moment, name, section, table,
+        tags, text, title, usage,
+    },
+};
