@@ -147,7 +147,8 @@ impl Client {
 
     pub(crate) async fn node_count(&self) -> Result<usize, Failure> {
         let request = v1::ListNodesRequest::default();
-        Ok(QueryServiceClient::new(self.0.clone()).list_nodes(request).await?.into_inner().nodes.len())
+        let mut queries = QueryServiceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
+        Ok(queries.list_nodes(request).await?.into_inner().nodes.len())
     }
 
     /// Returns the number of the node that is the master.

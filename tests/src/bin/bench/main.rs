@@ -11,6 +11,7 @@
 
 mod beside;
 mod client;
+mod console;
 mod disks;
 mod figures;
 mod floor;
@@ -75,6 +76,10 @@ struct Arguments {
     /// Only measure what depends on the number of nodes; the takeover needs a cluster with `--masters 3`
     #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks"])]
     many_nodes: bool,
+    /// Only fill a new cluster with so many instances, measure the console's pages, and leave the instances there
+    #[arg(long, value_name = "INSTANCES", value_parser = value_parser!(u32).range(1..=60_000))]
+    #[arg(conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes"])]
+    console: Option<u32>,
     /// A second cluster as the baseline: another release for the job rate, or a small cluster with --many-nodes
     #[arg(long, value_name = "DIR")]
     baseline: Option<PathBuf>,
@@ -115,8 +120,12 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
         return beside::run(beside, &layout, count).await;
     }
     let client = Client::connect(&layout).await?;
-    clean_up(&layout, &client).await?;
     let mut figures = Figures::new(arguments.json);
+    if let Some(instances) = arguments.console {
+        console::measure(&layout, &client, instances, arguments.rounds, &mut figures).await?;
+        return figures.end();
+    }
+    clean_up(&layout, &client).await?;
     let measured = tokio::select! {
         measured = measure(&layout, &client, arguments, &mut figures) => measured,
         Ok(()) = tokio::signal::ctrl_c() => Err("interrupted".into()),

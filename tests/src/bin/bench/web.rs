@@ -72,12 +72,12 @@ fn directory(layout: &Layout) -> PathBuf {
     layout.dir().join("bench-web")
 }
 
-async fn serve(layout: &Layout) -> Result<Process, Failure> {
+pub(crate) async fn serve(layout: &Layout) -> Result<Process, Failure> {
     let directory = directory(layout);
     fs::create_dir_all(&directory)?;
     let address = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
     fs::write(directory.join("address"), address.to_string())?;
-    fs::write(directory.join("users"), format!("{USER} {USER} read\n"))?;
+    fs::write(directory.join("users"), format!("{USER} {USER} write\n"))?;
     let config = format!(
         "listen = \"{address}\"\nusers = {:?}\nstate_dir = {directory:?}\nopen_reads = true\n",
         directory.join("users")
@@ -109,18 +109,40 @@ fn server(layout: &Layout) -> Result<(SocketAddr, TlsConnector), Failure> {
     Ok((address, TlsConnector::from(Arc::new(config))))
 }
 
+/// A login to the console.
+pub(crate) struct Session {
+    address: SocketAddr,
+    connector: TlsConnector,
+    cookie: String,
+}
+
+impl Session {
+    pub(crate) async fn log_in(layout: &Layout) -> Result<Self, Failure> {
+        let (address, connector) = server(layout)?;
+        let form = format!("name={USER}&password={USER}");
+        let login = format!(
+            "POST /console/login HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: same-origin\r\nContent-Length: {}\r\n\r\n{form}",
+            form.len()
+        );
+        let mut answer = String::new();
+        send(&connector, address, 0, &login).await?.read_to_string(&mut answer).await?;
+        let cookie = answer.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
+        let cookie = cookie.ok_or_else(|| format!("no session: {answer}"))?;
+        Ok(Self { address, connector, cookie: cookie.to_owned() })
+    }
+
+    /// Fetches a page on a new connection.
+    pub(crate) async fn get(&self, path: &str) -> Result<String, Failure> {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nCookie: {}\r\n\r\n", self.cookie);
+        let mut answer = String::new();
+        send(&self.connector, self.address, 0, &request).await?.read_to_string(&mut answer).await?;
+        if answer.starts_with("HTTP/1.1 200 ") { Ok(answer) } else { Err(format!("{path}: {answer}").into()) }
+    }
+}
+
 /// Each has its page's changes sent for as long as the program runs.
 pub(crate) async fn browsers(layout: &Layout, count: u32) -> Result<(), Failure> {
-    let (address, connector) = server(layout)?;
-    let form = format!("name={USER}&password={USER}");
-    let login = format!(
-        "POST /console/login HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: same-origin\r\nContent-Length: {}\r\n\r\n{form}",
-        form.len()
-    );
-    let mut answer = String::new();
-    send(&connector, address, 0, &login).await?.read_to_string(&mut answer).await?;
-    let cookie = answer.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
-    let cookie = cookie.ok_or_else(|| format!("no session: {answer}"))?;
+    let Session { address, connector, cookie } = Session::log_in(layout).await?;
     let begun = Barrier::new(usize::try_from(count)? + 1);
     let windows = (0..count).zip(PAGES.iter().cycle()).map(|(number, page)| {
         let request =
