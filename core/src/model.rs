@@ -1,6 +1,7 @@
 //! The cluster configuration, which contains only committed state.
 
 pub mod backup;
+mod by_node;
 mod defaults;
 mod export;
 mod guest;
@@ -46,6 +47,7 @@ pub use self::{
     snapshot::{Consistency, Snapshot},
     transition::{Custody, Leftover, Origin, Tracked, Transition},
 };
+pub use by_node::InstancesByNode;
 
 /// The cluster configuration. Cloning is cheap, because large collections are shared.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

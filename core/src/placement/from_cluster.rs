@@ -31,12 +31,15 @@ impl Nodes {
     }
 }
 
+fn replica_disk(instance: &Instance) -> i64 {
+    amount(instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(|_| disk.size_mib)).sum::<u64>())
+}
+
 impl Guest {
     pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
         let be = cluster.be_of(instance);
-        let replicas = || instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(|_| disk.size_mib));
         let reach = match instance.template.reach() {
-            Reach::Secondary if replicas().next().is_none() => Reach::Primary,
+            Reach::Secondary if instance.replicas().next().is_none() => Reach::Primary,
             reach @ (Reach::Primary | Reach::Secondary | Reach::AnyNode) => reach,
         };
         Guest {
@@ -53,7 +56,7 @@ impl Guest {
                 ),
                 vcpus: be.vcpus.0.into(),
             },
-            replica_disk: amount(replicas().sum::<u64>()),
+            replica_disk: replica_disk(instance),
             shares: pools::shares_of(cluster, instance),
             needs_shared_storage: instance.shared_volumes().any(|it| it.pool == PoolName::SHARED_FILE),
             template: instance.template.ganeti_name(),
@@ -122,9 +125,11 @@ pub fn committed<'a>(
     instances: impl Iterator<Item = &'a Instance>,
 ) -> Amounts {
     instances.fold(Amounts::default(), |sum, instance| {
-        let guest = Guest::of(cluster, instance);
-        let replica = Amounts { disk: guest.replica_disk, ..Amounts::default() };
-        sum.plus(if instance.primary == *node { guest.on_primary() } else { replica }, 1)
+        let replica = Amounts { disk: replica_disk(instance), ..Amounts::default() };
+        sum.plus(
+            if instance.primary == *node { Guest::of(cluster, instance).on_primary() } else { replica },
+            1,
+        )
     })
 }
 
@@ -134,7 +139,8 @@ pub fn reserved_memory<'a>(cluster: &Cluster, secondaries: impl Iterator<Item = 
     for instance in secondaries.filter(|instance| !instance.offline) {
         let be = cluster.be_of(instance);
         if be.auto_balance {
-            *by_primary.entry(&instance.primary).or_default() += be.memory_mib();
+            *by_primary.entry(&instance.primary).or_default() +=
+                be.memory_mib() + cluster.hypervisor.memory_overhead_mib();
         }
     }
     by_primary.into_values().max().unwrap_or_default()

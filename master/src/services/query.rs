@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     locks::LockMode,
-    model::{Cluster, Instance, Node},
+    model::{Cluster, Instance, InstancesByNode, Node},
     names::{self, InstanceName, NodeName},
     placement::limits_of,
 };
@@ -84,9 +84,10 @@ impl QueryService for Queries {
         let cluster = self.term.handle.cluster()?;
         let nodes = nodes_named(&cluster, &wanted.names)?;
         let blocked = blocked_locks(&self.term.handle);
+        let index = InstancesByNode::new(&cluster);
         let copies = self.term.candidate.copies();
         let nodes = nodes.into_iter().map(|node| {
-            let mut info = self.node_info(&cluster, node);
+            let mut info = self.node_info(&cluster, &index, node);
             info.copy = copies.get(node.name.as_str()).map(copy_state);
             info.blocked_by = blocked.get(&format!("node:{}", node.name)).copied();
             info
@@ -270,8 +271,8 @@ impl Queries {
         Ok(agents::ask(&self.term.handle.nodes, &instances).await)
     }
 
-    fn node_info(&self, cluster: &Cluster, node: &Node) -> v1::NodeInfo {
-        let mut info = node_without_reports(&self.term, cluster, node);
+    fn node_info(&self, cluster: &Cluster, index: &InstancesByNode<'_>, node: &Node) -> v1::NodeInfo {
+        let mut info = node_without_reports(&self.term, cluster, index, node);
         if let Some((state, age)) = self.term.handle.nodes.state(&node.name) {
             let mut state = Arc::unwrap_or_clone(state);
             // Told beside it, from the record.
@@ -294,13 +295,18 @@ impl Queries {
 }
 
 /// Describes a node's configuration, limits and reachability.
-pub(super) fn node_without_reports(term: &LeaderState, cluster: &Cluster, node: &Node) -> v1::NodeInfo {
+pub(super) fn node_without_reports(
+    term: &LeaderState,
+    cluster: &Cluster,
+    index: &InstancesByNode<'_>,
+    node: &Node,
+) -> v1::NodeInfo {
     v1::NodeInfo {
         commit_limit: limits_of(cluster, &node.name, term.host_facts.host(&node.name).as_deref())
             .map(Into::into),
         incompatible: term.handle.nodes.is_incompatible(&node.name),
         not_reached: if node.offline { None } else { term.handle.nodes.not_reached(&node.name) },
-        ..convert::node_info(cluster, node)
+        ..convert::node_info(cluster, index, node)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use muster_core::{
     engine::Ending,
-    model::{Cluster, Instance},
+    model::{Cluster, Instance, InstancesByNode},
 };
 use muster_proto::{
     convert::query as convert,
@@ -26,7 +26,7 @@ pub(super) struct Summaries(pub(super) Arc<LeaderState>);
 impl Summaries {
     fn instance(&self, cluster: &Cluster, guests: &RunningGuests, instance: &Instance) -> v1::InstanceInfo {
         let LeaderState { handle, watcher, .. } = &*self.0;
-        let age = handle.nodes.state(&instance.primary).map(|(_, age)| age).unwrap_or_default();
+        let age = || handle.nodes.state(&instance.primary).map(|(_, age)| age).unwrap_or_default();
         v1::InstanceInfo {
             status: guests.status(cluster, instance).to_owned(),
             degraded: degraded(cluster, instance, guests.mirrors(instance)),
@@ -35,7 +35,7 @@ impl Summaries {
             running: guests.state(instance).map(|guest| v1::RunningGuest {
                 vcpus: guest.vcpus,
                 io_error: reports::io_error(guest),
-                stats: reports::stats(guest, age),
+                stats: reports::stats(guest, age()),
                 ..v1::RunningGuest::default()
             }),
             ..convert::instance_summary(cluster, instance)
@@ -61,6 +61,7 @@ impl SummaryService for Summaries {
         _: Request<v1::SummarizeRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         let cluster = self.0.handle.cluster()?;
+        let index = InstancesByNode::new(&cluster);
         let nodes = cluster.nodes.values().map(|node| v1::NodeInfo {
             state: self.0.handle.nodes.state(&node.name).map(|(state, _)| v1::NodeState {
                 memory_total_mib: state.memory_total_mib,
@@ -69,7 +70,7 @@ impl SummaryService for Summaries {
                 disk_free_mib: state.disk_free_mib,
                 ..v1::NodeState::default()
             }),
-            ..node_without_reports(&self.0, &cluster, node)
+            ..node_without_reports(&self.0, &cluster, &index, node)
         });
         Ok(Response::new(v1::ListNodesResponse { nodes: nodes.collect() }))
     }

@@ -1,5 +1,7 @@
 //! Converts node groups, networks and tags for query responses.
 
+use std::collections::HashSet;
+
 use muster_core::{
     groups::Group,
     model::Cluster,
@@ -11,7 +13,8 @@ use crate::v1;
 
 /// A group with its nodes, instances and networks.
 pub fn group_info(cluster: &Cluster, group: &Group) -> v1::GroupInfo {
-    let instances = cluster.nodes_in(group.uuid).flat_map(|node| cluster.primaries_on(&node.name));
+    let nodes: HashSet<_> = cluster.nodes_in(group.uuid).map(|node| node.name.as_str()).collect();
+    let instances = cluster.instances.values().filter(|instance| nodes.contains(instance.primary.as_str()));
     let mut primary_instances: Vec<String> = instances.map(|instance| instance.name.to_string()).collect();
     primary_instances.sort();
     let mut networks: Vec<v1::GroupNetwork> = cluster

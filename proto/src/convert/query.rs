@@ -4,7 +4,7 @@
 use muster_core::{
     devices::Device,
     disk_template::DiskTemplate,
-    model::{Client, Cluster, Disk, Export, Instance, Nic, Node},
+    model::{Client, Cluster, Disk, Export, Instance, InstancesByNode, Nic, Node},
     params::{HvParams, Layer, MachineLayout, NicParams, Overrides, ParamValue, Params, resolve, settings},
     placement::{committed, reserved_memory},
     spec::{GuestSpec, PendingChange},
@@ -83,9 +83,11 @@ pub fn client_info(client: &Client) -> v1::ClientInfo {
 }
 
 /// A node, without its state.
-pub fn node_info(cluster: &Cluster, node: &Node) -> v1::NodeInfo {
-    let primaries = Vec::from_iter(cluster.primaries_on(&node.name));
-    let secondaries = Vec::from_iter(cluster.secondaries_on(&node.name));
+pub fn node_info(cluster: &Cluster, index: &InstancesByNode<'_>, node: &Node) -> v1::NodeInfo {
+    let own = || index.on(&node.name).iter().copied();
+    let primaries = Vec::from_iter(own().filter(|it| it.primary == node.name));
+    let secondaries =
+        Vec::from_iter(own().filter(|it| it.replicas().any(|replica| replica.node == node.name)));
     v1::NodeInfo {
         incompatible: false,
         copy: None,
@@ -280,13 +282,32 @@ mod tests {
     #[test]
     fn nodes_name_their_instances() {
         let cluster = examples::cluster();
-        let nodes: Vec<v1::NodeInfo> = cluster.nodes.values().map(|node| node_info(&cluster, node)).collect();
+        let nodes: Vec<v1::NodeInfo> = cluster
+            .nodes
+            .values()
+            .map(|node| node_info(&cluster, &InstancesByNode::new(&cluster), node))
+            .collect();
         let found: Vec<(bool, String, String)> = nodes
             .iter()
             .map(|node| (node.master, node.primary_instances.join(" "), node.secondary_instances.join(" ")))
             .collect();
         let expected = [(true, "db1 null1 web1", ""), (false, "mail1", ""), (false, "", "db1 mail1")];
         assert_eq!(found, expected.map(|(master, p, s)| (master, p.to_owned(), s.to_owned())));
+    }
+
+    #[test]
+    fn the_reserve_is_what_the_largest_peer_has_committed() {
+        let mut cluster = examples::cluster();
+        cluster.hypervisor = muster_core::hypervisor::HypervisorKind::Qemu;
+        cluster.instances.update(|it| {
+            let memory = if it.name.as_str() == "mail1" { "900" } else { "100" };
+            it.params.be = Overrides::from_pairs([("maxmem", memory)]).unwrap();
+        });
+        let nodes = Vec::from_iter(
+            cluster.nodes.values().map(|node| node_info(&cluster, &InstancesByNode::new(&cluster), node)),
+        );
+        assert_eq!(nodes[2].reserved_memory_mib, nodes[1].committed.unwrap().memory_mib);
+        assert!(nodes[2].reserved_memory_mib > 900, "QEMU's overhead counts");
     }
 
     #[test]

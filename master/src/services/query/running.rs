@@ -25,7 +25,7 @@ pub(crate) struct RunningGuests {
     known: HashMap<NodeName, Arc<v1::NodeState>>,
 }
 
-/// What a node says of a guest.
+/// One node's report of a guest.
 struct GuestSaid {
     node: NodeName,
     /// The index of the guest in that node's state.

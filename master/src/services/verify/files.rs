@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    model::{Cluster, Node},
+    model::{Cluster, Instance, Node},
     names::InstanceName,
     storage::VolumeRef,
 };
@@ -19,6 +19,7 @@ use crate::leader::mirrors::disk_words;
 pub(super) fn file_findings(
     cluster: &Cluster,
     node: &Node,
+    instances: &[&Instance],
     state: &v1::NodeState,
     busy: &Busy,
     findings: &mut Findings,
@@ -26,7 +27,7 @@ pub(super) fn file_findings(
     let mut wanted: BTreeMap<String, String> = BTreeMap::new();
     // A node's state has the files of the pool `file`. Another pool may share their directory.
     let (is_listed, mut others) = (|volume: &VolumeRef| *volume == volume.name.into(), BTreeSet::new());
-    for instance in cluster.instances.values() {
+    for instance in instances {
         others.extend(
             instance
                 .owned_volumes()
@@ -94,7 +95,14 @@ mod tests {
         let export = cluster.exports.values().next().unwrap().clone();
         let node = cluster.nodes.remove(&export.node).unwrap();
         let mut findings = Findings::default();
-        file_findings(&cluster, &node, &v1::NodeState::default(), &Busy::default(), &mut findings);
+        file_findings(
+            &cluster,
+            &node,
+            muster_core::model::InstancesByNode::new(&cluster).on(&node.name),
+            &v1::NodeState::default(),
+            &Busy::default(),
+            &mut findings,
+        );
         let found = findings.lines();
         let text = format!("{} ENODEEXPORT: missing exports: {}", node.name, export.instance);
         assert!(found.contains(&text), "{found:?}");

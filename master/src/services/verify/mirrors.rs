@@ -63,13 +63,15 @@ fn trouble(copy: &Mirror, mirror: Option<ObservedMirror>) -> Option<String> {
 pub(super) fn served_findings(
     cluster: &Cluster,
     node: &Node,
+    instances: &[&Instance],
     state: &v1::NodeState,
     busy: &Busy,
     findings: &mut Findings,
 ) {
     let mut orphans = Vec::new();
     for served in state.served_copies.iter().filter(|served| !busy.has_file(served)) {
-        let Some(owner) = owner(cluster, served) else {
+        // The node's own instances come first, since one of them is almost always the owner.
+        let Some(owner) = owner(instances.iter().copied().chain(cluster.instances.values()), served) else {
             orphans.push(served);
             continue;
         };
@@ -87,7 +89,7 @@ pub(super) fn served_findings(
 }
 
 /// The instance that has a disk or a copy in a file.
-fn owner<'a>(cluster: &'a Cluster, file: &str) -> Option<&'a Instance> {
+fn owner<'a>(mut instances: impl Iterator<Item = &'a Instance>, file: &str) -> Option<&'a Instance> {
     let file: Uuid = file.parse().ok()?;
     let has = |instance: &&Instance| {
         let disks = &instance.disks;
@@ -95,7 +97,7 @@ fn owner<'a>(cluster: &'a Cluster, file: &str) -> Option<&'a Instance> {
             .iter()
             .any(|disk| disk.volume.name == file || disk.mirrors.iter().any(|copy| copy.volume.name == file))
     };
-    cluster.instances.values().find(has)
+    instances.find(has)
 }
 
 /// Guests that run on nodes which are not their primary.
@@ -229,7 +231,7 @@ mod tests {
         let found = |node: &str, served: &str, busy: &Busy| {
             let state = v1::NodeState { served_copies: vec![served.to_owned()], ..v1::NodeState::default() };
             let mut findings = Findings::default();
-            served_findings(&cluster, &cluster.nodes[&name(node)], &state, busy, &mut findings);
+            served_findings(&cluster, &cluster.nodes[&name(node)], &[], &state, busy, &mut findings);
             texts(&findings)
         };
         let idle = Busy::default();

@@ -1,7 +1,7 @@
 //! Checks of one node: reachability, epoch, serial, clock, hypervisor and the master address.
 
 use muster_core::{
-    model::{Cluster, Node},
+    model::{Cluster, Instance, Node},
     names::NodeName,
     ops::lost_host_steps,
     text::duration,
@@ -21,6 +21,7 @@ pub(super) fn node_findings(
     term: &LeaderState,
     cluster: &Cluster,
     node: &Node,
+    instances: &[&Instance],
     busy: &Busy,
     findings: &mut Findings,
 ) {
@@ -62,8 +63,8 @@ pub(super) fn node_findings(
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, findings);
-    file_findings(cluster, node, &state, busy, findings);
-    served_findings(cluster, node, &state, busy, findings);
+    file_findings(cluster, node, instances, &state, busy, findings);
+    served_findings(cluster, node, instances, &state, busy, findings);
     for problem in &state.problems {
         findings.error("node", name, "ENODESTORAGE", problem.clone());
     }

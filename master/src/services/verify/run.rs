@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use muster_core::model::InstancesByNode;
 use muster_host::wall_clock_ms;
 use muster_proto::v1;
 use tonic::Status;
@@ -68,8 +69,9 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     }
     capacity_findings(&cluster, &term.hosts(), &mut findings);
     let online = cluster.nodes.values().filter(|node| names.contains(&node.name) && !node.offline);
+    let index = InstancesByNode::new(&cluster);
     for node in online {
-        node_findings(term, &cluster, node, &busy, &mut findings);
+        node_findings(term, &cluster, node, index.on(&node.name), &busy, &mut findings);
     }
     pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
