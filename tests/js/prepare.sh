@@ -9,7 +9,7 @@ cd "$here/../.cache"
 if ! cmp -s "$here/package.json" js/installed.json; then
     echo "Fetching ESLint and TypeScript ..."
     cp "$here/package.json" js/
-    npm install --prefix js --include=dev --ignore-scripts --no-audit --no-fund --no-package-lock --loglevel=error >/dev/null
+    npm install --prefix js --cache js/cache --include=dev --ignore-scripts --no-audit --no-fund --no-package-lock --loglevel=error >/dev/null
     cp js/package.json js/installed.json
 fi
 

@@ -19,7 +19,6 @@ use muster_client::{Connection, Error, Master};
 use muster_host::{
     LogFormat, error_chain, init_logging,
     reload::{self, Reloads},
-    return_memory_regularly,
     systemd::{notify_ready, notify_status},
     web::WebConfig,
 };
@@ -31,6 +30,10 @@ use tokio::{
 };
 
 use crate::{answer::Refusal, listener::Handler, settings::Reloader, site::Site};
+
+/// With the C library's allocator, over a third of the CPU time of a long list goes to allocation.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Between two looks for a master.
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
@@ -68,7 +71,6 @@ fn main() -> ExitCode {
 async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let config = WebConfig::load(arguments.config.as_deref())?;
     let log = init_logging(arguments.log_format, config.log.as_deref())?;
-    return_memory_regularly()?;
     let mut reloader = Reloader::open(arguments.config.clone(), config.clone(), log)?;
     let (logins, settings) = (reloader.logins.clone(), reloader.current.subscribe());
     tokio::spawn(Reloads::listen()?.serve(move || reloader.reload()));

@@ -70,7 +70,8 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.see(&["canceled"]);
 
     guests::booted(&cluster, 1, "web1", 1);
-    browser.visit("instances/web1/screen");
+    // Another spelling of the name.
+    browser.visit("instances/WEB1/screen");
     browser.see(&["apt install novnc"]);
     browser.press("Serial console");
     browser.see(&["apt install node-xterm"]);

@@ -138,17 +138,25 @@ fn the_overview_offers_a_fix_and_a_long_error_squeezes_no_column() {
         &format!("echo {}the end; exit 1", "not today, ".repeat(60)),
     );
     cluster.gnt("instance shutdown web04").exits(1);
+    cluster.faults(2, "[guest_start]\nfail = 'no'\n[disk_remove]\nfail = 'no'\n");
+    cluster.gnt("instance add -t file -s 1M -n node2 -o none failed").exits(1);
+    cluster.faults(2, "");
     cluster.ok("node modify --offline yes node3");
     assert_eq!(Vec::from_iter(cluster.nodes().iter().map(|node| node.reserved_memory_mib)), [0, 200, 0]);
     let web = serve(&cluster, "");
     let Some(browser) = Browser::logged_in(&web, "writer") else { return };
     browser.see(&["Memory by node", "Mark it online once it is repaired", "not today"]);
     assert!(!browser.text().contains("the end"));
-    browser.click("//*[@id='failed']//summary");
+    browser.click("//*[@id='failed']//summary[contains(., 'not today')]");
     browser.see(&["the end"]);
-    assert_eq!(browser.run("return document.querySelector('#failed td a').getClientRects().length"), 1);
-    browser.press("Mark online");
-    browser.confirm(&[]);
-    browser.press("Overview");
+    assert_eq!(
+        browser.run("return document.querySelector('#failed tr:last-child td a').getClientRects().length"),
+        1
+    );
+    for fix in ["Repair job", "Mark online"] {
+        browser.press(fix);
+        browser.confirm(&[]);
+        browser.press("Overview");
+    }
     browser.see(&["no problems found"]);
 }

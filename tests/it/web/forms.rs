@@ -37,6 +37,7 @@ fn networks_and_devices_are_edited() {
     );
     let web1 = || cluster.instance("web1");
     assert_eq!((web1().memory_mib, web1().secondaries.len()), (256, 1));
+    assert!(web1().be_params.iter().all(|it| it.name != "vcpus"), "the default stays inherited");
 
     act(browser, "instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
     act(browser, "instances/web1#disks", "Remove", &[("confirm", "web1")]);
@@ -44,6 +45,8 @@ fn networks_and_devices_are_edited() {
     assert_eq!(Vec::from_iter(web1().disks.iter().map(|it| (it.name.as_str(), it.size_mib))), [("data", 3)]);
     act(browser, "instances/web1#nics", "Edit", &[("network", "lan"), ("ip", "pool")]);
     assert_eq!(web1().ip(), "192.0.2.4");
+    act(browser, "instances/web1#nics", "Edit", &[("ip", "192.0.2.9")]);
+    assert_eq!((web1().ip(), web1().network()), ("192.0.2.9", "lan"));
     act(browser, "instances/web1", "Add NIC", &[("name", "second")]);
     act(browser, "instances/web1#nics", "Remove", &[]);
     assert_eq!(Vec::from_iter(web1().nics.iter().map(|it| it.name())), ["second"]);
@@ -118,8 +121,17 @@ fn maintenance_is_run_and_a_deferred_job_is_retried() {
     wait_for("the node is empty", || cluster.instance("web1").primary == "node1");
     act(browser, "", "End maintenance", &[]);
     assert_eq!(cluster.nodes()[1].mode, "");
-    cluster.script(2, "node-roll.d", "10-fail", "exit 1");
+    let gate = cluster.dir().join("gate");
+    cluster.script(
+        2,
+        "node-roll.d",
+        "10-fail",
+        &format!("until [ -e {gate:?} ]; do sleep 0.05; done; exit 1"),
+    );
     act(browser, "maintenance", "Start roll", &[("nodes", "node2")]);
+    let (status, page) = pages(&web, "admin", &[json!(["/console/skip-roll", { "form": "1" }])]).remove(0);
+    assert!(status == 400 && page.contains("the roll is still running"), "{page}");
+    fs::write(gate, "").unwrap();
     browser.press("Maintenance");
     browser.see(&["stopped", "Resume roll"]);
     act(browser, "maintenance", "Abort roll", &[]);
@@ -159,4 +171,22 @@ fn buttons_follow_the_lower_of_the_users_and_the_daemons_role() {
             "{page}"
         );
     }
+}
+
+#[test]
+fn bad_input_is_named_and_kept_in_the_form() {
+    let cluster = Cluster::up(1);
+    let (web, before) = (serve(&cluster, ""), cluster.last_job().id);
+    for (field, value, error) in [
+        ("memory", "1,5G", "memory is &quot;1,5G"),
+        ("disk", "-1", "disk is &quot;-1"),
+        ("vcpus", "0", "cannot be 0"),
+        ("os", "", "Image&quot; is empty"),
+    ] {
+        let mut form = json!({ "name": "web1", "os": "none" });
+        form[field] = value.into();
+        let (status, page) = pages(&web, "writer", &[json!(["/console/new-instance", form])]).remove(0);
+        assert!(status == 400 && page.contains(error) && page.contains(r#"value="web1""#), "{field}: {page}");
+    }
+    assert_eq!(cluster.last_job().id, before);
 }

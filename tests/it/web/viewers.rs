@@ -113,6 +113,12 @@ fn the_terminal_and_the_graphs_show_a_real_guest_and_its_markup_stays_text() {
 
     browser.visit("instances/web1/terminal");
     browser.see(&["records"]);
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    browser.see(&["Disconnected: lost the connection to the master"]);
+    cluster.devcluster(&["start", "master"]).exits(0);
+    guests::has_status(&cluster, "web1", "running");
+    browser.visit("instances/web1/terminal");
+    browser.see(&["records"]);
     fs::write(cluster.dir().join("web/users"), "writer writer read\n").unwrap();
     browser.see(&["Disconnected: your session has ended"]);
 }

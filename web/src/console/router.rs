@@ -187,7 +187,7 @@ impl Console {
     }
 }
 
-/// What a form sent.
+/// Reads the values of a posted form.
 async fn form(body: Incoming) -> Result<Vec<(String, String)>, Refusal> {
     let limited = http_body_util::Limited::new(body, FORM_BYTES_MAX);
     let slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the form");

@@ -17,7 +17,7 @@ use crate::{
     console::{
         request::{PageRequest, encoded},
         sessions::secret,
-        ui::{Page, Tab, message, status::instance_badge},
+        ui::{Page, Tab, error, status::instance_badge},
     },
 };
 
@@ -82,7 +82,11 @@ impl Confirmation {
     }
 
     fn missing_field(&self, visit: &PageRequest) -> Option<&Field> {
-        self.action.fields.iter().find(|field| field.is_required && !visit.switch(field.name))
+        self.action
+            .fields
+            .iter()
+            .flat_map(Field::members)
+            .find(|field| field.is_required && !visit.switch(field.name))
     }
 
     /// Builds the operation for one of the objects.
@@ -103,7 +107,7 @@ impl Confirmation {
                 (explain::preview(visit, operation).await)
             },
             Err(refusal) if visit.has("form") && self.missing_field(visit).is_none() => {
-                html! { div .error { (message(&refusal.explain)) } }
+                html! { (error(&refusal.explain)) }
             }
             Err(_) => html! { p .more { "Fill in the form to see which hook scripts will run first." } },
         }
@@ -162,7 +166,7 @@ impl Confirmation {
         let content = html! {
             h1 { @if is_question { "Hook scripts for " } (heading) }
             p { (about) }
-            @if let Some(wrong) = wrong { div .error role="alert" { (message(wrong)) } }
+            @if let Some(wrong) = wrong { (error(wrong)) }
             form .card method=(if is_question { "get" } else { "post" }) action=(self.address()) data-check {
                 input type="hidden" name="form" value=(secret()?);
                 @if let Some(device) = &subject.device { b { (device) } }

@@ -9,13 +9,15 @@ use muster_core::{
     storage::KINDS,
 };
 use muster_proto::{
-    convert::params::policy,
+    convert::params::{policy, resolved},
     v1::{self, operation::Operation},
 };
 
 use super::{
     action::{Action, Scope},
-    forms::{BACKEND, Field, HYPERVISOR, Kind, NIC, Placeholders, SIZE_HINT, Suggest, optional, required},
+    forms::{
+        BACKEND, Field, HYPERVISOR, Kind, NIC, Placeholders, SIZE_HINT, Suggest, optional, required, row,
+    },
 };
 use crate::{
     answer::Refusal,
@@ -69,29 +71,40 @@ pub(crate) const CREATE: Action = Action {
     is_harsh: false,
     row: &ops::InstanceAdd::ROW,
     fields: &[
-        required("name", "Name", "", Kind::Text),
-        required(
-            "os",
-            "Image",
-            "An image, an OS definition, or \"none\" for an empty disk",
-            Kind::Name(Suggest::Oses),
-        ),
+        row(&[
+            required("name", "Name", "", Kind::Text),
+            required(
+                "os",
+                "Image",
+                "An image, an OS definition, or \"none\" for an empty disk",
+                Kind::Name(Suggest::Oses),
+            ),
+        ]),
         optional(
             "ssh_key",
             "SSH public keys",
             "One on each line. cloud-init installs them along with the cluster's default keys",
             Kind::Lines,
         ),
-        optional("memory", "Memory", SIZE_HINT, Kind::Text),
-        optional("vcpus", "vCPUs", "", Kind::Text),
-        optional("disk", "Disk size", SIZE_HINT, Kind::Text),
-        optional(
-            "network",
-            "Network",
-            "Leave empty for the cluster's default connection",
-            Kind::Name(Suggest::Networks),
-        ),
-        optional("ip", "IP address", "Optional; \"pool\" for the network's first free address", Kind::Text),
+        row(&[
+            optional("memory", "Memory", SIZE_HINT, Kind::Text),
+            optional("vcpus", "vCPUs", "", Kind::Text),
+            optional("disk", "Disk size", SIZE_HINT, Kind::Text),
+        ]),
+        row(&[
+            optional(
+                "network",
+                "Network",
+                "Leave empty for the cluster's default connection",
+                Kind::Name(Suggest::Networks),
+            ),
+            optional(
+                "ip",
+                "IP address",
+                "Optional; \"pool\" for the network's first free address",
+                Kind::Text,
+            ),
+        ]),
         optional("placement", "Storage and placement", "", Kind::Group(PLACEMENT)),
         NIC,
         HYPERVISOR,
@@ -114,10 +127,12 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
         Some(pool) => template_of_pool(form, &pool).await.unwrap_or(default_template(cluster)),
         None => default_template(cluster),
     };
+    // A value that equals the cluster's stays inherited.
+    let inherited = resolved::<BeParams>(&cluster.be_params);
     let defaults = [
         ("template", template.as_str().to_owned(), true),
-        ("memory", exact(memory), !form.switch("be.maxmem")),
-        ("vcpus", vcpus.to_string(), !form.switch("be.vcpus")),
+        ("memory", exact(memory), !form.switch("be.maxmem") && memory != inherited.memory_mib()),
+        ("vcpus", vcpus.to_string(), !form.switch("be.vcpus") && vcpus != u64::from(inherited.vcpus.0)),
         ("disk", exact(disk), form.value("template") != "diskless"),
     ];
     Ok(defaults
@@ -178,6 +193,11 @@ fn cloud_init(form: &PageRequest) -> Result<Option<v1::CloudInitChange>, Refusal
 
 fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
     let values = form.parameters::<NicParams>(&NIC)?;
+    let (memory, vcpus) = (form.size("memory")?, form.number("vcpus")?);
+    // In the request, zero would select the default.
+    if memory == Some(0) || vcpus == Some(0) {
+        return Err(Refusal::bad("memory and vCPUs cannot be 0; leave a field empty for its default"));
+    }
     Ok(v1::InstanceAdd {
         name: form.value("name").to_owned(),
         primary: form.value("primary").to_owned(),
@@ -187,8 +207,8 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
         pool: form.text("pool"),
         disk_template: form.value("template").to_owned(),
         disk_size_mib: form.size("disk")?.unwrap_or_default(),
-        memory_mib: form.size("memory")?.unwrap_or_default(),
-        vcpus: form.number("vcpus")?.unwrap_or_default(),
+        memory_mib: memory.unwrap_or_default(),
+        vcpus: vcpus.unwrap_or_default(),
         ip: form.text("ip"),
         tags: form.words("tags"),
         no_start: form.switch("no_start"),

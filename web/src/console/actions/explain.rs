@@ -15,7 +15,7 @@ use muster_proto::v1::{
 
 use crate::console::{
     request::PageRequest,
-    ui::{capitalized, link, message},
+    ui::{capitalized, error, link},
 };
 
 /// What would happen, or why it would be refused.
@@ -42,7 +42,7 @@ pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup
         },
         Err(status) => {
             let why = format!("This would be refused: {}", status.message().trim_start_matches("refused: "));
-            html! { div .error { (message(&why)) } }
+            error(&why)
         }
     }
 }
@@ -119,7 +119,7 @@ fn environment(explained: &ExplainResponse) -> Markup {
     }
 }
 
-/// What a directory is for, and its name.
+/// Renders a hook directory's purpose and name.
 pub(crate) fn directory_heading(directory: &str) -> Markup {
     let title = directory_title(directory);
     html! {

@@ -42,6 +42,8 @@ pub(super) enum Kind {
     Parameters(&'static [ParamDef]),
     /// A collapsed section of other fields.
     Group(&'static [Field]),
+    /// Fields side by side.
+    Row(&'static [Field]),
 }
 
 pub(super) const fn optional(
@@ -60,6 +62,10 @@ pub(super) const fn required(
     kind: Kind,
 ) -> Field {
     Field { name, label, hint, kind, is_required: true }
+}
+
+pub(super) const fn row(fields: &'static [Field]) -> Field {
+    optional("", "", "", Kind::Row(fields))
 }
 
 const fn parameters<T: Params>(name: &'static str, label: &'static str) -> Field {
@@ -160,14 +166,18 @@ pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Marku
 }
 
 impl Field {
-    fn members(&self) -> &[Field] {
-        if let Kind::Group(fields) = self.kind { fields } else { std::slice::from_ref(self) }
+    pub(super) fn members(&self) -> &[Field] {
+        if let Kind::Group(fields) | Kind::Row(fields) = self.kind {
+            fields
+        } else {
+            std::slice::from_ref(self)
+        }
     }
 
     pub(super) fn render(&self, visit: &PageRequest, placeholders: &Placeholders) -> Markup {
         let (name, value, placeholder) = (self.name, visit.value(self.name), placeholders.get(self.name));
         let hint = html! { @if !self.hint.is_empty() { small { (self.hint) } } };
-        let labelled = |input: Markup| html! { label { (self.label) (input) (hint) } };
+        let labelled = |input: Markup| html! { label { span { (self.label) } (input) (hint) } };
         let text = |list: Option<String>| {
             html! {
                 input name=(name) value=(value) placeholder=[placeholder] required[self.is_required] list=[list]
@@ -187,6 +197,9 @@ impl Field {
             }
             Kind::Hidden => html! { input type="hidden" name=(name) value=(value); },
             Kind::Parameters(rows) => self.render_parameters(rows, visit, placeholders),
+            Kind::Row(fields) => {
+                html! { div .row { @for field in fields { (field.render(visit, placeholders)) } } }
+            }
             Kind::Group(fields) => html! {
                 details open[fields.iter().any(|field| visit.switch(field.name))] {
                     summary { (self.label) }

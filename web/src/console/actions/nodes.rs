@@ -7,7 +7,10 @@ use super::{
     action::{Action, Scope},
     forms::{COPY_DISKS, FENCED, Field, Kind, Suggest, optional, required},
 };
-use crate::console::ui::Tab;
+use crate::{
+    answer::Refusal,
+    console::{request::PageRequest, ui::Tab},
+};
 
 pub(crate) const ALL: &[&Action] = &[
     &ADD,
@@ -40,6 +43,14 @@ pub(crate) fn offered(node: &v1::NodeInfo) -> Vec<&'static Action> {
         actions.push(if node.offline { &ONLINE } else { &OFFLINE });
     }
     actions
+}
+
+/// Refuses while the roll runs: the job would wait for it, and then act on a failure that nobody has seen.
+fn continue_roll(action: &str, form: &PageRequest) -> Result<Operation, Refusal> {
+    if let Some(job) = form.data.cluster.roll.as_ref().and_then(|roll| roll.job) {
+        return Err(Refusal::bad(format!("the roll is still running, in job {job}")));
+    }
+    Ok(Operation::ClusterRoll(v1::ClusterRoll { action: action.to_owned(), ..Default::default() }))
 }
 
 const UNMOVABLE: Field =
@@ -222,9 +233,7 @@ pub(crate) const RESUME_ROLL: Action = Action {
     is_harsh: false,
     row: &ops::ClusterRoll::ROW,
     fields: &[],
-    operation: |_, _| {
-        Ok(Operation::ClusterRoll(v1::ClusterRoll { action: "resume".to_owned(), ..Default::default() }))
-    },
+    operation: |_, form| continue_roll("resume", form),
 };
 
 pub(crate) const SKIP_ROLL: Action = Action {
@@ -235,9 +244,7 @@ pub(crate) const SKIP_ROLL: Action = Action {
     is_harsh: false,
     row: &ops::ClusterRoll::ROW,
     fields: &[],
-    operation: |_, _| {
-        Ok(Operation::ClusterRoll(v1::ClusterRoll { action: "skip".to_owned(), ..Default::default() }))
-    },
+    operation: |_, form| continue_roll("skip", form),
 };
 
 pub(crate) const ABORT_ROLL: Action = Action {

@@ -4,7 +4,10 @@ use http::StatusCode;
 use maud::{Markup, html};
 use muster_client::words::text::size;
 use muster_core::params::{BeParams, HvParams, NicParams, Params};
-use muster_proto::{convert::params::settings, v1::Parameter};
+use muster_proto::{
+    convert::params::{resolved, settings},
+    v1::Parameter,
+};
 
 use super::{
     action::Scope,
@@ -53,6 +56,9 @@ impl Subject {
             }
             Scope::Cluster(Tab::INSTANCES) => {
                 let cluster = &visit.data.cluster;
+                let be = resolved::<BeParams>(&cluster.be_params);
+                subject
+                    .show([("memory", Some(size(be.memory_mib()))), ("vcpus", Some(be.vcpus.0.to_string()))]);
                 subject.show_parameters::<HvParams>(&HYPERVISOR, &cluster.hv_params);
                 subject.show_parameters::<NicParams>(&NIC, &cluster.nic_params);
             }

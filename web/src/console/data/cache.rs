@@ -11,7 +11,7 @@ use http::StatusCode;
 use muster_host::lock;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout_at},
+    time::{Instant, sleep, timeout_at},
 };
 
 use crate::answer::Refusal;
@@ -22,8 +22,12 @@ const KEYS_MAX: usize = 64;
 const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// A result that is overdue by more than this is not shown during its refresh: it would pass for the present state.
+const OVERDUE_MAX: Duration = Duration::from_secs(120);
+/// A refresh that no page waits for starts this much later, so that it does not slow down the page that caused it.
+const START_DELAY: Duration = Duration::from_millis(300);
 
-/// The latest result of a query; `None` until the first has arrived.
+/// The latest result of a query; `None` while there is no recent one.
 pub(crate) type Cached<T> = Option<Result<Arc<T>, Refusal>>;
 
 /// The caller's demands on a result.
@@ -92,6 +96,9 @@ impl<T: Send + Sync + 'static> Cache<T> {
         if is_due {
             let refreshed = self.refreshed.clone();
             tokio::spawn(async move {
+                if wanted.wait_max.is_zero() {
+                    sleep(START_DELAY).await;
+                }
                 let result = fetch.await.map(Arc::new);
                 let last =
                     Fetched { result, version: wanted.version, ended: Instant::now(), took: began.elapsed() };
@@ -106,7 +113,9 @@ impl<T: Send + Sync + 'static> Cache<T> {
         if let Some(since) = worth_waiting {
             drop(timeout_at(since + wanted.wait_max, current.wait_for(|it| it.refreshing.is_none())).await);
         }
-        current.borrow().last.as_ref().map(|last| last.result.clone())
+        let is_recent =
+            |last: &&Fetched<T>| last.ended.elapsed().saturating_sub(wanted.age_max) <= OVERDUE_MAX;
+        current.borrow().last.as_ref().filter(is_recent).map(|last| last.result.clone())
     }
 
     /// Searches the results that are cached.
@@ -155,6 +164,8 @@ mod tests {
         }
         skip_pause(&cache);
         assert_eq!(cache.get("", Freshness { version: 3, ..HASTY }, pending()).await, Some(Ok(Arc::new(12))));
+        (0..2).for_each(|_| skip_pause(&cache));
+        assert_eq!(cache.get("", Freshness { age_max: Duration::ZERO, ..HASTY }, pending()).await, None);
     }
 
     #[tokio::test]

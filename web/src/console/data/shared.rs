@@ -7,7 +7,9 @@ use std::{
 
 use muster_client::Master;
 use muster_host::lock;
-use muster_proto::v1::{ListNodeHooksResponse, ListNodeOsesResponse, ListPoolsResponse, VerifyResponse};
+use muster_proto::v1::{
+    ListHookRunsResponse, ListNodeHooksResponse, ListNodeOsesResponse, ListPoolsResponse, VerifyResponse,
+};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
@@ -29,6 +31,7 @@ pub(crate) struct Shared {
     pub(super) oses: Cache<ListNodeOsesResponse>,
     pub(super) pools: Cache<ListPoolsResponse>,
     pub(super) hooks: Cache<ListNodeHooksResponse>,
+    pub(super) hook_runs: Cache<ListHookRunsResponse>,
     pub(super) agents: Cache<AgentReports>,
     pub(super) plans: Cache<Plan>,
     /// Changes whenever a cache has a new result.
@@ -45,6 +48,7 @@ impl Shared {
             oses: Cache::new(&refreshed),
             pools: Cache::new(&refreshed),
             hooks: Cache::new(&refreshed),
+            hook_runs: Cache::new(&refreshed),
             agents: Cache::new(&refreshed),
             plans: Cache::new(&refreshed),
             refreshed,

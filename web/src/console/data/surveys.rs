@@ -4,9 +4,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use muster_client::Master;
 use muster_proto::v1::{
-    AgentReport, BalancePlan, ListInstancesRequest, ListNodeHooksRequest, ListNodeHooksResponse,
-    ListNodeOsesRequest, ListNodeOsesResponse, ListPoolsRequest, ListPoolsResponse, PlanBalanceRequest,
-    VerifyRequest, VerifyResponse,
+    AgentReport, BalancePlan, ListHookRunsRequest, ListHookRunsResponse, ListInstancesRequest,
+    ListNodeHooksRequest, ListNodeHooksResponse, ListNodeOsesRequest, ListNodeOsesResponse, ListPoolsRequest,
+    ListPoolsResponse, PlanBalanceRequest, VerifyRequest, VerifyResponse,
 };
 use tokio::time::timeout;
 use tonic::{Response, Status};
@@ -22,7 +22,7 @@ use crate::{answer::Refusal, console::sessions::secret};
 const SMALL_CLUSTER_NODES: u32 = 50;
 const WAIT_MAX: Duration = Duration::from_secs(2);
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// Scripts change without a commit.
+/// Scripts change, and deny jobs, without a commit.
 const HOOKS_AGE_MAX: Duration = Duration::from_secs(5);
 /// An agent that hangs delays the answer by seconds.
 const AGENTS: Freshness =
@@ -87,6 +87,14 @@ impl Source {
             master.queries().list_node_hooks(it).await
         };
         self.survey(&self.shared.hooks, HOOKS_AGE_MAX, call).await
+    }
+
+    /// Searches the records of jobs, archived ones too.
+    pub(crate) async fn hook_runs(&self, request: ListHookRunsRequest) -> Cached<ListHookRunsResponse> {
+        let (key, master) = (format!("{request:?}"), self.master.clone());
+        let call = |master: Master, it| async move { master.hook_runs().list_hook_runs(it).await };
+        let wanted = Freshness { age_max: HOOKS_AGE_MAX, version: 0, wait_max: self.wait_max() };
+        self.shared.hook_runs.get(&key, wanted, async move { Ok(query(&master, request, call).await?) }).await
     }
 
     /// Returns what the agents of some instances last reported. `key` names that set of instances.

@@ -23,7 +23,7 @@ use tokio_tungstenite::{
         protocol::{CloseFrame, Role, WebSocketConfig, frame::coding::CloseCode},
     },
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::Device;
 use crate::answer::{Body, Refusal};
@@ -142,7 +142,14 @@ async fn read_ahead<'a>(
                 Ok((data, backlog.try_acquire_many(bytes).map_err(|_| "the browser reads too slowly")?))
             }
             Err(status) => {
-                drop(queue.send(Err(status.message().to_owned())));
+                // The transport's own words for a broken connection help nobody.
+                let is_broken = matches!(status.code(), Code::Unknown | Code::Internal | Code::Cancelled);
+                let why = if is_broken {
+                    "lost the connection to the master or the node"
+                } else {
+                    status.message()
+                };
+                drop(queue.send(Err(why.to_owned())));
                 break;
             }
         }));

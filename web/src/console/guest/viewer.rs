@@ -59,16 +59,16 @@ impl Guests {
         address: &str,
     ) -> Result<Response<Body>, Refusal> {
         visit.require_operator()?;
-        let name = &visit.data.instance(name).await?.name;
+        let full_name = &visit.data.instance(name).await?.name;
         let (what, other, library, package) = match device {
             Device::Screen => ("Screen", ("terminal", "Serial console"), "The screen needs noVNC", "novnc"),
             Device::Serial => {
                 ("Console", ("screen", "Screen"), "A full terminal needs xterm.js", "node-xterm")
             }
         };
-        let (title, is_installed) = (format!("{what} of {name}"), self.vendor().supports(device));
+        let (title, is_installed) = (format!("{what} of {full_name}"), self.vendor().supports(device));
         let head = html! {
-            div .title { h1 { (what) " of " (link("instances", name)) } a .button href=(other.0) { (other.1) } }
+            div .title { h1 { (what) " of " (link("instances", full_name)) } a .button href=(other.0) { (other.1) } }
             @if !is_installed {
                 p .notice { (library) ". Run " code { "apt install " (package) } " on the host of muster-web, and reload this page." }
             }

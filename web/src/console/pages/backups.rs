@@ -31,7 +31,8 @@ struct State<'a> {
 
 impl State<'_> {
     fn status(&self) -> &str {
-        self.scheduled.map_or("not scheduled", |it| &it.status)
+        self.scheduled
+            .map_or("not scheduled", |it| if it.status == "new" { "not due yet" } else { &it.status })
     }
 
     fn severity(&self) -> Severity {

@@ -13,7 +13,7 @@ use crate::{
     console::{
         data::Plan,
         request::PageRequest,
-        ui::{Page, Tab, link, loaded, message, name, table},
+        ui::{Page, Tab, error, link, loaded, message, name, table},
     },
 };
 
@@ -22,8 +22,8 @@ const STEPS_DEFAULT: u32 = 100;
 const STEPS_MAX: u32 = 500;
 
 /// Returns the URL of a plan that only mends violations.
-pub(super) fn mending_address(visit: &PageRequest) -> String {
-    format!("{}?only_violations=yes&attempt={}", Tab::BALANCE.path, visit.data.cluster.serial)
+pub(super) fn mending_address() -> String {
+    format!("{}?only_violations=yes&attempt={}", Tab::BALANCE.path, wall_clock_ms())
 }
 
 fn request(visit: &PageRequest) -> Result<PlanBalanceRequest, Refusal> {
@@ -59,7 +59,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     };
     let plan = match (visit.number("attempt")?, request(visit)) {
         (None, _) => html! {},
-        (Some(_), Err(refusal)) => html! { p .error role="alert" { (refusal.explain) } },
+        (Some(_), Err(refusal)) => error(&refusal.explain),
         (Some(attempt), Ok(request)) => {
             loaded(&visit.data.plan(request, attempt).await, "Planning", |it| preview(visit, it))
         }
@@ -76,7 +76,7 @@ fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
                 div { b { (format!("{:.2} → {:.2}", moves.score_before, moves.score_after)) } br; "score; lower is better" }
                 div { b { (moves.violations_before) " → " (moves.violations_after) } br; "violations" }
             }
-            (table(["Instance", "Action", "From", "To", "Copies", "Stage"], steps.iter().map(row)))
+            (table(["Instance", "Action", "From", "To", "To copy", "Stage"], steps.iter().map(row)))
         }
         @if !moves.remaining.is_empty() {
             h2 { "Violations that remain" }

@@ -3,22 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
-use muster_client::{
-    Master, ask,
-    words::{
-        skip_reason,
-        text::{counted, duration, visible_line},
-    },
+use muster_client::words::{
+    skip_reason,
+    text::{counted, duration, visible_line},
 };
-use muster_proto::v1::{HookDirectory, ListHookRunsRequest, NodeHooks};
+use muster_proto::v1::{HookDirectory, ListHookRunsRequest, ListHookRunsResponse, NodeHooks};
 
-use crate::{
-    answer::Refusal,
-    console::{
-        actions::{self, directory_heading},
-        request::PageRequest,
-        ui::{Page, Severity, Tab, badge, link, loaded, message, moment, name, table},
-    },
+use crate::console::{
+    actions::{self, directory_heading},
+    request::PageRequest,
+    ui::{Page, Severity, Tab, badge, link, loaded, message, moment, name, table},
 };
 
 /// Nodes that are named with a script; of more it is said how many they are.
@@ -131,18 +125,27 @@ fn problems(nodes: &[NodeHooks]) -> Markup {
     }
 }
 
-pub(crate) async fn runs(visit: &PageRequest) -> Result<Page, Refusal> {
+pub(super) async fn runs(visit: &PageRequest) -> Page {
     let request = ListHookRunsRequest {
         node: visit.text("node"),
         script: visit.text("script"),
         failed: visit.switch("failed"),
         ..ListHookRunsRequest::default()
     };
-    let list = |master: Master| {
-        let request = request.clone();
-        async move { master.hook_runs().list_hook_runs(request).await }
+    let head = html! {
+        h1 { "Hook runs" }
+        form .search method="get" action="/console/hooks/runs" {
+            label { "Node " input name="node" value=(visit.value("node")) autocapitalize="off"; }
+            label { " Script " input name="script" value=(visit.value("script")) placeholder="10-quota or *quota*" autocapitalize="off"; }
+            label .switch { input type="checkbox" name="failed" value="yes" checked[visit.switch("failed")]; "Failed only" }
+            button { "Show" }
+        }
     };
-    let found = ask(&visit.data.master, list).await?;
+    let rows = loaded(&visit.data.hook_runs(request).await, "Searching the jobs", run_rows);
+    Page::live("Hook runs", Tab::HOOKS, vec![("search", head), ("rows", rows)])
+}
+
+fn run_rows(found: &ListHookRunsResponse) -> Markup {
     let rows = found.runs.iter().map(|run| [
         html! { code .name { (visible_line(&run.directory)) @if let Some(script) = &run.script { "/" wbr; (visible_line(script)) } } },
         badge(mood(&run.outcome), &run.outcome),
@@ -152,28 +155,17 @@ pub(crate) async fn runs(visit: &PageRequest) -> Result<Page, Refusal> {
         name(run.duration_ms.map(duration).unwrap_or_default()),
         message(if run.outcome == "ok" { "" } else { &run.detail }),
     ]);
-    Ok(Page::still(
-        "Hook runs",
-        Tab::HOOKS,
-        html! {
-            h1 { "Hook runs" }
-            form .search method="get" action="/console/hooks/runs" {
-                label { "Node " input name="node" value=(visit.value("node")) autocapitalize="off"; }
-                label { " Script " input name="script" value=(visit.value("script")) placeholder="10-quota or *quota*" autocapitalize="off"; }
-                label .switch { input type="checkbox" name="failed" value="yes" checked[visit.switch("failed")]; "Failed only" }
-                button { "Show" }
-            }
-            (table(["Script", "Outcome", "Node", "Job", "Time (UTC)", "Duration", "Details"], rows))
-            @if found.runs.is_empty() { p .empty { "No hook runs found." } }
-            @for note in found.notes.iter().chain(&found.stopped) { p .more { (visible_line(note)) } }
-        },
-    ))
+    html! {
+        (table(["Script", "Outcome", "Node", "Job", "Time (UTC)", "Duration", "Details"], rows))
+        @if found.runs.is_empty() { p .empty { "No hook runs found." } }
+        @for note in found.notes.iter().chain(&found.stopped) { p .more { (visible_line(note)) } }
+    }
 }
 
 fn mood(outcome: &str) -> Severity {
     match outcome {
         "ok" => Severity::Good,
-        "warning" => Severity::Warning,
+        "warning" | "deferred" => Severity::Warning,
         "skipped" => Severity::Off,
         _ => Severity::Bad,
     }

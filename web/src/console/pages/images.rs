@@ -35,7 +35,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let uploaded = html! {
         h1 { "Images" }
         (table(["Image", "Stored on", "File", "Disk size", "SHA-256", "Added (UTC)", ""], rows))
-        p .more { @if images.is_empty() { "No images. " } "An admin adds one with " code { "gnt-os add NAME FILE-OR-URL" } "." }
+        p .more { @if images.is_empty() { "No images. " } "An admin adds an image with " code { "gnt-os add NAME FILE-OR-URL" } "." }
     };
     let definitions = section(
         "OS definitions",

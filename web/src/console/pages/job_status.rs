@@ -24,7 +24,7 @@ fn mood(job: &Job) -> Severity {
     }
 }
 
-/// Its status; of one that failed it is more to know that it was denied.
+/// Renders its status, with denials, refusals and deferrals named as such.
 pub(super) fn outcome(job: &Job) -> Markup {
     if is_deferred(job) {
         return badge(Severity::Warning, "deferred");
@@ -46,7 +46,7 @@ pub(super) fn is_going(job: &Job) -> bool {
     }
 }
 
-/// What it is doing, what it waits for, or how it ended, as a terminal says it.
+/// Describes its current step, its wait or its end, in the CLI's words.
 pub(super) fn sentence(job: &Job) -> String {
     match job.status() {
         JobStatus::Success => String::new(),
@@ -64,12 +64,12 @@ pub(super) fn sentence(job: &Job) -> String {
     }
 }
 
-/// Who asked for it, and the service through which he did.
+/// Returns its submitter, and the gateway if there was one.
 pub(super) fn who(job: &Job) -> (&str, Option<&str>) {
     job.user.split_once(" via ").map_or((&job.user, None), |(person, service)| (person, Some(service)))
 }
 
-/// What the first script wrote that said no: its first line.
+/// Returns the first line of output of the first script that denied it.
 pub(super) fn script_words(job: &Job) -> Option<String> {
     let script = job.error.as_ref()?.objections.iter().find_map(|objection| objection.script.as_ref())?;
     let written = [&script.stderr, &script.stdout].into_iter().flatten().map(captured);

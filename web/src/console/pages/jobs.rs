@@ -94,6 +94,8 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
 pub(super) async fn deferred(visit: &PageRequest) -> Result<Page, Refusal> {
     let mut jobs = visit.data.unsuccessful_jobs().await?;
     jobs.retain(is_deferred);
+    // The oldest first, so that a new job does not move the buttons of the others.
+    jobs.reverse();
     let head = html! {
         h1 { "Deferred jobs" }
         p .more { "A pre hook has told these jobs to wait, for example for an approval. They hold no locks, and ask it again until their deadline." }

@@ -25,6 +25,8 @@ struct Bar<'a> {
     node: &'a NodeInfo,
     /// Each with its offset, the largest first.
     instances: Vec<(u64, &'a InstanceInfo)>,
+    /// The memory that the hypervisor takes for each of them.
+    overhead: u64,
     used: u64,
     limit: Option<u64>,
     fails_n1: bool,
@@ -72,12 +74,17 @@ fn percent(mib: u64, scale: u64) -> String {
 impl<'a> Bar<'a> {
     fn new(node: &'a NodeInfo, mut own: Vec<&'a InstanceInfo>, fails_n1: bool) -> Self {
         own.sort_by_key(|it| Reverse(it.memory_mib));
+        let extra = node
+            .committed
+            .map_or(0, |it| it.memory_mib)
+            .saturating_sub(own.iter().map(|it| it.memory_mib).sum());
+        let overhead = extra.checked_div(own.len().try_into().unwrap_or(0)).unwrap_or(0);
         let (mut used, mut instances) = (0, Vec::new());
         for instance in own {
             instances.push((used, instance));
-            used += instance.memory_mib;
+            used += instance.memory_mib + overhead;
         }
-        Self { node, instances, used, limit: node.commit_limit.map(|it| it.memory_mib), fails_n1 }
+        Self { node, instances, overhead, used, limit: node.commit_limit.map(|it| it.memory_mib), fails_n1 }
     }
 
     fn needed(&self) -> u64 {
@@ -119,7 +126,7 @@ impl<'a> Bar<'a> {
                 @let (severity, status) = status::of_instance(instance);
                 a href={ "/console/instances/" (encoded(&instance.name)) } tabindex="-1" {
                     title { (instance.name) ": " (size(instance.memory_mib)) ", " (status) }
-                    svg x=(percent(*offset, scale)) width=(percent(instance.memory_mib, scale)) {
+                    svg x=(percent(*offset, scale)) width=(percent(instance.memory_mib + self.overhead, scale)) {
                         rect class={ "as-" (severity.class()) } width="100%" height="100%" {}
                         @if instance.memory_mib >= scale / LABEL_SHARE { text x="5" y="50%" { (instance.name.split('.').next().unwrap_or_default()) } }
                     }
@@ -134,7 +141,7 @@ impl<'a> Bar<'a> {
         html! {
             svg viewBox={ "0 0 " (scale) " 1" } preserveAspectRatio="none" {
                 @for run in self.instances.chunk_by(|one, next| severity(one.1) == severity(next.1)) {
-                    path class={ "as-" (severity(run[0].1).class()) } d={ @for (offset, it) in run { "M" (offset) " 0v1h" (it.memory_mib) "V0" } } {}
+                    path class={ "as-" (severity(run[0].1).class()) } d={ @for (offset, it) in run { "M" (offset) " 0v1h" (it.memory_mib + self.overhead) "V0" } } {}
                 }
             }
         }
@@ -150,8 +157,14 @@ mod tests {
     #[test]
     fn instances_and_the_reserve_are_drawn_to_scale() {
         let commit_limit = Some(Amounts { memory_mib: 800, ..Default::default() });
-        let node = |reserved_memory_mib| NodeInfo { commit_limit, reserved_memory_mib, ..Default::default() };
-        let instances = [(100, false), (400, false), (999, true)].map(|(memory_mib, admin_offline)| {
+        let committed = Some(Amounts { memory_mib: 500, ..Default::default() });
+        let node = |reserved_memory_mib| NodeInfo {
+            committed,
+            commit_limit,
+            reserved_memory_mib,
+            ..Default::default()
+        };
+        let instances = [(90, false), (390, false), (999, true)].map(|(memory_mib, admin_offline)| {
             InstanceInfo { memory_mib, admin_offline, ..Default::default() }
         });
         assert!(!render(&[node(300)], &instances, &[]).0.contains("at risk"));

@@ -80,9 +80,17 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Result<Page, Refu
         ("MAC prefix", text(network.mac_prefix())),
         ("Tags", text(network.tags.join(", "))),
     ]);
+    // With several groups, only the master knows which of them use the network.
+    let is_needed = network.groups.len() == 1 && !network.instances.is_empty();
     let connections = network.groups.iter().map(|it| {
         let disconnect = DISCONNECT.button_with(visit, wanted, DISCONNECT.title, &[("group", &it.group)]);
-        [name(&it.group), name(&it.mode), name(&it.link), name(&it.vlan), disconnect]
+        [
+            name(&it.group),
+            name(&it.mode),
+            name(&it.link),
+            name(&it.vlan),
+            html! { @if !is_needed { (disconnect) } },
+        ]
     });
     let connections = table(["Node group", "Mode", "Link", "VLAN", ""], connections);
     let parts = vec![

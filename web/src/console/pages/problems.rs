@@ -83,11 +83,15 @@ fn group_button(visit: &PageRequest, remedy: &Remedy, findings: &[&VerifyFinding
             let names = Vec::from_iter(
                 findings.iter().take(SELECTION_MAX).map(|it| ("instance", it.object.as_str())),
             );
-            let which = if names.len() < findings.len() { "the first" } else { "all" };
-            html! { a .button href=(address(&action.selection_address(), &names)) { (action.title) " " (which) " " (names.len()) } }
+            let which = if names.len() < findings.len() {
+                format!("the first {}", names.len())
+            } else {
+                "all".to_owned()
+            };
+            html! { a .button href=(address(&action.selection_address(), &names)) { (action.title) " " (which) } }
         }
         Fix::Balance => {
-            html! { a .button[visit.may_change()] href=(balance::mending_address(visit)) { "Preview moves" } }
+            html! { a .button[visit.may_change()] href=(balance::mending_address()) { "Preview moves" } }
         }
         Fix::Open(tab) => html! { a href=(tab.path) { (tab.title) } },
         Fix::Manual | Fix::Run(_) | Fix::Repair => html! {},

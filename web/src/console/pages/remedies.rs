@@ -1,4 +1,4 @@
-//! What to do about each finding of a verification. A test in `tests/it/tidy` fails if a code has no row here.
+//! The remedy for each finding of a verification. A test in `tests/it/tidy` fails if a code has no row here.
 
 use maud::{Markup, html};
 use muster_proto::v1::{InstanceInfo, VerifyFinding};

@@ -81,7 +81,7 @@ async fn route(visit: &PageRequest, path: &[&str]) -> Result<Page, Refusal> {
         ["batch"] => jobs::batch(visit).await,
         ["deferred"] => jobs::deferred(visit).await,
         ["hooks"] => Ok(hooks::page(visit).await),
-        ["hooks", "runs"] => hooks::runs(visit).await,
+        ["hooks", "runs"] => Ok(hooks::runs(visit).await),
         ["hooks", "explain"] => {
             let (kind, name) = visit.value("do").split_once('/').unwrap_or_default();
             actions::page(visit, &[kind, visit.value("of"), name]).await

@@ -80,7 +80,7 @@ pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Respo
         header {
             a .brand href="/console" { "Muster · " (visit.data.cluster.name) }
             form .person method="post" action="/console/logout" {
-                span { (visible_line(&visit.user.name)) " (" (visit.user.role) ")" }
+                span { (visible_line(&visit.user.name)) span .role { " (" (visit.user.role) ")" } }
                 button .quiet { "Log out" }
             }
             nav aria-label="Main" {

@@ -10,7 +10,7 @@ pub(crate) use self::{
     layout::{Page, Tab, document, markup_text, plain, redirect},
     list::{Column, List, Order},
     widgets::{
-        Severity, badge, capitalized, facts, link, links, loaded, message, moment, name, section, table,
-        tags, text, title, usage,
+        Severity, badge, capitalized, error, facts, link, links, loaded, message, moment, name, section,
+        table, tags, text, title, usage,
     },
 };

@@ -133,6 +133,11 @@ pub(crate) fn message(text: &str) -> Markup {
     }
 }
 
+/// Renders the error of the user's own request, in full.
+pub(crate) fn error(text: &str) -> Markup {
+    html! { p .error .message role="alert" { (visible(text)) } }
+}
+
 /// Renders a page's heading, with its badges and buttons.
 pub(crate) fn title(heading: &str, beside: Markup) -> Markup {
     html! { div .title { h1 { (heading) } (beside) } }
@@ -166,7 +171,7 @@ pub(crate) fn table<const N: usize>(
 pub(crate) fn loaded<T>(cached: &Cached<T>, waiting: &str, render: impl FnOnce(&T) -> Markup) -> Markup {
     match cached {
         Some(Ok(result)) => render(result),
-        Some(Err(refusal)) => html! { div .error role="alert" { (message(&refusal.explain)) } },
+        Some(Err(refusal)) => error(&refusal.explain),
         None => html! { p .empty aria-busy="true" { (waiting) "…" } },
     }
 }
