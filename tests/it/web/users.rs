@@ -42,7 +42,7 @@ fn users_are_added_changed_listed_and_removed_beside_existing_ones() {
     let listed = user(&cluster, "list --no-headers --separator=,", "").exits(0).stdout;
     assert_eq!(
         listed,
-        "alice,read,argon2\nbob,write,argon2\nreader,read,cleartext\nwriter,write,cleartext\n"
+        "admin,admin,cleartext\nalice,read,argon2\nbob,write,argon2\nreader,read,cleartext\nwriter,write,cleartext\n"
     );
 
     user(&cluster, "modify --rights write alice", "").exits(0);
