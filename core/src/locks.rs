@@ -3,10 +3,13 @@
 //!
 //! Every name has one queue of holders and waiters: holders first, then by priority, then in arrival order. An entry is
 //! *clear* when no earlier entry of its queue conflicts with it. A job is *ready* when all its entries are clear, and holds
-//! its locks from the moment they are granted. So a waiter cannot be overtaken by a later one with the same priority that
-//! wants the same name, and no job holds one lock while waiting for another, which rules out deadlock. The clear entries of
-//! a queue are at its head: one exclusive entry, or a run of shared ones. The cost of a release depends on the entries it
-//! changes, not on the length of the queues.
+//! its locks from the moment they are granted. No job holds one lock while waiting for another, which rules out deadlock.
+//! The clear entries of a queue are at its head: one exclusive entry, or a run of shared ones. The cost of a release
+//! depends on the entries it changes, not on the length of the queues.
+//!
+//! `overtaking` has the one exception to this order.
+
+mod overtaking;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -161,6 +164,8 @@ pub enum Slot {
     /// None: its locks alone bound how many there are of its kind.
     Free,
     Any,
+    /// One of those that are reserved for the master's restarts and resyncs.
+    Repair,
     /// One of those that may be at work on this node's instances.
     Node(NodeName),
 }
@@ -215,6 +220,8 @@ pub struct LockTable {
     ready: BTreeMap<Slot, BTreeMap<Rank, u64>>,
     /// Jobs that were granted theirs.
     holders: BTreeSet<u64>,
+    /// Waiters that others may overtake.
+    stalled: BTreeSet<u64>,
 }
 
 impl LockTable {
@@ -225,6 +232,10 @@ impl LockTable {
         // Whoever needs no locks waits for nobody, and is in no queue.
         let priority = if locks.is_empty() { i8::MIN } else { priority };
         let rank = Rank { waiting: Some(priority), sequence: self.sequence };
+        self.enqueue(job, rank, locks, slot);
+    }
+
+    fn enqueue(&mut self, job: u64, rank: Rank, locks: Locks, slot: Slot) {
         let mut blocked = 0;
         for (name, mode) in locks.iter() {
             let queue = self.names.entry(name.to_owned()).or_default();
@@ -255,8 +266,15 @@ impl LockTable {
     pub fn grant(&mut self, has_room: impl Fn(&Slot) -> bool) -> Option<u64> {
         let first = self.ready.iter().filter(|(slot, _)| has_room(slot));
         let first = first.filter_map(|(_, queue)| queue.first_key_value()).min();
-        let (rank, job) = first.map(|(rank, job)| (*rank, *job))?;
+        let job = *first?.1;
+        self.make_holder(job);
+        Some(job)
+    }
+
+    fn make_holder(&mut self, job: u64) {
         let place = self.jobs.get_mut(&job).expect("a ready job has a place");
+        assert_eq!(place.blocked, 0, "job {job} is granted locks that are not free");
+        let rank = place.rank;
         remove_ready(&mut self.ready, &place.slot, &rank);
         place.granted = true;
         place.rank = Rank { waiting: None, ..rank };
@@ -266,7 +284,7 @@ impl LockTable {
             queue.insert(place.rank, entry);
         }
         self.holders.insert(job);
-        Some(job)
+        self.stalled.remove(&job);
     }
 
     /// Whether a lock could be held shared at once, without overtaking anybody.
@@ -302,6 +320,7 @@ impl LockTable {
         let Some(place) = self.jobs.remove(&job) else { return };
         remove_ready(&mut self.ready, &place.slot, &place.rank);
         self.holders.remove(&job);
+        self.stalled.remove(&job);
         for (name, _) in place.locks.iter() {
             let queue = self.names.get_mut(name).expect("a job's names have queues");
             let removed = queue.remove(&place.rank).expect("a job's entry is in its queue");

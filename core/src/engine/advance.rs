@@ -40,9 +40,11 @@ impl Engine {
             if self.paused || self.ending_count() >= ENDING_MAX {
                 return;
             }
-            let taken = self.taken_slots();
-            let Some(job) = self.locks.grant(|slot| taken.leave_room(slot)) else { return };
-            self.begin(job, now);
+            if let Some(job) = self.grant_next() {
+                self.begin(job, now);
+            } else if !self.interrupt_backup(now) {
+                return;
+            }
         }
     }
 

@@ -1,18 +1,21 @@
 //! Applies the job filters. A job passes them before it queues for its locks, so a held job delays no other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use uuid::Uuid;
 
 use super::{
     Engine, FilterAction, FilterRule, JobFilter, JobPhase, Level, LogEntry, Now, Outcome, Priority,
-    Submission,
+    Submission, deciding_filter,
 };
 
 /// The filters in their order, and the jobs of those that pause or throttle.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Filtering {
-    filters: Vec<JobFilter>,
+    filters: Arc<[JobFilter]>,
     gates: BTreeMap<Uuid, Gate>,
 }
 
@@ -29,13 +32,14 @@ impl Filtering {
         filters.sort_by_key(|it| (it.rule().priority, it.rule().watermark, it.rule().uuid));
         let gate =
             |rule: &FilterRule| Some((rule.uuid, Gate { limit: rule.action.limit()?, ..Gate::default() }));
-        Filtering { gates: filters.iter().map(JobFilter::rule).filter_map(gate).collect(), filters }
+        Filtering {
+            gates: filters.iter().map(JobFilter::rule).filter_map(gate).collect(),
+            filters: filters.into(),
+        }
     }
 
-    /// Returns the first filter that matches a job and has an effect.
     fn deciding(&self, job: &Submission) -> Option<&FilterRule> {
-        let mut active = self.filters.iter().filter(|it| it.rule().action != FilterAction::Continue);
-        active.find(|it| it.matches(job)).map(JobFilter::rule)
+        deciding_filter(&self.filters, job)
     }
 
     fn gate(&mut self, job: &Submission) -> Option<&mut Gate> {
@@ -62,7 +66,7 @@ impl Filtering {
 
 impl Engine {
     /// Returns the filters in the order in which they are tried.
-    pub fn job_filters(&self) -> &[JobFilter] {
+    pub fn job_filters(&self) -> &Arc<[JobFilter]> {
         &self.filtering.filters
     }
 

@@ -125,9 +125,15 @@ impl JobFilter {
         &self.rule
     }
 
-    pub(super) fn matches(&self, job: &Submission) -> bool {
+    fn matches(&self, job: &Submission) -> bool {
         self.predicates.iter().all(|predicate| evaluate(predicate, job) == Ok(true))
     }
+}
+
+/// Returns the first filter that matches a job and has an effect.
+pub fn deciding_filter<'a>(filters: &'a [JobFilter], job: &Submission) -> Option<&'a FilterRule> {
+    let mut active = filters.iter().filter(|it| it.rule.action != FilterAction::Continue);
+    active.find(|it| it.matches(job)).map(JobFilter::rule)
 }
 
 fn predicate(kind: &str, mut expression: Json, watermark: u64) -> Result<Filter, String> {

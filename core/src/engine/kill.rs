@@ -6,9 +6,10 @@
 
 use super::{Awaited, CallId, Effect, Engine, FailedUndo, JobPhase, Level, LogEntry, Now, Outcome, Stage};
 use crate::{
-    calls::{Call, CallAnswer},
+    calls::{Call, CallAnswer, MasterCall},
     hooks::{HookPhase, limit_output},
     model::CleanupId,
+    names::NodeName,
     ops::Step,
 };
 
@@ -165,13 +166,17 @@ impl Engine {
         match answer {
             CallAnswer::NotReached(_) => {}
             CallAnswer::Done(_) | CallAnswer::Failed(_) => {
-                self.blocked.remove(&id);
-                self.awaited.remove(&id);
-                let text = "the node has responded: undoing the job's changes".to_owned();
-                self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
-                self.start_undo(id, index, Outcome::Canceled, now);
+                self.unblock(id, index, "the node has responded: undoing the job's changes".to_owned(), now);
             }
         }
+    }
+
+    /// Logs why a blocked job continues, and starts its undo.
+    pub(super) fn unblock(&mut self, id: u64, index: usize, why: String, now: Now) {
+        self.blocked.remove(&id);
+        self.awaited.remove(&id);
+        self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(why));
+        self.start_undo(id, index, Outcome::Canceled, now);
     }
 
     /// Frees the locks of a blocked job; what it did and could not undo is recorded as failed undos.
@@ -210,6 +215,16 @@ impl Engine {
 }
 
 impl super::Job {
+    /// Whether it is blocked in a call to this node, or in a copy from or to it.
+    pub fn is_blocked_on(&self, node: &NodeName) -> bool {
+        match self.blocked_call() {
+            Some(Call::Master(MasterCall::CopyImage { from_node, to_node, .. })) => {
+                [from_node, to_node].contains(&node)
+            }
+            call => call.and_then(Call::node) == Some(node),
+        }
+    }
+
     /// Whether a kill has told the present call to end. The undo of a killed job is no such, unless it was killed too.
     pub(super) fn is_being_stopped(&self) -> bool {
         match self.stage() {

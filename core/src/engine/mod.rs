@@ -44,6 +44,7 @@ mod new_master;
 mod operation_file;
 mod outcome;
 mod placing;
+mod precedence;
 mod queue;
 mod recover;
 mod redelivery;
@@ -68,10 +69,11 @@ pub use follow_up::FollowUps;
 pub use job::{
     FailedUndo, Job, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Stage, Status, Submission, Timings,
 };
-pub use job_filter::{FilterAction, FilterRule, JOB_FILTERS_MAX, JobFilter};
+pub use job_filter::{FilterAction, FilterRule, JOB_FILTERS_MAX, JobFilter, deciding_filter};
 pub use new_master::ROUND_ATTEMPTS;
 pub use outcome::{ErrorKind, JobError, Outcome};
 pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
+pub use precedence::{MASTER_USER, STALLED_AFTER_MS};
 pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};
 
@@ -130,7 +132,7 @@ pub enum Input {
     CallAnswered(CallId, CallAnswer),
     /// Leftover cleanups and missed post runs are to be tried again, and nodes that did not confirm the end of a call are to be asked again.
     Retry,
-    /// Time has passed: deferred jobs may be due. Sent about once a second.
+    /// Time has passed: deferred jobs may be due, and waiting ones stalled. Sent about once a second.
     Tick,
     /// A user asks for a deferred job's scripts to run again now.
     RetryJob { job: u64, user: String },
@@ -310,6 +312,8 @@ pub struct Engine {
     undone: BTreeSet<u64>,
     /// The jobs in the phase Deferred.
     deferred: BTreeSet<u64>,
+    /// The restarts and recoveries that wait for their locks.
+    interrupters: BTreeSet<u64>,
     ledger: Ledger,
     /// The jobs that wait for the site's allocator; the first is being served.
     allocations: VecDeque<u64>,
@@ -339,6 +343,7 @@ impl Engine {
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
             deferred: BTreeSet::new(),
+            interrupters: BTreeSet::new(),
             ledger: Ledger::default(),
             allocations: VecDeque::new(),
             backlog: Backlog::default(),
@@ -418,7 +423,10 @@ impl Engine {
                 self.retry();
                 self.deliver_all(now);
             }
-            Input::Tick => self.tick(now),
+            Input::Tick => {
+                self.tick(now);
+                self.mark_stalled(now);
+            }
             Input::RetryJob { job, user } => self.retry_job(job, user, now),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),

@@ -179,7 +179,10 @@ impl Engine {
     pub(super) fn queue_for_locks(&mut self, id: u64, now: Now) {
         let submission = &self.jobs[&id].submission;
         let (priority, locks) = (submission.priority.value(), submission.locks());
-        let slot = self.slot(&submission.op, &locks);
+        let slot = self.slot(submission, &locks);
+        if submission.interrupts_backups() {
+            self.interrupters.insert(id);
+        }
         self.waiting_since.insert(id, now.mono_ms);
         self.locks.request(id, priority, locks, slot);
     }
@@ -222,7 +225,7 @@ impl Engine {
         match self.locks.waits_for_slot(id)? {
             _ if self.paused => Some(WaitReason::Paused),
             Slot::Node(node) if self.taken_slots().are_all_of(node) => Some(WaitReason::Node(node.clone())),
-            Slot::Node(_) | Slot::Any | Slot::Free => None,
+            Slot::Node(_) | Slot::Any | Slot::Repair | Slot::Free => None,
         }
     }
 

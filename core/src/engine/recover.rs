@@ -82,7 +82,7 @@ impl Engine {
         }
         // Holders first: their locks never conflicted, so all are granted at once.
         for (id, priority, locks) in holders {
-            let slot = engine.slot(&engine.jobs[&id].submission.op, &locks);
+            let slot = engine.slot(&engine.jobs[&id].submission, &locks);
             engine.locks.request(id, priority, locks, slot);
         }
         while engine.locks.grant(|_| true).is_some() {}

@@ -1,19 +1,21 @@
 //! Limits on concurrent jobs. Instance jobs are limited in total and per node. Node and cluster jobs wait only for their
-//! locks, because they are the remedy when one node stalls all other jobs.
+//! locks, because they are the remedy when one node stalls all other jobs. The master's repairs have slots of their own,
+//! which long copies cannot fill.
 
 use std::collections::BTreeMap;
 
-use super::{Engine, RUNNING_MAX, RUNNING_ON_NODE_MAX};
+use super::{Engine, RUNNING_MAX, RUNNING_ON_NODE_MAX, Submission};
 use crate::{
     locks::{LockMode, Locks, Slot},
     names::{InstanceName, NodeName},
-    ops::{ObjectKind, Op},
+    ops::ObjectKind,
 };
 
 /// The number of running jobs.
 #[derive(Debug, Default)]
 pub(super) struct TakenSlots {
     all: usize,
+    repairs: usize,
     on_nodes: BTreeMap<NodeName, usize>,
 }
 
@@ -21,6 +23,7 @@ impl TakenSlots {
     pub(super) fn leave_room(&self, slot: &Slot) -> bool {
         match slot {
             Slot::Free => true,
+            Slot::Repair => self.repairs < RUNNING_MAX,
             Slot::Any => self.all < RUNNING_MAX,
             Slot::Node(node) => self.all < RUNNING_MAX && !self.are_all_of(node),
         }
@@ -39,6 +42,7 @@ impl Engine {
         for (_, slot) in self.locks.slots().filter(|(job, _)| !self.blocked.contains(job)) {
             match slot {
                 Slot::Free => {}
+                Slot::Repair => taken.repairs += 1,
                 Slot::Any => taken.all += 1,
                 Slot::Node(node) => {
                     taken.all += 1;
@@ -50,11 +54,12 @@ impl Engine {
     }
 
     /// What an operation needs besides its locks.
-    pub(super) fn slot(&self, op: &Op, locks: &Locks) -> Slot {
+    pub(super) fn slot(&self, job: &Submission, locks: &Locks) -> Slot {
         let is_bounded = locks.is_empty() || locks.iter().any(|(_, mode)| mode == LockMode::Exclusive);
-        match op.row().object {
+        match job.op.row().object {
             // It mostly waits for a lease to expire. The master limits how many it submits.
-            ObjectKind::Instance if op.is_recovery() => Slot::Free,
+            ObjectKind::Instance if job.op.is_recovery() => Slot::Free,
+            ObjectKind::Instance if job.is_repair() => Slot::Repair,
             ObjectKind::Instance => self.node_of(locks).map_or(Slot::Any, Slot::Node),
             ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network
                 if is_bounded =>

@@ -52,7 +52,7 @@ fn who_needs_no_locks_waits_for_nobody() {
 }
 
 #[test]
-fn a_waiter_is_not_overtaken() {
+fn a_waiter_is_not_overtaken_until_it_stalls() {
     let mut table = table(vec![instance("a"), Locks::cluster(), instance("b")]);
     assert_eq!(grant(&mut table, 9), vec![1], "3 came after 2, which wants everything");
     table.release(1);
@@ -171,5 +171,69 @@ fn random_requests_agree_with_a_plain_model() {
         model.sort_by_key(|(order, _)| *order);
         assert_eq!(grant(&mut table, slots), expected);
         table.check().unwrap();
+    }
+}
+
+/// Grants all that it can, with every waiter stalled. Odd jobs copy disks.
+fn grant_stalled(table: &mut LockTable) -> Vec<u64> {
+    Vec::from_iter(table.jobs.keys().copied()).into_iter().for_each(|job| table.mark_stalled(job));
+    let next = || table.grant(|_| true).or_else(|| table.grant_overtaking(|_| true, |job| job % 2 == 1));
+    std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn a_stalled_waiter_admits_fewer_jobs_until_its_turn() {
+    let mut table = table(vec![instance("a"), Locks::cluster(), instance("b"), instance("a")]);
+    assert_eq!(grant_stalled(&mut table), [1, 3]);
+    table.release(1);
+    request(&mut table, 5, 0, instance("c"));
+    assert_eq!(grant_stalled(&mut table), [4], "another copy would prolong the wait");
+    table.release(3);
+    request(&mut table, 6, 0, instance("d"));
+    assert!(grant_stalled(&mut table).is_empty());
+    table.release(4);
+    assert_eq!(grant_stalled(&mut table), [2]);
+    table.release(2);
+    assert_eq!(grant_stalled(&mut table), [5, 6]);
+}
+
+#[test]
+fn the_users_of_a_new_node_or_export_stay_behind_its_creation() {
+    let node = NodeName::parse("n").unwrap();
+    let (export, addresses) = (LockName::Export("e", &node), LockName::NodeAddresses);
+    let mut table = table(vec![
+        instance("a").shared(addresses).shared(export),
+        Locks::within_cluster().exclusive(addresses).exclusive(LockName::Node(&node)),
+        instance("e").exclusive(export),
+        instance("b").shared(LockName::Node(&node)),
+        instance("c").shared(export),
+        instance("d").shared(addresses),
+    ]);
+    assert_eq!(grant_stalled(&mut table), [1, 6]);
+}
+
+#[test]
+fn no_job_starves_in_an_endless_stream_of_overlapping_jobs() {
+    let mut random: u64 = 7;
+    let mut draw = |bound: u64| {
+        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (random >> 33) % bound
+    };
+    let (mut table, mut ends) = (LockTable::default(), BTreeMap::new());
+    for now in 0..5000 {
+        let node = NodeName::parse(&draw(3).to_string()).unwrap();
+        let locks = match draw(60) {
+            0 => Locks::cluster(),
+            1 | 2 => Locks::within_cluster().exclusive(LockName::Node(&node)),
+            _ => instance(&draw(200).to_string()).shared(LockName::Node(&node)),
+        };
+        request(&mut table, now, 0, locks);
+        for job in grant_stalled(&mut table) {
+            ends.insert(job, now + 2 + job % 2 * draw(20));
+        }
+        table.check().unwrap();
+        ends.iter().filter(|(_, end)| **end == now).for_each(|(job, _)| table.release(*job));
+        ends.retain(|_, end| *end > now);
+        assert!(table.jobs.keys().all(|job| now - job < 300), "at {now}: {:?}", table.jobs.keys());
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use muster_core::{
     calls::Call,
     engine::{Job, Outcome, Stage},
+    locks::{LockMode, Locks},
     ops::{JobRepair, Op},
 };
 use muster_master::store::{decode, keys};
@@ -18,6 +19,11 @@ const STOP_SLACK_MS: u64 = 1_000;
 pub(crate) struct Before {
     begun: BTreeSet<u64>,
     ready: Vec<u64>,
+}
+
+/// Whether a job only shares the locks that a waiter wants. It can pass once the waiter has stalled, which takes ticks.
+fn may_overtake(job: &Locks, waiter: &Locks) -> bool {
+    job.iter().all(|(name, mode)| mode == LockMode::Shared || waiter.iter().all(|(other, _)| other != name))
 }
 
 impl Simulation {
@@ -94,7 +100,10 @@ impl Simulation {
             }
             let goes_before = |other: &u64| {
                 self.tracks.jobs.get(other).is_some_and(|other| {
-                    other.waits() && other.priority < track.priority && other.locks.conflicts(&track.locks)
+                    other.waits()
+                        && other.priority < track.priority
+                        && other.locks.conflicts(&track.locks)
+                        && !(self.options.waits && may_overtake(&track.locks, &other.locks))
                 })
             };
             if let Some(other) = before.ready.iter().find(|other| goes_before(other)) {

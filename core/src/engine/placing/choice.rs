@@ -129,7 +129,7 @@ impl Engine {
         let roles = job.open_roles().expect("nodes are chosen for open roles");
         job.submission.op.fill_roles(roles, nodes);
         let locks = job.submission.locks();
-        let slot = self.slot(&self.jobs[&id].submission.op, &locks);
+        let slot = self.slot(&self.jobs[&id].submission, &locks);
         if !self.locks.widen(id, &locks, slot) {
             self.locks.release(id);
             let job = self.job_mut(id);

@@ -1,0 +1,122 @@
+//! Keeps long jobs from delaying others: decides which waiters may be overtaken, and which backups are interrupted.
+
+use super::{Engine, Job, Level, LogEntry, Now, Priority, Stage, Submission};
+use crate::{
+    calls::{Call, NodeCall},
+    ops::{InstanceStart, Op},
+};
+
+/// The user of the jobs that the master submits itself.
+pub const MASTER_USER: &str = "muster-masterd";
+/// A job can be overtaken after it has waited this long for a lock. Bursts of short jobs keep their order.
+pub const STALLED_AFTER_MS: u64 = 2_000;
+
+impl Op {
+    /// Whether it is an automatic restart.
+    pub fn is_restart(&self) -> bool {
+        matches!(self, Op::InstanceStart(InstanceStart { restart_generation: Some(_), .. }))
+    }
+
+    /// Whether its duration depends on the size of a disk or of a guest's memory.
+    fn is_copy(&self) -> bool {
+        if let Op::InstanceModify(op) = self {
+            return op.template.is_some() || op.pool.is_some() || !op.disks.is_empty();
+        }
+        matches!(
+            self,
+            Op::BackupExport(_)
+                | Op::BackupVerify(_)
+                | Op::DisksReplace(_)
+                | Op::GanetiInstanceImport(_)
+                | Op::InstanceAdd(_)
+                | Op::InstanceMigrate(_)
+                | Op::InstanceMove(_)
+                | Op::InstanceReinstall(_)
+                | Op::MirrorAdd(_)
+                | Op::OsAdd(_)
+                | Op::SnapshotCreate(_)
+                | Op::SnapshotRollback(_)
+        )
+    }
+}
+
+impl Submission {
+    /// Whether the master has submitted it itself.
+    pub fn is_automatic(&self) -> bool {
+        self.user == MASTER_USER
+    }
+
+    /// Whether it is a short, urgent job of the master.
+    pub(super) fn is_repair(&self) -> bool {
+        self.is_automatic() && self.priority == Priority::FIRST && !self.op.is_copy()
+    }
+
+    pub(super) fn interrupts_backups(&self) -> bool {
+        self.is_repair()
+            && (self.op.is_restart() || self.op.is_recovery() || matches!(self.op, Op::NodeFence(_)))
+    }
+}
+
+impl Job {
+    /// Whether it is a running backup, export or snapshot that is neither committed nor being undone.
+    pub fn yields_to_recovery(&self) -> bool {
+        matches!(self.submission.op, Op::BackupExport(_) | Op::SnapshotCreate(_))
+            && matches!(self.stage(), Some(Stage::PreHooks | Stage::Step { .. } | Stage::Blocked { .. }))
+    }
+
+    /// Whether a restart interrupts it too. An export that stops the guest also starts it again.
+    pub fn yields_to_restart(&self) -> bool {
+        let mut steps = self.prepared().into_iter().flat_map(|it| &it.plan.steps);
+        self.yields_to_recovery()
+            && !steps.any(|it| matches!(it.call, Call::Node(_, NodeCall::GuestStop { .. })))
+    }
+}
+
+impl Engine {
+    pub(super) fn mark_stalled(&mut self, now: Now) {
+        for (id, since) in &self.waiting_since {
+            if now.mono_ms.saturating_sub(*since) >= STALLED_AFTER_MS {
+                self.locks.mark_stalled(*id);
+            }
+        }
+    }
+
+    /// Grants the locks of the next job that can start.
+    pub(super) fn grant_next(&mut self) -> Option<u64> {
+        let taken = self.taken_slots();
+        let is_copy = |id| self.jobs[&id].submission.op.is_copy();
+        let in_order = self.locks.grant(|slot| taken.leave_room(slot));
+        in_order.or_else(|| self.locks.grant_overtaking(|slot| taken.leave_room(slot), is_copy))
+    }
+
+    /// Interrupts one backup for whose locks a restart or recovery waits, and returns whether there was one.
+    pub(super) fn interrupt_backup(&mut self, now: Now) -> bool {
+        self.interrupters.retain(|id| self.locks.knows(*id) && !self.locks.holds(*id));
+        let found = self.interrupters.iter().find_map(|id| Some((*id, self.backup_before(*id)?)));
+        let Some((repair, backup)) = found else { return false };
+        if let Some(&Stage::Blocked { index }) = self.jobs[&backup].stage() {
+            // It only reads the instance's disks, so a step that is still running cannot damage them.
+            let text = format!("job {repair} cannot wait for the node: undoing the job's changes");
+            self.unblock(backup, index, text, now);
+        } else {
+            let text = format!("interrupted by job {repair} ({})", self.jobs[&repair].submission.reason);
+            self.job_mut(backup).log(now.wall_ms, Level::Warning, LogEntry::Text(text));
+            self.kill(backup, now);
+        }
+        true
+    }
+
+    /// Returns a backup that holds a lock of this job and can be interrupted now.
+    fn backup_before(&self, id: u64) -> Option<u64> {
+        // Most wait only for a slot.
+        self.locks.waits_for(id)?;
+        let repair = &self.jobs[&id].submission;
+        let yields = if repair.op.is_restart() { Job::yields_to_restart } else { Job::yields_to_recovery };
+        let needed = repair.locks();
+        let mut holders =
+            self.locks.holders().filter(|(_, held)| held.conflicts(&needed)).map(|(id, _)| &self.jobs[&id]);
+        holders
+            .find(|job| yields(job) && (job.is_blocked() || self.kill_refused(job.id()).is_none()))
+            .map(Job::id)
+    }
+}
