@@ -8,10 +8,12 @@
 //! |---|---|
 //! | `submit`, `follow_up` | creation of jobs, for clients and for other jobs' commits |
 //! | `queue` | draining, pausing and archiving |
+//! | `admission` | the prediction of whether a job would be refused or held |
 //! | [`view`], [`hook_progress`] | the committed state and the hook progress that clients read |
 //! | `job_log`, `metrics` | job log lines, the files in `last/`, and counters |
 //! | [`failpoint`] | crash injection for tests |
 
+mod admission;
 pub mod failpoint;
 mod follow_up;
 pub mod hook_progress;
@@ -22,6 +24,7 @@ mod queue;
 mod submit;
 pub mod view;
 
+pub use admission::Admission;
 pub use job_filters::{FilterChange, FilterRefusal, FiltersReply};
 pub use queue::{ArchiveWhich, Archived, QueueChange, QueueFacts, QueueState};
 pub use submit::{Request, SubmitRefusal};
@@ -130,6 +133,7 @@ pub struct Released {
     pub effects: Vec<Effect>,
     /// Jobs that are in the archive now.
     pub archived: Vec<u64>,
+    pub admission: Admission,
     replies: Vec<Box<dyn FnOnce() + Send>>,
 }
 
@@ -282,6 +286,12 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         }
         released.backlog = (!backlog.is_empty()).then(|| self.engine.backlog().clone());
         released.jobs = jobs;
+        released.admission = Admission {
+            queue: self.queue,
+            filters: self.engine.job_filters().clone(),
+            next_job: self.next_job,
+            now_ms: self.clock.now().wall_ms,
+        };
         released.touched = config;
         Ok(released)
     }

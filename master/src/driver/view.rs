@@ -10,17 +10,18 @@ use muster_core::{
     calls::AliveJobs,
     engine::{Backlog, Job, JobBrief},
     hooks::HookPhase,
-    locks::Locks,
     model::Cluster,
     names::NodeName,
-    ops::Op,
 };
 use muster_host::{lock_read, lock_write};
 use muster_proto::v1;
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
 
-use super::hook_progress::{HookProgress, HookUpdate};
+use super::{
+    Admission,
+    hook_progress::{HookProgress, HookUpdate},
+};
 
 /// Changes that a slow watcher may lag behind; then it is told that all may have changed.
 const CHANGES_MAX: usize = 1024;
@@ -91,6 +92,7 @@ pub struct View {
     cluster: RwLock<Option<Arc<Cluster>>>,
     jobs: RwLock<Jobs>,
     backlog: RwLock<Backlog>,
+    admission: RwLock<Admission>,
     changes: Changes,
 }
 
@@ -174,13 +176,13 @@ impl View {
         alive.with_backlog(lock_read(&self.backlog).jobs_of(node))
     }
 
-    /// Returns the locks that jobs hold or wait for, blocked jobs included. A deferred job counts only if `counts` says
-    /// so: a reconciler must not repeat its own, and must not wait for those of others.
-    pub fn locks(&self, counts: impl Fn(&Op) -> bool) -> Vec<Locks> {
-        let jobs = self.jobs().into_iter().map(|view| view.job);
-        let jobs =
-            jobs.filter(|job| !job.is_unlocked() && (!job.is_deferred() || counts(&job.submission.op)));
-        jobs.map(|job| job.submission.locks()).collect()
+    pub fn admission(&self) -> Admission {
+        lock_read(&self.admission).clone()
+    }
+
+    /// Shows the queue's settings and filters as they were just made durable.
+    pub fn publish_admission(&self, admission: Admission) {
+        *lock_write(&self.admission) = admission;
     }
 
     pub fn backlog(&self) -> Backlog {

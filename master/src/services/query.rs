@@ -29,6 +29,7 @@ use crate::{
         cluster_handle::ClusterHandle,
         master::Master,
         mirrors::{ObservedMirrors, degraded, mirror_of},
+        recovery::Readiness,
         roll,
         state::LeaderState,
     },
@@ -112,6 +113,7 @@ impl QueryService for Queries {
         let instances = instances_named(&cluster, &wanted.names)?;
         let running = RunningGuests::new(&self.term.handle, &cluster);
         let blocked = blocked_locks(&self.term.handle);
+        let readiness = Readiness::new(&self.term, &cluster);
         let instances = instances.into_iter().map(|instance| {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();
@@ -129,7 +131,7 @@ impl QueryService for Queries {
                 ..convert::running_guest(&cluster, instance, spec)
             });
             info.guest_state = running.run_state(instance).into();
-            info.recovery = self.term.recovery.info(&cluster, instance);
+            info.recovery = readiness.info(instance);
             let restart = self.term.watcher.restart_info(&self.term.handle, &cluster, instance);
             info.restart = restart.map(bounded_restart);
             info.state_age_ms = age.map(millis);

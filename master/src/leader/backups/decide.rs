@@ -13,7 +13,7 @@ use muster_core::{
     names::{InstanceName, NodeName, ScheduleName},
 };
 
-use crate::leader::reconcile::{Backoff, BusyInstances};
+use crate::leader::reconcile::Backoff;
 
 pub(super) type Key = (ScheduleName, InstanceName);
 
@@ -50,10 +50,11 @@ pub(super) struct Failure {
 }
 
 pub(super) struct Observed<'a> {
-    /// The unfinished job of each backup, and whether a hook has deferred it.
+    /// The unfinished job of each backup, and whether a hook or a filter holds it.
     pub(super) jobs: BTreeMap<Key, (u64, bool)>,
     pub(super) failures: &'a BTreeMap<Key, Failure>,
-    pub(super) busy: BusyInstances,
+    /// Returns the filter or the job that is in a backup's way.
+    pub(super) queue_obstacle: &'a dyn Fn(&Entry<'_>) -> Option<String>,
     pub(super) reachable: BTreeSet<NodeName>,
     /// The reason why no backup may start, if any.
     pub(super) hold: Option<String>,
@@ -98,13 +99,11 @@ impl Observed<'_> {
         let away =
             [&entry.instance.primary, &schedule.node].into_iter().find(|node| !self.reachable.contains(node));
         let job = self.jobs.get(&entry.key()).map(|(job, is_deferred)| {
-            format!("job {job} {}", if *is_deferred { "is deferred" } else { "has not finished" })
+            format!("job {job} {}", if *is_deferred { "is deferred or paused" } else { "has not finished" })
         });
         job.or_else(|| self.hold.clone())
             .or_else(|| away.map(|node| format!("node {node} is offline or unreachable")))
-            .or_else(|| {
-                self.busy.contains(&entry.instance.name).then(|| "another job uses the instance".to_owned())
-            })
+            .or_else(|| (self.queue_obstacle)(entry))
             .or_else(|| {
                 u32::try_from(running)
                     .is_ok_and(|it| it >= schedule.parallel)
@@ -189,7 +188,7 @@ mod tests {
         let mut observed = Observed {
             jobs: BTreeMap::new(),
             failures: &none,
-            busy: BusyInstances::of(&[]),
+            queue_obstacle: &|_| None,
             reachable,
             hold: None,
             now,

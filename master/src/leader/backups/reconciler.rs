@@ -15,10 +15,13 @@ use muster_host::{lock, wall_clock_ms};
 use tokio::time::sleep;
 
 use super::decide::{BackupStatus, Entry, Failure, Key, Observed, decide};
-use crate::leader::{
-    cluster_handle::ClusterHandle,
-    reconcile::{Backoff, BusyInstances, Schedule, Submitter, fresh_states, outcome},
-    watcher::Watcher,
+use crate::{
+    driver::Request,
+    leader::{
+        cluster_handle::ClusterHandle,
+        reconcile::{Backoff, BusyInstances, Schedule, Submitter, fresh_states, outcome, routine},
+        watcher::Watcher,
+    },
 };
 
 const PERIOD: Duration = Duration::from_secs(1);
@@ -37,7 +40,7 @@ struct Attempts {
 #[derive(Debug, Default)]
 pub(crate) struct Scheduler(Mutex<Attempts>);
 
-/// Lists the unfinished jobs of schedules, whoever has submitted them.
+/// Lists the unfinished jobs of schedules, except for users' jobs that are held.
 fn unfinished(handle: &ClusterHandle) -> BTreeMap<Key, (u64, bool)> {
     let jobs = handle
         .view
@@ -45,11 +48,23 @@ fn unfinished(handle: &ClusterHandle) -> BTreeMap<Key, (u64, bool)> {
         .into_iter()
         .map(|view| view.job)
         .filter(|job| !job.is_unlocked() && !job.submission.dry_run);
+    let admission = handle.view.admission();
     let entry = |job: Arc<Job>| {
         let Op::BackupExport(op) = &job.submission.op else { return None };
-        Some(((op.schedule.clone()?, op.instance.clone()), (job.id(), job.is_deferred())))
+        let is_held = admission.is_held(&job);
+        if is_held && !job.submission.is_automatic() {
+            return None;
+        }
+        Some(((op.schedule.clone()?, op.instance.clone()), (job.id(), is_held)))
     };
     jobs.filter_map(entry).collect()
+}
+
+fn request(cluster: &Cluster, entry: &Entry<'_>) -> Request {
+    let export =
+        BackupExport::new(entry.instance.name.clone(), cluster.backup_schedules[entry.name].node.clone());
+    let op = BackupExport { incremental: true, schedule: Some(entry.name.clone()), ..export };
+    routine(op, format!("backup schedule {}", entry.name))
 }
 
 impl Scheduler {
@@ -72,10 +87,19 @@ impl Scheduler {
             ended.is_none()
         });
         let paused = watcher.paused_for().map(|_| "the watcher is paused".to_owned());
+        let busy = BusyInstances::observe(&handle.view, |job| job.stage().is_some());
+        let admission = handle.view.admission();
+        let queue_obstacle = |entry: &Entry<'_>| {
+            let request = request(cluster, entry);
+            let holder = busy.conflict(&request.op.locks());
+            admission
+                .obstacle(request)
+                .or_else(|| holder.map(|job| format!("job {job} locks the instance or its backups")))
+        };
         let observed = Observed {
             jobs,
             failures,
-            busy: BusyInstances::of(&handle.view.locks(|_| false)),
+            queue_obstacle: &queue_obstacle,
             reachable: fresh_states(&handle.nodes, cluster).into_keys().collect(),
             hold: paused.or_else(|| handle.why_no_jobs()),
             now,
@@ -103,14 +127,8 @@ pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handl
         lock(&scheduler.0).failures.retain(|key, _| due.contains(key));
         period = PERIOD.max(begun.elapsed() * PERIOD_PER_PASS_TIME);
         for entry in entries.iter().filter(|entry| entry.starts && !running.contains_key(&entry.key())) {
-            let export = BackupExport::new(
-                entry.instance.name.clone(),
-                cluster.backup_schedules[entry.name].node.clone(),
-            );
-            let op = BackupExport { incremental: true, schedule: Some(entry.name.clone()), ..export };
             if submitter.refusal(Instant::now()).is_none()
-                && let Some(job) =
-                    submitter.submit(&handle, op.into(), format!("backup schedule {}", entry.name)).await
+                && let Some(job) = submitter.submit(&handle, request(&cluster, entry)).await
             {
                 lock(&scheduler.0).jobs.insert(entry.key(), job);
             }

@@ -2,9 +2,10 @@
 //! those that need repair.
 //!
 //! It checks twice: before submitting a job it queries the nodes again, because another job on that instance may have
-//! finished after they reported. It skips an instance that a job is working on or waiting for.
+//! finished after they reported. It skips an instance that a job is working on.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
@@ -25,7 +26,7 @@ use super::{
 };
 use crate::leader::{
     cluster_handle::ClusterHandle,
-    reconcile::{BusyInstances, NodeStates, Submitter, ask_again, fresh_states},
+    reconcile::{BusyInstances, NodeStates, Submitter, ask_again, fresh_states, occupies, urgent},
 };
 
 /// How often mirrors are looked at.
@@ -62,6 +63,8 @@ struct Picture<'a> {
     /// How often nodes were connected to.
     connections: BTreeMap<NodeName, u64>,
     holds_resync: &'a HoldsResync,
+    /// Whether a filter or another job is in the way. Such an instance takes no turn from the others.
+    is_obstructed: Box<dyn Fn(&Need) -> bool + Send + 'a>,
 }
 
 /// What is to be done for an instance.
@@ -149,6 +152,9 @@ fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need>
         if memory.allows(instance.uuid, &verdict, connections, now) {
             let (name, primary) = (instance.name.clone(), instance.primary.clone());
             let need = Need { instance: instance.uuid, name, primary, verdict, connections };
+            if (picture.is_obstructed)(&need) {
+                continue;
+            }
             if need.is_sync() { syncs.push(need) } else { settles.push(need) }
         }
     }
@@ -223,27 +229,50 @@ impl Keeper {
         drop(cluster);
         for need in without_busy(handle, found) {
             let Some((op, reason)) = need.op() else { continue };
-            if self.submitter.submit(handle, op, reason).await.is_none() {
+            if self.submitter.submit(handle, urgent(op, reason)).await.is_some() {
+                self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
+            } else if self.submitter.refusal(Instant::now()).is_some() {
                 return;
             }
-            self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
         }
     }
 }
 
-/// Leaves out the instances that a job works on. A deferred sync holds up only another sync.
+/// Leaves out the instances that a job works on. A waiting sync holds up only another sync.
 fn without_busy(handle: &ClusterHandle, mut needs: Vec<Need>) -> Vec<Need> {
-    let busy = BusyInstances::of(&handle.view.locks(|_| false));
-    let busy_for_sync = BusyInstances::of(&handle.view.locks(|op| matches!(op, Op::MirrorsSync(_))));
+    let observe = |is_own: fn(&Op) -> bool| BusyInstances::observe(&handle.view, |job| occupies(job, is_own));
+    let busy = observe(|op| matches!(op, Op::MirrorsSettle(_)));
+    let busy_for_sync = observe(|op| matches!(op, Op::MirrorsSettle(_) | Op::MirrorsSync(_)));
     needs.retain(|need| !if need.is_sync() { &busy_for_sync } else { &busy }.contains(&need.name));
     needs
 }
 
-fn picture<'a>(handle: &ClusterHandle, cluster: &'a Cluster, holds_resync: &'a HoldsResync) -> Picture<'a> {
+fn obstructions(handle: &ClusterHandle) -> impl Fn(&Need) -> bool + Send {
+    let is_sync = |op: &Op| matches!(op, Op::MirrorsSync(_));
+    let busy = LazyCell::new(move || {
+        let admission = handle.view.admission();
+        // A sync job that makes progress keeps its turn.
+        BusyInstances::observe(&handle.view, |job| {
+            occupies(job, is_sync) && (!is_sync(&job.submission.op) || admission.is_held(job))
+        })
+    });
+    move |need| {
+        (need.is_sync() && busy.contains(&need.name))
+            || need
+                .op()
+                .is_some_and(|(op, reason)| handle.view.admission().obstacle(urgent(op, reason)).is_some())
+    }
+}
+
+fn picture<'a>(
+    handle: &'a ClusterHandle,
+    cluster: &'a Cluster,
+    holds_resync: &'a HoldsResync,
+) -> Picture<'a> {
     let said = fresh_states(&handle.nodes, cluster);
     let connections =
         said.keys().filter_map(|name| Some((name.clone(), handle.nodes.connections(name)?))).collect();
-    Picture { cluster, said, connections, holds_resync }
+    Picture { cluster, said, connections, holds_resync, is_obstructed: Box::new(obstructions(handle)) }
 }
 
 #[cfg(test)]
@@ -306,6 +335,7 @@ mod tests {
                 said: self.said.clone(),
                 connections,
                 holds_resync: &move |_| is_held,
+                is_obstructed: Box::new(|_| false),
             };
             let needs = needs(&picture, &mut self.memory, Instant::now());
             let words = needs.iter().map(|need| {

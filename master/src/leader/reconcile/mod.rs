@@ -4,7 +4,8 @@
 //! differences. Each pass has the same steps:
 //!
 //! 1. Observe: [`fresh_states`] and [`BusyInstances`].
-//! 2. Decide, in a pure function. Most passes end here.
+//! 2. Decide, in a pure function. Most passes end here. An instance whose job a filter would hold or reject waits
+//!    without taking the turn of another.
 //! 3. Confirm: [`ask_again`], then observe and decide once more, because a cached state may predate a job.
 //! 4. Submit through a [`Submitter`], and extend the instance's [`Backoff`].
 
@@ -17,9 +18,9 @@ mod timer;
 
 pub(crate) use self::{
     backoff::{Backoff, Schedule},
-    busy::BusyInstances,
+    busy::{BusyInstances, occupies},
     outcome::{objection_text, outcome},
     states::{NodeStates, ask_again, fresh_states},
-    submit::Submitter,
+    submit::{Submitter, routine, urgent},
     timer::{Timer, millis},
 };

@@ -1,18 +1,30 @@
-//! Submission of a reconciler's jobs, with a pause after the queue has refused one.
+//! Submission of a reconciler's jobs, with a pause after a refusal that applies to all jobs.
 
 use std::time::{Duration, Instant};
 
-use muster_core::{engine::Priority, ops::Op};
+use muster_core::{
+    engine::{MASTER_USER, Priority},
+    ops::Op,
+};
 
 use super::timer::Timer;
 use crate::{
-    driver::{Command, Request},
+    driver::{Command, Request, SubmitRefusal},
     leader::cluster_handle::ClusterHandle,
 };
 
-const USER: &str = "muster-masterd";
-/// The pause after a refusal: a queue stays drained or full for a while.
+/// The pause after a refusal: a queue stays full for a while.
 const REFUSED_PAUSE: Duration = Duration::from_secs(10);
+
+/// Returns the request for a job that queues like those of users.
+pub(crate) fn routine(op: impl Into<Op>, reason: String) -> Request {
+    Request { reason, ..Request::new(op.into(), MASTER_USER) }
+}
+
+/// Returns the request for a job that goes before all waiting ones, and consults `instance-place.d` if it places an instance.
+pub(crate) fn urgent(op: impl Into<Op>, reason: String) -> Request {
+    Request { priority: Priority::FIRST, has_place_hooks: true, ..routine(op, reason) }
+}
 
 /// The submitter of one reconciler.
 #[derive(Debug, Default)]
@@ -28,25 +40,13 @@ impl Submitter {
     }
 
     /// Submits a job and returns its number, or `None` if the queue refused it. Once this returns, the job is in the view.
-    pub(crate) async fn submit(&mut self, handle: &ClusterHandle, op: Op, reason: String) -> Option<u64> {
-        self.submit_request(handle, Request { reason, ..Request::new(op, USER) }).await
-    }
-
-    /// Submits a job that goes before those of users, and consults `instance-place.d` if it places an instance.
-    pub(crate) async fn submit_urgent(
-        &mut self,
-        handle: &ClusterHandle,
-        op: Op,
-        reason: String,
-    ) -> Option<u64> {
-        let request =
-            Request { reason, priority: Priority::FIRST, has_place_hooks: true, ..Request::new(op, USER) };
-        self.submit_request(handle, request).await
-    }
-
-    async fn submit_request(&mut self, handle: &ClusterHandle, request: Request) -> Option<u64> {
+    pub(crate) async fn submit(&mut self, handle: &ClusterHandle, request: Request) -> Option<u64> {
         let (op_id, object, reason) = (request.op.row().op_id, request.op.target(), request.reason.clone());
         let submitted = handle.ask(|reply| Command::Submit(Box::new(request), reply)).await;
+        if let Ok(Err(SubmitRefusal::Filtered(_) | SubmitRefusal::Drained)) = submitted {
+            // The rules have just changed. The next pass sees that, and skips only the jobs that they affect.
+            return None;
+        }
         let submitted = submitted.map_err(|status| status.message().to_owned());
         match submitted.and_then(|result| result.map_err(|refusal| refusal.to_string())) {
             Ok(job) => {

@@ -4,6 +4,7 @@
 //! - `planner`: the jobs to submit, and what everything else waits for. Pure.
 //! - `reconciler`: the loop around both. `probes`: its heartbeats and questions to witnesses.
 //! - `guards`: the loop that passes the nodes' write guards to the engine.
+//! - `readiness`: whether an instance would be recovered now.
 //! - `state`: the part that is stored, or shown to clients.
 //!
 //! Safety does not depend on any of this: the jobs obtain their own proof.
@@ -11,6 +12,7 @@
 mod guards;
 mod planner;
 mod probes;
+mod readiness;
 mod reconciler;
 mod silence;
 mod state;
@@ -18,6 +20,7 @@ mod state;
 pub(crate) use self::{
     guards::keep_guards,
     probes::{await_freeze, check_silent},
+    readiness::Readiness,
     reconciler::keep,
     state::Recovery,
 };

@@ -15,7 +15,10 @@ use muster_core::{
 };
 
 use super::silence::{REBOOT_WAIT, Silences};
-use crate::leader::reconcile::{Backoff, Schedule};
+use crate::{
+    driver::Admission,
+    leader::reconcile::{Backoff, Schedule, occupies, urgent},
+};
 
 const RETRIES: Schedule = Schedule { first: Duration::from_secs(5), max: Duration::from_secs(300) };
 /// The recovery jobs that may be unfinished at once.
@@ -32,6 +35,9 @@ pub struct Situation<'a> {
     pub error_of: &'a dyn Fn(u64) -> Option<String>,
     /// Returns an online node that reports the instance's guest as running.
     pub running_on: &'a dyn Fn(&Instance) -> Option<NodeName>,
+    /// Whether the master has failed to reach a node.
+    pub is_unreachable: &'a dyn Fn(&NodeName) -> bool,
+    pub admission: &'a Admission,
     /// The reason why nothing new may start.
     pub hold: Option<&'a str>,
     pub now: Instant,
@@ -85,8 +91,11 @@ impl Planner {
         }
         self.silences.track(cluster, &self.watched.0, now);
         let (actions, waits, needed) = Default::default();
-        let recoveries =
-            given.jobs.iter().filter(|job| job.submission.op.is_recovery() && !job.is_deferred()).count();
+        let recoveries = given
+            .jobs
+            .iter()
+            .filter(|job| job.submission.op.is_recovery() && !given.admission.is_held(job))
+            .count();
         let mut pass = Pass { given, planner: self, actions, waits, needed, recoveries };
         for node in cluster.nodes.values() {
             if let Some(text) = pass.node(node) {
@@ -102,6 +111,33 @@ impl Planner {
     pub fn submitted(&mut self, op: &Op, job: u64, now: Instant) {
         let before = self.attempts.get(&task(op)).map(|(_, backoff)| *backoff);
         self.attempts.insert(task(op), (job, Backoff::after(RETRIES, before, now)));
+    }
+}
+
+/// Returns the job that marks a node lost, and its reason.
+pub(super) fn loss_job(node: &NodeName) -> (Op, String) {
+    (NodeRecover { name: node.clone() }.into(), format!("{node} is silent, and other nodes confirm it"))
+}
+
+pub(super) fn fence_job(node: &NodeName) -> (Op, String) {
+    (NodeFence { name: node.clone() }.into(), format!("{node} is lost"))
+}
+
+pub(super) fn failover_job(instance: &Instance) -> (Op, String) {
+    (InstanceFailover::recovery(instance).into(), format!("automatic recovery: {} is lost", instance.primary))
+}
+
+/// Says why a node is exempt from recovery, if it is.
+pub(super) fn exemption(node: &Node) -> Option<String> {
+    let name = &node.name;
+    match node.mode() {
+        Some(NodeMode::Maintenance) => {
+            Some(format!("is in maintenance, and is not recovered until `gnt-node maintenance off {name}`"))
+        }
+        None if node.offline => Some(format!(
+            "is marked offline, and is not recovered until `gnt-node modify --offline no {name}`"
+        )),
+        Some(NodeMode::Lost { .. } | NodeMode::Probation) | None => None,
     }
 }
 
@@ -135,6 +171,16 @@ impl<'a> Pass<'a> {
         }
         if self.planner.silences.is_suspect(name, now) && self.planner.watched.0.contains(name) {
             return Some(self.suspect(name));
+        }
+        if let Some(state) = exemption(node)
+            && self.planner.watched.0.contains(name)
+            && !node.offline
+            && (self.given.is_unreachable)(name)
+        {
+            for instance in self.instances(name) {
+                self.waits.instances.insert(instance.name.clone(), format!("its primary {name} {state}"));
+            }
+            return Some(format!("is unreachable; it {state}"));
         }
         if node.mode() == Some(NodeMode::Probation) {
             let rest = REBOOT_WAIT.saturating_sub(answers_for.unwrap_or_default());
@@ -172,9 +218,8 @@ impl<'a> Pass<'a> {
             self.actions.push(Action::Ask { suspect: name.clone(), witnesses });
         }
         let wait = self.hold().or_else(|| self.planner.silences.check(cluster, name, now).err());
-        let reason = format!("{name} is silent, and other nodes confirm it");
-        let state =
-            format!("is silent; {}", self.want(NodeRecover { name: name.clone() }.into(), reason, wait));
+        let (op, reason) = loss_job(name);
+        let state = format!("is silent; {}", self.want(op, reason, wait));
         for instance in self.instances(name) {
             let obstacle = recovery::check_proof(cluster, instance).err();
             self.waits.instances.insert(
@@ -187,7 +232,7 @@ impl<'a> Pass<'a> {
 
     fn lost(&mut self, node: &Node) -> String {
         let (&Situation { cluster, jobs, now, wall_ms, .. }, name) = (self.given, &node.name);
-        let is_blocked = |job: &&&Job| job.blocked_call().is_some_and(|call| call.node() == Some(name));
+        let is_blocked = |job: &&&Job| job.is_blocked_on(name);
         self.actions.extend(jobs.iter().filter(is_blocked).map(|job| Action::GiveUp(job.id())));
         let instances = self.instances(name);
         let fence = self.fence(node, instances.iter().any(|it| it.needs_node_fence()));
@@ -206,11 +251,8 @@ impl<'a> Pass<'a> {
                     (self.given.running_on)(instance)
                         .map(|other| format!("{other} reports the guest as running"))
                 });
-            let state = self.want(
-                InstanceFailover::recovery(instance).into(),
-                format!("automatic recovery: {name} is lost"),
-                wait,
-            );
+            let (op, reason) = failover_job(instance);
+            let state = self.want(op, reason, wait);
             self.waits.instances.insert(instance.name.clone(), state);
         }
         if self.planner.silences.silent_for(name, now) >= REBOOT_WAIT {
@@ -226,10 +268,10 @@ impl<'a> Pass<'a> {
     /// Fences a lost node: once, or until it works if an instance depends on it. Returns the state until then.
     fn fence(&mut self, node: &Node, is_required: bool) -> Option<String> {
         self.given.cluster.fence_command.as_ref().filter(|_| !node.is_fenced())?;
-        let op: Op = NodeFence { name: node.name.clone() }.into();
+        let (op, reason) = fence_job(&node.name);
         let is_spent = !is_required && self.planner.attempts.contains_key(&task(&op));
         let wait = self.hold().or_else(|| is_spent.then(|| "no instance needs the fence".to_owned()));
-        Some(self.want(op, format!("{} is lost", node.name), wait))
+        Some(self.want(op, reason, wait))
     }
 
     /// Moves the replicas of a node that stays away.
@@ -245,7 +287,9 @@ impl<'a> Pass<'a> {
                 let Op::DisksReplace(op) = op else { return false };
                 cluster.instances.get(&op.instance).is_some_and(|other| other.primary == instance.primary)
             };
-            let running = jobs.iter().map(|job| &job.submission.op).chain(new).filter(is_neighbour).count();
+            let active =
+                jobs.iter().filter(|job| occupies(job, |_| true) && !self.given.admission.is_held(job));
+            let running = active.map(|job| &job.submission.op).chain(new).filter(is_neighbour).count();
             let wait = self.hold().or_else(|| {
                 (running >= REBUILDS_PER_NODE_MAX).then(|| "other instances go first".to_owned())
             });
@@ -263,6 +307,22 @@ impl<'a> Pass<'a> {
         }
     }
 
+    /// Describes an unfinished job, with what it waits for.
+    fn progress(&self, job: &Job) -> String {
+        let state =
+            format!("job {} ({}) is {}", job.id(), job.submission.op.title(), job.status(true).as_str());
+        if job.stage().is_some() {
+            return state;
+        }
+        let locks = job.submission.locks();
+        let mut holders = self.given.jobs.iter().filter(|it| it.stage().is_some());
+        match (self.given.admission.pause(), holders.find(|it| it.submission.locks().conflicts(&locks))) {
+            (Some(pause), _) => format!("{state}: {pause}"),
+            (None, Some(holder)) => format!("{state} for job {}", holder.id()),
+            (None, None) => state,
+        }
+    }
+
     /// Submits a job unless it has a reason to `wait`, exists already, or has just failed. Returns its state.
     fn want(&mut self, op: Op, reason: String, wait: Option<String>) -> String {
         let own = task(&op);
@@ -271,10 +331,12 @@ impl<'a> Pass<'a> {
             .given
             .jobs
             .iter()
+            .filter(|it| occupies(it, |_| true))
             .find(|it| it.submission.op.row().op_id == own.0 && task(&it.submission.op) == own);
         self.needed.insert(own);
+        let wait = wait.or_else(|| self.given.admission.obstacle(urgent(op.clone(), reason.clone())));
         let state = match (existing, wait) {
-            (Some(job), _) => format!("job {} ({}) is {}", job.id(), op.title(), job.status(true).as_str()),
+            (Some(job), _) => self.progress(job),
             (None, Some(wait)) => wait,
             (None, None) if last.is_some_and(|(_, backoff)| !backoff.is_over(self.given.now)) => {
                 "it will be tried again".to_owned()

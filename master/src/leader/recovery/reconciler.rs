@@ -24,7 +24,7 @@ use crate::{
     driver::Command,
     leader::{
         cluster_handle::ClusterHandle,
-        reconcile::{Submitter, fresh_states, outcome},
+        reconcile::{Submitter, fresh_states, outcome, urgent},
         watcher::Watcher,
     },
     nodes::NodeClient,
@@ -109,7 +109,8 @@ impl Reconciler {
                     if now.elapsed() > HEARTBEAT_PERIOD
                         || self.submitter.refusal(Instant::now()).is_some() => {}
                 Action::Submit { op, reason } => {
-                    if let Some(job) = self.submitter.submit_urgent(&self.handle, (*op).clone(), reason).await
+                    if let Some(job) =
+                        self.submitter.submit(&self.handle, urgent((*op).clone(), reason)).await
                     {
                         self.planner.submitted(&op, job, now);
                     }
@@ -156,6 +157,8 @@ impl Reconciler {
             jobs: &jobs,
             error_of: &|job| outcome(view, job)?.err(),
             running_on: &|instance| running.get(&instance.uuid).cloned(),
+            is_unreachable: &|node| self.handle.nodes.not_reached(node).is_some(),
+            admission: &view.admission(),
             hold: hold.as_deref(),
             now,
             wall_ms: wall_clock_ms(),
@@ -169,14 +172,9 @@ impl Reconciler {
     }
 
     fn hold(&self, now: Instant) -> Option<String> {
-        if self.shared.is_suspended() {
-            return Some("recovery is suspended until `gnt-cluster watcher continue`".to_owned());
-        }
-        let paused = self.watcher.paused_for().map(|_| "the watcher is paused");
-        paused
-            .or_else(|| self.submitter.refusal(now))
-            .map(str::to_owned)
-            .or_else(|| self.handle.why_no_jobs())
+        self.shared
+            .hold(&self.watcher, &self.handle)
+            .or_else(|| self.submitter.refusal(now).map(str::to_owned))
     }
 
     fn send_heartbeats(&mut self, cluster: &Cluster) {

@@ -8,19 +8,14 @@ use std::{
     },
 };
 
-use muster_core::{
-    model::{Cluster, Instance},
-    names::NodeName,
-    recovery,
-};
-use muster_host::{lock, wall_clock_ms};
-use muster_proto::v1;
+use muster_core::names::NodeName;
+use muster_host::lock;
 use tonic::Status;
 
 use super::{planner::Waits, silence::Excuse};
 use crate::{
     driver::Command,
-    leader::cluster_handle::ClusterHandle,
+    leader::{cluster_handle::ClusterHandle, watcher::Watcher},
     store::{Batch, Records, ValueError, decode, keys},
 };
 
@@ -72,14 +67,11 @@ impl Recovery {
         lock(&self.waits).clone()
     }
 
-    /// Describes the recovery of an instance that wants it.
-    pub(crate) fn info(&self, cluster: &Cluster, instance: &Instance) -> Option<v1::RecoveryInfo> {
-        (instance.up && cluster.wants_recovery(instance)).then(|| v1::RecoveryInfo {
-            obstacle: recovery::check_proof(cluster, instance)
-                .and(recovery::check_rate(instance, wall_clock_ms()))
-                .err(),
-            waiting_for: self.waits().instances.get(&instance.name).cloned(),
-            recovered_ms: instance.recovered_ms.first().copied(),
-        })
+    /// Returns what holds all recoveries.
+    pub(super) fn hold(&self, watcher: &Watcher, handle: &ClusterHandle) -> Option<String> {
+        let suspended = self.is_suspended().then_some("recovery is suspended");
+        let why = suspended.or_else(|| watcher.paused_for().map(|_| "the watcher is paused"));
+        why.map(|why| format!("{why}: `gnt-cluster watcher continue` ends that"))
+            .or_else(|| handle.why_no_jobs())
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Observed<'a> {
     pub(super) starting: BTreeMap<NodeName, usize>,
     /// The reason why all restarts are held, if they are.
     pub(super) hold: Option<Wait>,
+    /// Returns why the queue would not run a guest's restart.
+    pub(super) obstacle: &'a dyn Fn(&InstanceName, &DownGuest) -> Option<String>,
     pub(super) now: Instant,
 }
 
@@ -46,7 +48,7 @@ pub(super) enum Wait {
     /// Its restart job has not ended.
     Starting(u64),
     /// Another job locks the instance.
-    Busy,
+    Busy(u64),
     /// The primary has its limit of restart jobs.
     Turn(NodeName),
     /// The node of its consistent replica is not back; the guest starts without it when the timer ends.
@@ -60,7 +62,7 @@ pub(super) enum Wait {
     /// This master is new, and the node, which could be running any guest, has neither reported nor failed to answer.
     Unheard(NodeName),
     Paused,
-    /// The queue accepts no jobs, for this reason.
+    /// The queue would not run its job, for this reason.
     Queue(String),
 }
 
@@ -69,7 +71,7 @@ impl fmt::Display for Wait {
         match self {
             Wait::Backoff => f.write_str("the last attempt failed"),
             Wait::Starting(job) => write!(f, "job {job} is starting it"),
-            Wait::Busy => f.write_str("another job locks the instance"),
+            Wait::Busy(job) => write!(f, "another job locks the instance: see `gnt-job info {job}`"),
             Wait::Turn(node) => write!(f, "{STARTS_PER_NODE_MAX} other guests are starting on {node}"),
             Wait::Secondary(node, _) => write!(
                 f,
@@ -136,7 +138,8 @@ fn verdict(observed: &Observed<'_>, name: &InstanceName, guest: &DownGuest) -> V
         return Verdict::RecordEnd;
     }
     let backoff = history.filter(|history| !history.backoff.is_over(observed.now)).map(|_| Wait::Backoff);
-    let wait = observed.hold.clone().or(backoff).or_else(|| secondary(observed, guest));
+    let obstacle = || (observed.obstacle)(name, guest).map(Wait::Queue);
+    let wait = observed.hold.clone().or_else(obstacle).or(backoff).or_else(|| secondary(observed, guest));
     wait.map_or(Verdict::Start, Verdict::Wait)
 }
 
@@ -147,8 +150,8 @@ fn doubt(observed: &Observed<'_>, name: &InstanceName, guest: &DownGuest) -> Opt
     if state.stopping {
         return Some(Wait::Stopping(primary()));
     }
-    if observed.busy.contains(name) {
-        return Some(Wait::Busy);
+    if let Some(job) = observed.busy.holder(name) {
+        return Some(Wait::Busy(job));
     }
     let problem = state.problems.first().filter(|_| guest.cause == Cause::Absent);
     let problem = problem.map(|problem| Wait::NodeProblem(primary(), problem.clone()));
@@ -224,7 +227,8 @@ mod tests {
                 histories: &self.history.iter().map(|it| (instance_name("web1"), it.clone())).collect(),
                 states: &self.state.iter().map(|state| (node("node2"), Arc::new(state.clone()))).collect(),
                 available_since: &[(node("node2"), self.start)].into(),
-                busy: &BusyInstances::of(&self.jobs),
+                busy: &BusyInstances::of((1..).zip(self.jobs.clone())),
+                obstacle: &|name, _| (name.as_str() == "filtered1").then(|| "rejected".to_owned()),
                 starting: [(node("node2"), self.starting)].into(),
                 hold: self.hold.clone(),
                 now: self.start + Duration::from_secs(seconds),
@@ -249,7 +253,7 @@ mod tests {
         for (world, wait) in [
             (World { state: None, ..world(Cause::Crashed) }, Wait::Unreachable(node("node2"))),
             (World { state: stopping, ..world(Cause::HostShutdown) }, Wait::Stopping(node("node2"))),
-            (World { jobs: vec![Locks::cluster()], ..world(Cause::Crashed) }, Wait::Busy),
+            (World { jobs: vec![Locks::cluster()], ..world(Cause::Crashed) }, Wait::Busy(1)),
             (World::new(elsewhere), Wait::Elsewhere(node("node3"))),
             (
                 World { state: problem.clone(), ..world(Cause::Absent) },
@@ -286,6 +290,14 @@ mod tests {
         let expected =
             [("db1", Verdict::Start), ("web1", Verdict::Start), ("web2", turn.clone()), ("a1", turn)];
         assert_eq!(world.verdicts(0), expected.map(|(name, verdict)| (name.to_owned(), verdict)));
+    }
+
+    #[test]
+    fn a_filtered_restart_takes_no_turn() {
+        let mut world = World { starting: STARTS_PER_NODE_MAX - 1, ..World::new(guest(Cause::Crashed)) };
+        world.down.insert(instance_name("filtered1"), guest(Cause::Crashed));
+        assert_eq!(world.verdict(0), Verdict::Wait(Wait::Queue("rejected".to_owned())));
+        assert_eq!(world.verdicts(0)[1], ("web1".to_owned(), Verdict::Start));
     }
 
     #[test]

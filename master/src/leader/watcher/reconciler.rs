@@ -22,9 +22,14 @@ use super::{
     down::{self, DownGuest, DownGuests},
     state::{Restarts, Watcher, is_current},
 };
-use crate::leader::{
-    cluster_handle::ClusterHandle,
-    reconcile::{BusyInstances, NodeStates, Submitter, Timer, ask_again, fresh_states, outcome},
+use crate::{
+    driver::Request,
+    leader::{
+        cluster_handle::ClusterHandle,
+        reconcile::{
+            BusyInstances, NodeStates, Submitter, Timer, ask_again, fresh_states, occupies, outcome, urgent,
+        },
+    },
 };
 
 /// The time between two passes while nothing happens.
@@ -68,7 +73,7 @@ fn period(restarts: &Restarts, now: Instant) -> Duration {
     let is_near = |(name, wait): (&InstanceName, &Wait)| {
         let ends_soon =
             || restarts.histories().get(name).is_some_and(|it| it.backoff.remaining(now) < PERIOD);
-        matches!(wait, Wait::Starting(_) | Wait::Busy | Wait::Turn(_))
+        matches!(wait, Wait::Starting(_) | Wait::Busy(_) | Wait::Turn(_))
             || (*wait == Wait::Backoff && ends_soon())
     };
     if restarts.waits.iter().any(is_near) { PERIOD_WAITING } else { PERIOD }
@@ -139,7 +144,8 @@ impl Reconciler {
     fn observe(&mut self) -> Option<Snapshot> {
         let view = self.handle.view.clone();
         self.record_outcomes();
-        let busy = BusyInstances::of(&view.locks(is_restart));
+        let busy =
+            BusyInstances::observe(&view, |job| occupies(job, Op::is_restart) && !job.yields_to_restart());
         let cluster = view.cluster()?;
         let unheard = self.unheard(&cluster);
         let states = fresh_states(&self.handle.nodes, &cluster);
@@ -203,12 +209,11 @@ impl Reconciler {
 
     /// Counts the unfinished restart jobs on each node, including those that an earlier master submitted.
     fn starting(&self, cluster: &Cluster) -> BTreeMap<NodeName, usize> {
-        let mut counts = BTreeMap::new();
-        for view in
-            self.handle.view.jobs().iter().filter(|view| !view.job.is_unlocked() && !view.job.is_deferred())
-        {
+        let (mut counts, admission) = (BTreeMap::new(), self.handle.view.admission());
+        for view in self.handle.view.jobs().iter().filter(|view| !view.job.is_unlocked()) {
             if let Op::InstanceStart(InstanceStart { instance, restart_generation: Some(_), .. }) =
                 &view.job.submission.op
+                && !admission.is_held(&view.job)
                 && let Some(instance) = cluster.instances.get(instance)
             {
                 *counts.entry(instance.primary.clone()).or_default() += 1;
@@ -224,6 +229,12 @@ impl Reconciler {
         self.watcher.paused_for().map(|_| Wait::Paused).or_else(queue)
     }
 
+    fn obstacle(&self, name: &InstanceName, guest: &DownGuest) -> Option<String> {
+        let admission = self.handle.view.admission();
+        let mut requests = [restart_request(name, guest)].into_iter().chain(settle_request(name, guest));
+        requests.find_map(|request| admission.obstacle(request))
+    }
+
     fn decide<'a>(&self, snapshot: &'a Snapshot) -> Verdicts<'a> {
         if snapshot.down.to_restart.is_empty() {
             return Vec::new();
@@ -237,6 +248,7 @@ impl Reconciler {
             busy: &snapshot.busy,
             starting: snapshot.starting.clone(),
             hold,
+            obstacle: &|name, guest| self.obstacle(name, guest),
             now: Instant::now(),
         };
         decide(&snapshot.down.to_restart, observed)
@@ -257,7 +269,10 @@ impl Reconciler {
                 }
                 Verdict::Start => match self.restart(name, guest).await {
                     Some(job) => Wait::Starting(job),
-                    None => self.hold().unwrap_or(Wait::Busy),
+                    None => self
+                        .hold()
+                        .or_else(|| self.obstacle(name, guest).map(Wait::Queue))
+                        .unwrap_or(Wait::Backoff),
                 },
             };
             waits.insert(name.clone(), wait);
@@ -272,14 +287,10 @@ impl Reconciler {
         }
         // The mirror reconciler skips a locked instance, so a slow start would leave a replica that missed writes
         // recorded as consistent. Jobs get a lock in the order of their submission.
-        if let Some(reason) = guest.unsettled.clone() {
-            let settle = Op::MirrorsSettle(MirrorsSettle { instance: name.clone() });
-            self.submitter.submit(&self.handle, settle, reason).await?;
+        if let Some(settle) = settle_request(name, guest) {
+            self.submitter.submit(&self.handle, settle).await?;
         }
-        let start =
-            InstanceStart { restart_generation: Some(guest.generation), ..InstanceStart::new(name.clone()) };
-        let reason = format!("automatic restart on {}: {}", guest.primary, guest.cause.text());
-        let job = self.submitter.submit(&self.handle, Op::InstanceStart(start), reason).await?;
+        let job = self.submitter.submit(&self.handle, restart_request(name, guest)).await?;
         let submitted =
             |before| Some(Attempts::submitted(before, guest.instance, guest.cause, job, Instant::now()));
         self.watcher.restarts().change(name, submitted);
@@ -287,8 +298,14 @@ impl Reconciler {
     }
 }
 
-fn is_restart(op: &Op) -> bool {
-    matches!(op, Op::InstanceStart(InstanceStart { restart_generation: Some(_), .. }))
+fn settle_request(name: &InstanceName, guest: &DownGuest) -> Option<Request> {
+    Some(urgent(MirrorsSettle { instance: name.clone() }, guest.unsettled.clone()?))
+}
+
+fn restart_request(name: &InstanceName, guest: &DownGuest) -> Request {
+    let start =
+        InstanceStart { restart_generation: Some(guest.generation), ..InstanceStart::new(name.clone()) };
+    urgent(start, format!("automatic restart on {}: {}", guest.primary, guest.cause.text()))
 }
 
 /// Forgets the histories that have ended, and notices guests that an operator has started during their pause.

@@ -6,7 +6,7 @@ use muster_core::{
 };
 
 use super::findings::Findings;
-use crate::leader::{roll, state::LeaderState};
+use crate::leader::{recovery::Readiness, roll, state::LeaderState};
 
 pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
     if term.recovery.is_suspended() {
@@ -34,8 +34,9 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
     for (node, state) in &term.recovery.waits().nodes {
         findings.warning("node", node, "ENODERECOVERY", state.clone());
     }
+    let readiness = Readiness::new(term, cluster);
     for instance in cluster.instances.values() {
-        let Some(info) = term.recovery.info(cluster, instance) else { continue };
+        let Some(info) = readiness.info(instance) else { continue };
         if let Some(what) = info.waiting_for {
             findings.error(
                 "instance",

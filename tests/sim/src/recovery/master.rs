@@ -9,7 +9,10 @@ use std::{
 
 use muster_core::{
     calls::{Call, CallAnswer, HostCall, MasterCall, MirrorStatus, NodeCall},
-    engine::{CallId, Effect, Engine, HooksCall, Input, Job, JobPhase, Outcome, Output, Stored, Submission},
+    engine::{
+        CallId, Effect, Engine, HooksCall, Input, Job, JobPhase, MASTER_USER, Outcome, Output, Priority,
+        Stored, Submission,
+    },
     facts::NodeFacts,
     hooks::{HookPhase, HookResult, NodeAnswer, NodeReport},
     model::{CopyState, Instance},
@@ -153,10 +156,16 @@ impl World {
     }
 
     pub(super) fn submit(&mut self, op: impl Into<Op>) -> u64 {
-        let ((id, _, context), op) = (self.draw(), op.into());
+        self.submit_as("root", Priority::default(), op.into())
+    }
+
+    fn submit_as(&mut self, user: &str, priority: Priority, op: Op) -> u64 {
+        let (id, _, context) = self.draw();
         self.note(format!("job {id}: {}", op.title()));
         let is_weakened = op.is_recovery() && self.is(Weakening::CommitDoesNotCheckAgain);
-        self.input(Submission { context, ..Submission::example(id, op) }.into());
+        self.input(
+            Submission { context, user: user.to_owned(), priority, ..Submission::example(id, op) }.into(),
+        );
         if is_weakened {
             self.reload(|stored| {
                 for job in &mut stored.jobs {
@@ -370,6 +379,8 @@ impl World {
             jobs: &jobs,
             error_of: &|job| self.errors.get(&job).cloned(),
             running_on: &|_| None,
+            is_unreachable: &|_| false,
+            admission: &Default::default(),
             hold: self.hold,
             now,
             wall_ms,
@@ -377,7 +388,7 @@ impl World {
         for action in actions {
             match action {
                 Action::Submit { op, .. } => {
-                    let job = self.submit((*op).clone());
+                    let job = self.submit_as(MASTER_USER, Priority::FIRST, (*op).clone());
                     self.leader.planner.submitted(&op, job, now);
                 }
                 Action::Ask { suspect, witnesses } => self.leader.questions.push((suspect, witnesses, now)),
