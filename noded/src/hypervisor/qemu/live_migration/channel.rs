@@ -10,6 +10,12 @@ use crate::qmp::{
     objects::{self, End},
 };
 
+/// The GnuTLS priority string of both ends. One end suffices, because earlier releases offer this cipher too.
+///
+/// With any other cipher, GnuTLS changes the key after 2^24 records, or about 64 GiB of memory. That crashes the sending
+/// QEMU, whose return path reads the session in a second thread. NBD connections have one thread, and keep the faster AES.
+const TLS_PRIORITY: &str = "NORMAL:-CIPHER-ALL:+CHACHA20-POLY1305";
+
 impl Qemu {
     /// Makes credentials out of the node's certificate as it is now.
     pub(super) async fn make_credentials(
@@ -20,7 +26,9 @@ impl Qemu {
         end: End,
     ) -> Result<(), HypervisorError> {
         let dir = self.users.certificates(guest.instance, &self.certificates, &guest.files.folder)?;
-        renew_object(guest, client, objects::credentials(id, &dir, end)).await
+        let mut credentials = objects::credentials(id, &dir, end);
+        credentials["priority"] = json!(TLS_PRIORITY);
+        renew_object(guest, client, credentials).await
     }
 }
 
