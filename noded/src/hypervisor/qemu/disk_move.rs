@@ -23,6 +23,7 @@ use super::{
     graph::{self, DiskKey, DiskNode},
     guest::Guest,
     record::{Moving, read_record, write_record},
+    stack::Stack,
 };
 use crate::{
     cancel::Cancel,
@@ -43,6 +44,10 @@ fn failed(guest: &Guest, words: String) -> HypervisorError {
     HypervisorError::Control { instance: guest.instance, words }
 }
 
+fn job_id(target: &VolumeRef) -> String {
+    format!("{JOB}{}", DiskKey::of(target.name))
+}
+
 fn targets(disks: &DiskMove) -> Vec<Uuid> {
     disks.volumes.iter().map(|(_, new)| new.name).collect()
 }
@@ -59,11 +64,7 @@ fn node_of(open: &[DiskNode], volume: Uuid) -> Result<&DiskNode, HypervisorError
 /// Lists the jobs, and fails if one has.
 async fn jobs(guest: &Guest, client: &Qmp, count: usize) -> Result<Vec<Value>, HypervisorError> {
     let jobs = block_jobs::list(guest, client, JOB).await?;
-    match jobs
-        .iter()
-        .find_map(|job| job["error"].as_str())
-        .or((jobs.len() != count).then_some("a block job is gone"))
-    {
+    match jobs.iter().find_map(block_jobs::error).or((jobs.len() != count).then_some("a block job is gone")) {
         Some(error) => Err(failed(guest, format!("the copy failed: {error}"))),
         None => Ok(jobs),
     }
@@ -82,7 +83,7 @@ async fn wait_until_ready(
         if jobs.iter().all(|job| job["status"] == "ready") {
             return Ok(());
         }
-        let [done, total] = ["current-progress", "total-progress"]
+        let [done, total] = ["offset", "len"]
             .map(|key| jobs.iter().filter_map(|job| job[key].as_u64()).fold(0, u64::saturating_add));
         if done != advanced.1 {
             advanced = (Instant::now(), done);
@@ -103,10 +104,11 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     // This waits for a retry that began before the record.
     guest.io_errors.suspend_retries().await;
     ask(guest, client, "stop", Value::Null).await?;
+    let stack = Stack::lock(guest, client).await;
     let (count, begun) = (disks.volumes.len(), Instant::now());
     for job in jobs(guest, client, count).await? {
         // A job that is ready then completes its copy, and ends without an error.
-        ask(guest, client, "block-job-cancel", json!({ "device": job["id"] })).await?;
+        ask(guest, client, "block-job-cancel", json!({ "device": job["device"] })).await?;
     }
     while jobs(guest, client, count).await?.iter().any(|job| job["status"] != "concluded") {
         if begun.elapsed() > REQUEST_LIMIT {
@@ -119,7 +121,7 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     }
     let open = graph::disks(guest, client).await?;
     for (old, new) in &disks.volumes {
-        graph::set_top(guest, client, node_of(&open, *old)?, &DiskKey::of(new.name).node()).await?;
+        stack.set_top(node_of(&open, *old)?, &DiskKey::of(new.name).node()).await?;
     }
     // It flushes all volumes, also in a paused guest.
     ask(guest, client, "stop", Value::Null).await.map(drop)
@@ -135,7 +137,7 @@ impl Qemu {
         new: &VolumeRef,
     ) -> Result<(), HypervisorError> {
         let (open, key) = (graph::disks(guest, client).await?, DiskKey::of(new.name));
-        let (source, job) = (node_of(&open, old)?, format!("{JOB}{key}"));
+        let (source, job) = (node_of(&open, old)?, job_id(new));
         if node_of(&open, new.name).is_err() {
             let spec = guest.spec().ok_or(HotplugError::NoRecord)?;
             let disk =
@@ -148,10 +150,9 @@ impl Qemu {
         }
         if block_jobs::list(guest, client, &job).await?.is_empty() {
             let arguments = json!({
-                "job-id": job, "device": source.key.node(), "target": key.node(), "sync": "full", "copy-mode": "write-blocking",
-                "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false,
+                "job-id": job, "device": source.key.node(), "target": key.node(), "sync": "full",
             });
-            ask(guest, client, "blockdev-mirror", arguments).await?;
+            Stack::lock(guest, client).await.start_mirror(arguments).await?;
         }
         Ok(())
     }
@@ -163,8 +164,14 @@ impl Qemu {
             return Ok(());
         };
         let client = Self::control(guest).await?;
-        block_jobs::end(guest, &client, JOB).await?;
+        let stack = Stack::lock(guest, &client).await;
         let open = graph::disks(guest, &client).await?;
+        for (old, new) in &disks.volumes {
+            if let Ok(source) = node_of(&open, *old) {
+                stack.detach_mirror(source, &job_id(new)).await?;
+            }
+        }
+        block_jobs::end(guest, &client, JOB).await?;
         for (old, new) in &disks.volumes {
             let (kept, closed) = match end {
                 MoveEnd::Commit => (new.name, *old),
@@ -172,11 +179,12 @@ impl Qemu {
             };
             let Ok(closed) = node_of(&open, closed) else { continue };
             let kept = node_of(&open, kept)?;
-            graph::set_top(guest, &client, kept, &kept.key.node()).await?;
+            stack.set_top(kept, &kept.key.node()).await?;
             ask(guest, &client, "blockdev-del", json!({ "node-name": closed.key.node() })).await?;
             let _separate_before_0_2_0 =
                 client.execute("blockdev-del", json!({ "node-name": closed.key.file_node() })).await;
         }
+        drop(stack);
         if end == MoveEnd::Commit {
             self.change_spec(guest, |spec| disks.apply(spec))?;
         }

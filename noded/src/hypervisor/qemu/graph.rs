@@ -1,4 +1,4 @@
-//! A guest's block graph: the node of each disk, and the nodes stacked on top of it.
+//! A guest's block graph: the node of each disk, and the nodes stacked on top of it, which [`super::stack`] changes.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -20,6 +20,8 @@ const DEVICES: &str = "/machine/peripheral";
 const FLASH_DEVICE: &str = "/machine/system.flash1";
 /// The key of the volume in that chip.
 const FLASH_KEY: &str = "efivars";
+/// The prefix of a snapshot's view, which is above its filter but not in the path of the guest's requests.
+pub(super) const SNAPSHOT_VIEW: &str = "snap-view";
 /// The name of a block node has at most 31 characters, which leaves this many for a [`DiskKey`].
 const KEY_DIGITS: usize = 20;
 
@@ -154,7 +156,8 @@ fn parse_disks(nodes: &Value, devices: &Value, moved: &Moved) -> Vec<DiskNode> {
     items(nodes).filter_map(disk).collect()
 }
 
-fn drive(disk: &DiskNode) -> Value {
+/// Returns the QOM property that holds the block node of a disk's device.
+pub(super) fn drive(disk: &DiskNode) -> Value {
     let path = if disk.device.is_flash() {
         FLASH_DEVICE.to_owned()
     } else {
@@ -163,86 +166,54 @@ fn drive(disk: &DiskNode) -> Value {
     json!({ "path": path, "property": "drive" })
 }
 
-async fn graph(guest: &Guest, client: &Qmp) -> Result<Value, HypervisorError> {
-    ask(guest, client, "x-debug-query-block-graph", Value::Null).await
-}
+/// The links between block nodes, jobs and devices at one moment.
+pub(super) struct Graph(Value);
 
-/// Returns the node that a disk's device uses, or the topmost node if it has no device.
-pub(super) async fn top(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<String, HypervisorError> {
-    if !disk.has_device {
-        return Ok(topmost(&graph(guest, client).await?, disk.key.node()));
+impl Graph {
+    pub(super) async fn query(guest: &Guest, client: &Qmp) -> Result<Self, HypervisorError> {
+        ask(guest, client, "x-debug-query-block-graph", Value::Null).await.map(Graph)
     }
-    let top = ask(guest, client, "qom-get", drive(disk)).await?;
-    Ok(top.as_str().unwrap_or_default().to_owned())
-}
 
-/// Connects a disk's device, if it has one, to a node.
-pub(super) async fn set_top(
-    guest: &Guest,
-    client: &Qmp,
-    disk: &DiskNode,
-    node: &str,
-) -> Result<(), HypervisorError> {
-    // QEMU aborts if a device is given the node that it has.
-    if !disk.has_device || top(guest, client, disk).await? == node {
-        return Ok(());
+    /// Iterates over the edges with one of these roles, as the names of parent and child.
+    fn edges(&self, roles: &'static [&'static str]) -> impl Iterator<Item = (&str, &str)> {
+        let name = |id: &Value| items(&self.0["nodes"]).find(|node| node["id"] == *id)?["name"].as_str();
+        items(&self.0["edges"])
+            .filter(|edge| roles.iter().any(|role| edge["name"] == *role))
+            .filter_map(move |edge| Some((name(&edge["parent"])?, name(&edge["child"])?)))
     }
-    let mut arguments = drive(disk);
-    arguments["value"] = json!(node);
-    ask(guest, client, "qom-set", arguments).await.map(drop)
-}
 
-/// Puts a root on top of all that a disk has, so that another job can use it; the root does nothing.
-pub(super) async fn raise(
-    guest: &Guest,
-    client: &Qmp,
-    disk: &DiskNode,
-    root: &str,
-    group: &str,
-) -> Result<(), HypervisorError> {
-    let below = top(guest, client, disk).await?;
-    ask(guest, client, "object-add", json!({ "qom-type": "throttle-group", "id": group })).await?;
-    let node = json!({
-        "driver": "throttle", "node-name": root, "throttle-group": group, "file": below, "discard": "unmap",
-    });
-    ask(guest, client, "blockdev-add", node).await?;
-    set_top(guest, client, disk, root).await
-}
+    /// Iterates over the edges that pass on the guest's requests.
+    fn links(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.edges(&["file", "backing"]).filter(|(parent, _)| !parent.starts_with(SNAPSHOT_VIEW))
+    }
 
-/// Gives the guest's device what is below a root that is on top, and removes the root.
-pub(super) async fn lower(
-    guest: &Guest,
-    client: &Qmp,
-    disk: &DiskNode,
-    root: &str,
-) -> Result<(), HypervisorError> {
-    // A mirror that failed meanwhile has taken its filter with it: so what is below now is asked for.
-    let Some(below) = below(&graph(guest, client).await?, root) else {
-        let words = format!("cannot remove block node {root}: the node below it is unknown");
-        return Err(HypervisorError::Control { instance: guest.instance, words });
-    };
-    set_top(guest, client, disk, &below).await?;
-    ask(guest, client, "blockdev-del", json!({ "node-name": root })).await.map(drop)
-}
+    pub(super) fn below(&self, node: &str) -> Option<&str> {
+        self.links().find(|(parent, _)| *parent == node).map(|(_, child)| child)
+    }
 
-/// The node below another.
-fn below(graph: &Value, name: &str) -> Option<String> {
-    let parent = items(&graph["nodes"]).find(|node| node["name"] == name)?["id"].as_u64()?;
-    let edge = items(&graph["edges"]).find(|edge| edge["parent"] == parent && edge["name"] == "file")?;
-    let child = items(&graph["nodes"]).find(|node| node["id"] == edge["child"])?;
-    child["name"].as_str().map(str::to_owned)
-}
+    /// Lists the nodes directly above one. There are several only in the middle of a change.
+    pub(super) fn above(&self, node: &str) -> Vec<&str> {
+        self.links().filter(|(_, child)| *child == node).map(|(parent, _)| parent).collect()
+    }
 
-/// Returns the last of the nodes that are stacked on one.
-fn topmost(graph: &Value, name: String) -> String {
-    let drivers = || items(&graph["nodes"]).filter(|node| node["type"] == "block-driver");
-    let above = |name: &String| {
-        let child = &drivers().find(|node| node["name"] == *name)?["id"];
-        let mut edges = items(&graph["edges"]).filter(|edge| edge["child"] == *child);
-        let parent = edges.find_map(|edge| drivers().find(|node| node["id"] == edge["parent"]))?;
-        parent["name"].as_str().map(str::to_owned)
-    };
-    std::iter::successors(Some(name.clone()), above).take(drivers().count()).last().unwrap_or(name)
+    /// Lists all nodes above one, the nearest first.
+    pub(super) fn stacked_on(&self, node: &str) -> Vec<&str> {
+        let mut found = self.above(node);
+        for index in 0..items(&self.0["nodes"]).count() {
+            let Some(next) = found.get(index) else { break };
+            found.extend(self.above(next));
+        }
+        found
+    }
+
+    pub(super) fn topmost<'a>(&'a self, node: &'a str) -> &'a str {
+        self.stacked_on(node).pop().unwrap_or(node)
+    }
+
+    /// Returns the filter of a mirror job.
+    pub(super) fn filter_of(&self, job: &str) -> Option<&str> {
+        self.edges(&["main node"]).find(|(parent, _)| *parent == job).map(|(_, child)| child)
+    }
 }
 
 #[cfg(test)]
@@ -275,34 +246,25 @@ mod tests {
     }
 
     #[test]
-    fn the_topmost_node_is_neither_a_job_nor_a_back_end() {
-        let node = |id: u8, name: &str, kind: &str| json!({ "id": id, "name": name, "type": kind });
-        let edges = [(4, 1), (2, 1), (3, 2), (5, 3)]
-            .map(|(parent, child)| json!({ "parent": parent, "child": child }));
-        let nodes = [
-            node(1, "disk0", "block-driver"),
-            node(2, "filter", "block-driver"),
-            node(3, "root", "block-driver"),
-            node(4, "job", "block-job"),
-            node(5, "", "block-backend"),
-            node(6, "disk1", "block-driver"),
-        ];
-        let graph = json!({ "nodes": nodes, "edges": edges });
-        assert_eq!(topmost(&graph, "disk0".to_owned()), "root");
-        assert_eq!(topmost(&graph, "disk1".to_owned()), "disk1");
-    }
-
-    #[test]
-    fn what_is_below_a_root() {
-        let graph = json!({
-            "nodes": [{ "id": 1, "name": "snap-root0" }, { "id": 2, "name": "filter" }, { "id": 3, "name": "disk0" }],
-            "edges": [
-                { "parent": 2, "child": 3, "name": "file" },
-                { "parent": 1, "child": 2, "name": "file" },
-                { "parent": 9, "child": 1, "name": "root" },
-            ],
-        });
-        assert_eq!(below(&graph, "snap-root0").as_deref(), Some("filter"));
-        assert_eq!(below(&graph, "disk0"), None);
+    fn a_stack_contains_no_job_device_or_view() {
+        let names = ["disk0", "filter", "root", "job", "vd-disk0", "snap-view0", "disk1"];
+        let nodes = Vec::from_iter(names.iter().zip(0..).map(|(name, id)| json!({ "id": id, "name": name })));
+        let edges = [
+            (3, "source", 0),
+            (3, "main node", 1),
+            (1, "backing", 0),
+            (2, "file", 1),
+            (4, "root", 2),
+            (5, "file", 2),
+        ]
+        .map(|(parent, role, child)| json!({ "parent": parent, "name": role, "child": child }));
+        let graph = Graph(json!({ "nodes": nodes, "edges": edges }));
+        assert_eq!(graph.stacked_on("disk0"), ["filter", "root"]);
+        assert_eq!(["disk0", "disk1"].map(|disk| graph.topmost(disk)), ["root", "disk1"]);
+        assert_eq!(
+            ["root", "filter", "disk0"].map(|it| graph.below(it)),
+            [Some("filter"), Some("disk0"), None]
+        );
+        assert_eq!(graph.filter_of("job"), Some("filter"));
     }
 }

@@ -101,7 +101,9 @@ pub(crate) struct Guest {
     /// Set before its mirrors are ended for its exit: see [`crate::hypervisor::Hypervisors::has_halted`].
     pub(super) has_halted: AtomicBool,
     pub(super) io_errors: IoErrors,
-    /// Held while a snapshot is made, and while the leftovers of an earlier daemon's snapshot are removed.
+    /// The lock of [`super::stack::Stack`].
+    pub(super) stack_turn: tokio::sync::Mutex<()>,
+    /// Held while a snapshot is made or removed.
     pub(super) snapshot_turn: Arc<tokio::sync::Mutex<()>>,
     /// Held while its devices are changed, or compared with its specification.
     pub(super) devices_turn: tokio::sync::Mutex<()>,
@@ -136,6 +138,7 @@ impl Guest {
             mirrors: GuestMirrors::new(copies),
             has_halted: AtomicBool::new(false),
             io_errors: IoErrors::new(Arc::clone(&changed)),
+            stack_turn: tokio::sync::Mutex::default(),
             snapshot_turn: Arc::default(),
             devices_turn: Default::default(),
         });

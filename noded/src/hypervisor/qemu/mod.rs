@@ -32,6 +32,7 @@ mod resume;
 mod screen;
 mod shutdown;
 mod snapshot;
+mod stack;
 mod stats;
 mod vnc;
 

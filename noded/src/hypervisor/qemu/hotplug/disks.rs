@@ -10,6 +10,7 @@ use super::{
         Qemu,
         argv::{self, layout},
         graph::{self, DiskNode},
+        stack::Stack,
     },
     Devices,
     reconcile::forget_missing,
@@ -40,7 +41,8 @@ impl Qemu {
             HotplugChange::PlugDisk { disk: Box::new(disk.clone()) }.apply(spec);
         })?;
         // Writes to the disk's own node would bypass its mirror.
-        device["drive"] = json!(graph::top(devices.guest, devices.client, &node).await?);
+        let stack = Stack::lock(devices.guest, devices.client).await;
+        device["drive"] = json!(stack.top(&node).await?);
         devices.ask("device_add", device).await.map(drop)
     }
 
@@ -82,7 +84,8 @@ impl Qemu {
         if bytes / MIB < size_mib {
             return Err(HotplugError::NotGrown { volume, bytes, size_mib }.into());
         }
-        let top = graph::top(devices.guest, devices.client, &node).await?;
+        let stack = Stack::lock(devices.guest, devices.client).await;
+        let top = stack.top(&node).await?;
         if disk.volume.info.is_some() {
             return self.grow_within_volume(devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
         }

@@ -3,7 +3,6 @@
 //!
 //! All names derive from the replica's uuid, so that leftovers of a previous daemon or a failed attempt can be found.
 //! Two jobs cannot use the same node, so a second mirror of a disk gets its own root above the first one's filter.
-//! Unused roots are removed from the top down.
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
@@ -14,9 +13,10 @@ use uuid::Uuid;
 
 use super::super::{
     super::HypervisorError,
-    ask,
+    ask, block_jobs,
     graph::{self, DiskNode, items},
     guest::Guest,
+    stack::{JOB_ROOT, Stack},
 };
 use super::{connection, resync};
 use crate::qmp::{
@@ -30,6 +30,8 @@ const LOOK_PERIOD: Duration = Duration::from_millis(20);
 const END_LIMIT: Duration = Duration::from_secs(4);
 /// How long a job may take to end once its connection was cut.
 const CUT_LIMIT: Duration = Duration::from_secs(4);
+/// How long requests may take to fail once their connection was cut.
+const FAIL_LIMIT: Duration = Duration::from_secs(1);
 /// A node's name has at most 31 characters; so many of a uuid, the last ones, tell copies apart.
 const NAME_DIGITS: usize = 24;
 /// Writes within one chunk of a mirror wait for each other, so a chunk is as small as a guest's blocks.
@@ -47,7 +49,6 @@ pub(super) struct Names {
     pub(super) filter: String,
     credentials: String,
     pub(super) root: String,
-    pub(super) group: String,
     // The parts of a resync.
     pub(super) backup_job: String,
     pub(super) backup_target: String,
@@ -65,8 +66,7 @@ impl Names {
             node: name("n"),
             filter: name("f"),
             credentials: name("t"),
-            root: name("r"),
-            group: name("g"),
+            root: format!("{JOB_ROOT}{short}"),
             backup_job: name("b"),
             backup_target: name("q"),
             backup_node: name("o"),
@@ -113,33 +113,36 @@ pub(super) enum Job {
         done: u64,
         total: u64,
     },
-    /// It is over; why, where it failed.
+    /// It copies no more, and waits to be removed. Has the error if it failed.
     Over(Option<String>),
 }
 
 /// What the jobs of these names do.
 pub(super) async fn look(guest: &Guest, client: &Qmp, names: &[&Names]) -> Result<Vec<Job>, HypervisorError> {
-    let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
+    let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
     Ok(names.iter().map(|names| parse(&jobs, &names.job)).collect())
 }
 
 /// Returns the bytes that a job has copied, and their total.
 pub(super) fn progress(jobs: &Value, id: &str) -> (u64, u64) {
-    let job = items(jobs).find(|job| job["id"] == id);
+    let job = items(jobs).find(|job| job["device"] == id);
     let number = |name: &str| job.and_then(|job| job[name].as_u64()).unwrap_or_default();
-    (number("current-progress"), number("total-progress"))
+    (number("offset"), number("len"))
 }
 
 async fn state(guest: &Guest, client: &Qmp, id: &str) -> Result<Job, HypervisorError> {
-    Ok(parse(&ask(guest, client, "query-jobs", Value::Null).await?, id))
+    Ok(parse(&ask(guest, client, "query-block-jobs", Value::Null).await?, id))
 }
 
 pub(super) fn parse(jobs: &Value, id: &str) -> Job {
-    let Some(job) = items(jobs).find(|job| job["id"] == id) else { return Job::None };
+    let Some(job) = items(jobs).find(|job| job["device"] == id) else { return Job::None };
     let (done, total) = progress(jobs, id);
+    if let Some(error) = block_jobs::error(job) {
+        return Job::Over(Some(error.to_owned()));
+    }
     match job["status"].as_str().unwrap_or_default() {
         "ready" => Job::Ready { done, total },
-        "aborting" | "concluded" | "null" => Job::Over(job["error"].as_str().map(str::to_owned)),
+        "pending" | "aborting" | "concluded" | "null" => Job::Over(None),
         _ => Job::Copying { done, total },
     }
 }
@@ -182,11 +185,12 @@ pub(super) async fn begin(
     full: bool,
 ) -> Result<(), HypervisorError> {
     let names = Names::of(copy);
-    let top = graph::top(guest, client, disk).await?;
+    let stack = Stack::lock(guest, client).await;
+    let top = stack.top(disk).await?;
     let device = if top == disk.key.node() {
         top
     } else {
-        graph::raise(guest, client, disk, &names.root, &names.group).await?;
+        stack.push_root(disk, &names.root).await?;
         names.root.clone()
     };
     // `top` copies all of a raw disk, including its holes. `full` would first zero the whole replica. That pass is
@@ -194,10 +198,9 @@ pub(super) async fn begin(
     let sync = if full { "top" } else { "none" };
     let mirror = json!({
         "job-id": names.job, "device": device, "target": names.node, "filter-node-name": names.filter,
-        "sync": sync, "granularity": granularity(bytes), "copy-mode": "write-blocking",
-        "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false,
+        "sync": sync, "granularity": granularity(bytes),
     });
-    ask(guest, client, "blockdev-mirror", mirror).await.map(drop)
+    stack.start_mirror(mirror).await
 }
 
 /// Reads a sector of the copy through the mirror's connection. QEMU's main loop waits until the server answers or is [`cut`] off.
@@ -233,7 +236,8 @@ pub(super) async fn end(
         task.abort();
         cut(client, copy).await;
     }
-    resync::remove_parts(guest, client, copy).await?;
+    let stack = Stack::lock(guest, client).await;
+    resync::remove_parts(&stack, copy).await?;
     let mut complete = false;
     let state = state(guest, client, &names.job).await?;
     if let Job::Ready { .. } = state {
@@ -246,22 +250,43 @@ pub(super) async fn end(
     }
     if state != Job::None {
         if !complete {
-            // One whose peer hangs would hold everything up if it were canceled first.
-            cut(client, copy).await;
+            fail_requests(guest, client, copy).await?;
+            stack.detach_mirror(disk, &names.job).await?;
         }
-        abort(guest, client, &names.job).await?;
+        abort(&stack, &names.job).await?;
     }
-    remove_parts(guest, client, disk, &names).await?;
+    disconnect(guest, client, &names).await?;
+    stack.remove_idle_roots(disk).await?;
     Ok(complete)
 }
 
+/// Cuts a mirror's connection, and makes sure that no request waits for it: changing the stack would wait as well.
+pub(super) async fn fail_requests(guest: &Guest, client: &Qmp, copy: Uuid) -> Result<(), HypervisorError> {
+    let (id, deadline) = (Names::of(copy).job, Instant::now() + FAIL_LIMIT);
+    loop {
+        cut(client, copy).await;
+        match state(guest, client, &id).await? {
+            Job::None | Job::Over(_) => return Ok(()),
+            Job::Ready { done, total } if done == total => return Ok(()),
+            // Its requests wait for a reconnection, which a cut does not interrupt (see `connection`).
+            Job::Ready { .. } if Instant::now() > deadline => break,
+            // This one may also be waiting for its source.
+            Job::Copying { .. } if Instant::now() > deadline + CUT_LIMIT => break,
+            Job::Ready { .. } | Job::Copying { .. } => sleep(LOOK_PERIOD).await,
+        }
+    }
+    cancel(client, &id).await;
+    Ok(())
+}
+
 /// Cancels a job, unless it is over. That also fails the requests that wait for a reconnection.
-pub(super) async fn cancel(client: &Qmp, id: &str) {
+async fn cancel(client: &Qmp, id: &str) {
     let _over_already = client.execute("block-job-cancel", json!({ "device": id, "force": true })).await;
 }
 
 /// Cancels and dismisses a job, if it exists.
-pub(super) async fn abort(guest: &Guest, client: &Qmp, id: &str) -> Result<(), HypervisorError> {
+pub(super) async fn abort(stack: &Stack<'_>, id: &str) -> Result<(), HypervisorError> {
+    let Stack { guest, client, .. } = stack;
     cancel(client, id).await;
     over(guest, client, id, CUT_LIMIT).await?;
     dismiss(guest, client, id).await
@@ -296,43 +321,17 @@ async fn dismiss(guest: &Guest, client: &Qmp, id: &str) -> Result<(), Hypervisor
     }
 }
 
-/// Takes away what a mirror's job leaves.
-async fn remove_parts(
-    guest: &Guest,
-    client: &Qmp,
-    disk: &DiskNode,
-    names: &Names,
-) -> Result<(), HypervisorError> {
+/// Removes a mirror's NBD node and its credentials.
+async fn disconnect(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), HypervisorError> {
     let nodes = graph::nodes(guest, client).await?;
-    let known = |name: &str| items(&nodes).any(|node| node["node-name"] == name);
-    if known(&names.node) {
+    if items(&nodes).any(|node| node["node-name"] == names.node) {
         ask(guest, client, "blockdev-del", json!({ "node-name": names.node })).await?;
     }
     let objects = ask(guest, client, "qom-list", json!({ "path": "/objects" })).await?;
     if items(&objects).any(|object| object["name"] == names.credentials.as_str()) {
         ask(guest, client, "object-del", json!({ "id": names.credentials })).await?;
     }
-    lower(guest, client, disk).await?;
-    if known(&names.root) {
-        // One that never came to the top is in nobody's way; one that is in the middle is refused, and stays for now.
-        let _refused = client.execute("blockdev-del", json!({ "node-name": names.root })).await;
-        let _refused = client.execute("object-del", json!({ "id": names.group })).await;
-    }
     Ok(())
-}
-
-/// Takes roots away on which no mirror stands, from the top down.
-pub(super) async fn lower(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
-    loop {
-        let root = graph::top(guest, client, disk).await?;
-        let Some(short) = root.strip_prefix("r-") else { return Ok(()) };
-        let jobs = ask(guest, client, "query-jobs", Value::Null).await?;
-        if parse(&jobs, &format!("m-{short}")) != Job::None {
-            return Ok(());
-        }
-        graph::lower(guest, client, disk, &root).await?;
-        ask(guest, client, "object-del", json!({ "id": format!("g-{short}") })).await?;
-    }
 }
 
 #[cfg(test)]
@@ -356,15 +355,17 @@ mod tests {
     #[test]
     fn a_job_is_read_by_its_state() {
         let jobs = json!([
-            { "id": "m-1", "status": "running", "current-progress": 5, "total-progress": 9 },
-            { "id": "m-2", "status": "ready", "current-progress": 9, "total-progress": 13 },
-            { "id": "m-3", "status": "concluded", "error": "Input/output error" },
-            { "id": "m-4", "status": "concluded" },
+            { "device": "m-1", "status": "running", "offset": 5, "len": 9 },
+            { "device": "m-2", "status": "ready", "offset": 9, "len": 13 },
+            { "device": "m-3", "status": "concluded", "error": "Input/output error" },
+            { "device": "m-4", "status": "concluded" },
+            { "device": "m-6", "status": "ready", "io-status": "nospace" },
         ]);
         assert_eq!(parse(&jobs, "m-1"), Job::Copying { done: 5, total: 9 });
         assert_eq!(parse(&jobs, "m-2"), Job::Ready { done: 9, total: 13 });
         assert_eq!(parse(&jobs, "m-3"), Job::Over(Some("Input/output error".to_owned())));
         assert_eq!(parse(&jobs, "m-4"), Job::Over(None));
         assert_eq!(parse(&jobs, "m-5"), Job::None);
+        assert_eq!(parse(&jobs, "m-6"), Job::Over(Some("No space left on device".to_owned())));
     }
 }

@@ -33,7 +33,7 @@ use muster_core::{
 };
 
 use tokio::{
-    sync::MutexGuard,
+    sync::{MutexGuard, Notify},
     task::AbortHandle,
     time::{sleep, timeout},
 };
@@ -83,6 +83,8 @@ pub(super) struct GuestMirrors {
     made_up: AtomicU64,
     /// Copies that QEMU has told of, and of whose mirrors something is left.
     left: Mutex<BTreeSet<Uuid>>,
+    /// Wakes the watch when `left` grows: a failed mirror forwards writes until it is removed.
+    failed: Notify,
     leases: lease::Leases,
     rotations: Mutex<BTreeMap<Uuid, bitmaps::Rotation>>,
     resyncs: Mutex<BTreeMap<Uuid, AbortHandle>>,
@@ -90,8 +92,18 @@ pub(super) struct GuestMirrors {
 
 impl GuestMirrors {
     pub(super) fn new(records: Arc<Records>) -> Self {
-        let (turn, made_up, left, leases, rotations, resyncs) = Default::default();
-        GuestMirrors { records, turn, missed: AtomicU64::new(1), made_up, left, leases, rotations, resyncs }
+        let (turn, made_up, left, failed, leases, rotations, resyncs) = Default::default();
+        GuestMirrors {
+            records,
+            turn,
+            missed: AtomicU64::new(1),
+            made_up,
+            left,
+            failed,
+            leases,
+            rotations,
+            resyncs,
+        }
     }
 
     /// QEMU may have told something that nobody heard.
@@ -117,7 +129,18 @@ impl GuestMirrors {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
             self.records.guards.update(copy, |held| held.has_failed = true);
-            self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy);
+        }
+        // Also a mirror that an earlier daemon has recorded as broken, but not removed.
+        let mut known = self.records.report(guest.instance, true).into_iter().map(|report| report.copy);
+        if let Some(copy) = known.find(|copy| Names::of(*copy).job == job) {
+            self.clear_later(copy);
+        }
+    }
+
+    /// Has the watch remove a broken mirror.
+    fn clear_later(&self, copy: Uuid) {
+        if self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy) {
+            self.failed.notify_one();
         }
     }
 
@@ -183,7 +206,7 @@ impl GuestMirrors {
         for ((copy, known), job) in going.into_iter().zip(jobs) {
             let is_resync = known.status == Status::Resyncing;
             if is_resync && !self.is_resyncing(copy) {
-                self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(copy);
+                self.clear_later(copy);
                 self.records.set(copy, Status::Broken)?;
                 job::cut(client, copy).await;
                 continue;
@@ -208,6 +231,8 @@ impl GuestMirrors {
                 Job::Over(why) => {
                     let words = why.unwrap_or_default();
                     tracing::warn!(guest = %guest.instance, %copy, words, "a mirror failed");
+                    // In case this look times out.
+                    self.clear_later(copy);
                     let node = disk_node(guest, client, known.disk).await?;
                     job::end(guest, client, &node, copy).await?;
                 }

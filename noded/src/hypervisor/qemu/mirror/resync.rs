@@ -25,7 +25,7 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    super::{super::HypervisorError, ask, graph, guest::Guest},
+    super::{super::HypervisorError, ask, graph, guest::Guest, stack::Stack},
     GuestMirrors,
     bitmaps::{Bitmap, CHUNK_BYTES},
     disk_node,
@@ -103,13 +103,14 @@ impl Resync {
                 ("checksums", vec![self.compare(disk, port, &peer).await?])
             }
         };
-        // A root may outlast its resync below another mirror, and QEMU limits the rate of events per node name.
+        // QEMU limits the rate of events per node name.
         let unique = Names::of(Uuid::new_v4());
         let events = self.start(&bitmaps, &unique).await?;
         let sent_bytes = self.follow(events, &unique.node).await?;
         let _turn = self.turn().await;
-        remove_parts(guest, client, *copy).await?;
-        job::lower(guest, client, &disk_node(guest, client, Some(self.disk)).await?).await?;
+        let stack = Stack::lock(guest, client).await;
+        remove_parts(&stack, *copy).await?;
+        stack.remove_idle_roots(&disk_node(guest, client, Some(self.disk)).await?).await?;
         // The next look finds the mirror ready, or broken.
         guest.mirrors.records.replace(*copy, Status::Resyncing, Status::Syncing)?;
         tracing::info!(guest = %guest.instance, %copy, method, sent_bytes, "resynced a replica");
@@ -183,14 +184,15 @@ impl Resync {
         });
         self.ask("blockdev-add", target).await?;
         let (root, disk) = (&unique.root, disk_node(guest, client, Some(self.disk)).await?);
-        graph::raise(guest, client, &disk, root, &unique.group).await?;
+        let stack = Stack::lock(guest, client).await;
+        stack.push_root(&disk, root).await?;
         let bitmap = json!({ "node": root, "name": "resync", "granularity": CHUNK_BYTES, "disabled": true });
         self.ask("block-dirty-bitmap-add", bitmap).await?;
         self.ask("block-dirty-bitmap-merge", json!({ "node": root, "target": "resync", "bitmaps": bitmaps }))
             .await?;
         let backup = json!({
             "job-id": names.backup_job, "device": root, "target": names.backup_target, "filter-node-name": unique.filter,
-            "sync": "bitmap", "bitmap": "resync", "bitmap-mode": "never", "auto-dismiss": false,
+            "sync": "bitmap", "bitmap": "resync", "bitmap-mode": "never", "auto-finalize": false, "auto-dismiss": false,
             // The guest's writes wait behind these requests.
             "x-perf": { "max-workers": 8, "max-chunk": 1 << 20 },
         });
@@ -202,7 +204,7 @@ impl Resync {
     async fn follow(&self, mut events: Receiver<Event>, child: &str) -> Result<u64, HypervisorError> {
         let (id, mut advanced) = (Names::of(self.copy).backup_job, (0, Instant::now()));
         let why = loop {
-            let jobs = self.ask("query-jobs", Value::Null).await?;
+            let jobs = self.ask("query-block-jobs", Value::Null).await?;
             if let Some(why) = failure(&mut events, child) {
                 break why;
             }
@@ -243,12 +245,13 @@ fn failure(events: &mut Receiver<Event>, child: &str) -> Option<String> {
 }
 
 /// Removes the job and the nodes of a resync at any stage, except for its root.
-pub(super) async fn remove_parts(guest: &Guest, client: &Qmp, copy: Uuid) -> Result<(), HypervisorError> {
+pub(super) async fn remove_parts(stack: &Stack<'_>, copy: Uuid) -> Result<(), HypervisorError> {
+    let Stack { guest, client, .. } = stack;
     let (names, nodes) = (Names::of(copy), graph::nodes(guest, client).await?);
     let exists = |name: &&String| graph::items(&nodes).any(|node| node["node-name"] == **name);
     if exists(&&names.backup_target) {
         job::yank(client, &names.backup_node).await;
-        job::abort(guest, client, &names.backup_job).await?;
+        job::abort(stack, &names.backup_job).await?;
     }
     for node in [&names.backup_target, &names.marks].into_iter().filter(exists) {
         ask(guest, client, "blockdev-del", json!({ "node-name": node })).await?;

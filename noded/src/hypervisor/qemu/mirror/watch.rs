@@ -139,7 +139,7 @@ impl GuestMirrors {
         // A job may have started a new mirror meanwhile.
         cut.retain(|(copy, _)| self.records.get(*copy).is_none_or(|now| !now.is_going()));
         for (copy, _) in &cut {
-            job::cancel(client, &job::Names::of(*copy).job).await;
+            let _repeated_below = job::fail_requests(guest, client, *copy).await;
         }
         for (copy, known) in cut {
             let ended = async {
@@ -148,6 +148,7 @@ impl GuestMirrors {
             };
             if let Err(error) = ended.await {
                 tracing::warn!(%copy, %error, "cannot clean up after a mirror");
+                self.clear_later(copy);
             }
         }
     }
@@ -202,6 +203,7 @@ pub(in super::super) async fn watch(guest: Arc<Guest>) {
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
+            () = guest.mirrors.failed.notified() => {}
             () = guest.ended() => return leases.abort(),
         }
         // Both at once: a look that waits for a silent peer goes on when that one is cut off.

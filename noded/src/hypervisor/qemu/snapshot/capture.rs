@@ -154,6 +154,9 @@ impl Captures for Qemu {
     }
 
     fn release(&self, instance: Uuid) -> Result<(), HypervisorError> {
-        self.if_up(instance, async |guest| clear(guest, &*Self::control(guest).await?).await)
+        self.if_up(instance, async |guest| {
+            let _turn = guest.snapshot_turn.lock().await;
+            clear(guest, &*Self::control(guest).await?).await
+        })
     }
 }

@@ -4,7 +4,7 @@
 //! snapshot and lets the write proceed, with or without this daemon, which reads the view by NBD:
 //!
 //! ```text
-//! device -> root -> filter -> disk, or the filters of its mirrors
+//! device -> root -> filter -> base -> disk, or the filters of its mirrors
 //!                    ^  `---> scratch
 //!                    |
 //!                   view <--- NBD export
@@ -61,7 +61,7 @@ impl Qemu {
     ) -> Result<File, HypervisorError> {
         let scratch = self.disks.exactly(&scratch_of(disk).into()).map_err(disk_error(guest))?;
         // First, because a later daemon looks for a scratch volume only if it finds nodes.
-        let top = nodes::add_root(guest, client, node).await?;
+        nodes::add_roots(guest, client, node).await?;
         let _scratch = ScratchVolume(scratch.clone());
         let size_mib = graph::size(guest, client, &node.key.node()).await?.div_ceil(MIB);
         let created = scratch
@@ -69,7 +69,7 @@ impl Qemu {
             .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }));
         let address = created.and_then(|_| scratch.address()).map_err(disk_error(guest))?;
         self.users.give(guest.instance, address.path())?;
-        nodes::add_filter(guest, client, node, &top, &address).await?;
+        nodes::add_filter(guest, client, node, &address).await?;
         scratch.open_read().map_err(disk_error(guest))
     }
 }

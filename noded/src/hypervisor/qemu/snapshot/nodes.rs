@@ -10,6 +10,7 @@ use super::super::{
     ask,
     graph::{self, DiskNode, items},
     guest::Guest,
+    stack::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT, Stack},
 };
 use crate::{
     qmp::{Qmp, objects},
@@ -20,12 +21,10 @@ use crate::{
 const PREFIX: &str = "snap-";
 /// The targets of the copies that release 0.1.0 made.
 const RELEASED: [&str; 2] = ["snap-raw", "snap-file"];
-const ROOT: &str = "snap-root";
-const GROUP: &str = "snap-group";
 const FILTER: &str = "snap-cbw";
 /// Inside the filter, and deleted with it.
 const SCRATCH: &str = "snap-old";
-pub(super) const VIEW: &str = "snap-view";
+pub(super) const VIEW: &str = graph::SNAPSHOT_VIEW;
 
 pub(super) fn name(prefix: &str, disk: &DiskNode) -> String {
     format!("{prefix}{}", disk.key)
@@ -40,26 +39,22 @@ async fn add(guest: &Guest, client: &Qmp, node: Value) -> Result<(), HypervisorE
     ask(guest, client, "blockdev-add", node).await.map(drop)
 }
 
-/// Puts a root on top of a disk, and returns the node below it.
-pub(super) async fn add_root(
-    guest: &Guest,
-    client: &Qmp,
-    disk: &DiskNode,
-) -> Result<String, HypervisorError> {
-    let top = graph::top(guest, client, disk).await?;
-    graph::raise(guest, client, disk, &name(ROOT, disk), &name(GROUP, disk)).await.map(|()| top)
+/// Puts the two roots on top of a disk between which the filter will be.
+pub(super) async fn add_roots(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<(), HypervisorError> {
+    let stack = Stack::lock(guest, client).await;
+    stack.push_root(disk, &name(BASE, disk)).await?;
+    stack.push_root(disk, &name(ROOT, disk)).await
 }
 
-/// Adds the filter beside that root.
+/// Adds the filter beside the upper root.
 pub(super) async fn add_filter(
     guest: &Guest,
     client: &Qmp,
     disk: &DiskNode,
-    top: &str,
     scratch: &DiskAddress,
 ) -> Result<(), HypervisorError> {
     let filter = json!({
-        "driver": "copy-before-write", "node-name": name(FILTER, disk), "file": top, "discard": "unmap",
+        "driver": "copy-before-write", "node-name": name(FILTER, disk), "file": name(BASE, disk), "discard": "unmap",
         "target": objects::disk(&name(SCRATCH, disk), scratch), "on-cbw-error": "break-snapshot",
     });
     add(guest, client, filter).await
@@ -72,18 +67,8 @@ pub(super) async fn activate(
     client: &Qmp,
     disks: &[&DiskNode],
 ) -> Result<(), HypervisorError> {
-    // QEMU aborts if it is to reopen nothing.
-    if disks.is_empty() {
-        return Ok(());
-    }
-    let root = |disk: &&DiskNode| {
-        json!({
-            "driver": "throttle", "node-name": name(ROOT, disk), "throttle-group": name(GROUP, disk),
-            "file": name(FILTER, disk), "discard": "unmap",
-        })
-    };
-    let roots: Vec<Value> = disks.iter().map(root).collect();
-    ask(guest, client, "blockdev-reopen", json!({ "options": roots })).await?;
+    let moves = Vec::from_iter(disks.iter().map(|disk| (name(ROOT, disk), name(FILTER, disk))));
+    Stack::lock(guest, client).await.move_roots(&moves).await?;
     for disk in disks {
         let view =
             json!({ "driver": "snapshot-access", "node-name": name(VIEW, disk), "file": name(FILTER, disk) });
@@ -97,26 +82,23 @@ pub(super) async fn exist(guest: &Guest, client: &Qmp) -> Result<bool, Hyperviso
     Ok(!named(&graph::nodes(guest, client).await?, "node-name", PREFIX).is_empty())
 }
 
-/// Removes the nodes of a snapshot at any stage, including those of release 0.1.0. No job uses them.
+/// Removes the nodes of a snapshot at any stage, including those of earlier releases.
 pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    let stack = Stack::lock(guest, client).await;
     delete_all(guest, client, &[VIEW]).await?;
     // An interruption can leave a filter beside its root, or a root above the device's node. Either is in the way below.
     let nodes = graph::nodes(guest, client).await?;
-    for node in [ROOT, FILTER].map(|prefix| named(&nodes, "node-name", prefix)).concat() {
+    for node in [ROOT, FILTER, BASE].map(|prefix| named(&nodes, "node-name", prefix)).concat() {
         let _refused_if_in_use = client.execute("blockdev-del", json!({ "node-name": node })).await;
     }
     for disk in graph::disks(guest, client).await? {
-        for node in [ROOT, FILTER].map(|prefix| name(prefix, &disk)) {
-            if graph::top(guest, client, &disk).await? == node {
-                graph::lower(guest, client, &disk, &node).await?;
-            }
+        for node in [ROOT, FILTER, BASE].map(|prefix| name(prefix, &disk)) {
+            stack.remove(&disk, &node).await?;
         }
     }
     // None should be left, and QEMU's refusal says why one is.
-    delete_all(guest, client, &[ROOT, FILTER]).await?;
-    for group in named(&ask(guest, client, "qom-list", json!({ "path": "/objects" })).await?, "name", GROUP) {
-        ask(guest, client, "object-del", json!({ "id": group })).await?;
-    }
+    delete_all(guest, client, &[ROOT, FILTER, BASE]).await?;
+    stack.remove_idle_groups().await?;
     delete_all(guest, client, &RELEASED).await
 }
 
@@ -136,7 +118,7 @@ mod tests {
 
     #[test]
     fn names_fit_into_qemu_and_no_prefix_contains_another() {
-        let prefixes = [ROOT, FILTER, SCRATCH, VIEW];
+        let prefixes = [ROOT, FILTER, BASE, SCRATCH, VIEW];
         let key = graph::DiskKey::of(Uuid::nil());
         let nodes: Value =
             prefixes.iter().map(|prefix| json!({ "node-name": format!("{prefix}{key}") })).collect();

@@ -1,0 +1,165 @@
+//! Changes the nodes between a disk and its device, in the ways that a writing guest's QEMU survives.
+//!
+//! Mirrors, resyncs, snapshots and moves share this stack, and end in any order. Three rules keep them apart:
+//!
+//! - A filter sits on the disk or on a *root* of its own, which is a throttle node without limits. QEMU 7.2 keeps a
+//!   filter's dirty bitmap on the node below it, and aborts if that node goes away first. A root can also be moved to
+//!   another node, so anything can be removed from the middle of the stack.
+//! - The stack changes only while a [`Stack`] is held. So no job ends by itself: a failed mirror pauses.
+//! - A mirror is bypassed before it is aborted. QEMU 7.2 and 10.0 free its `in_flight_bitmap` without waiting for the
+//!   guest's writes, which then corrupt the heap or fault.
+
+use serde_json::{Value, json};
+use tokio::sync::MutexGuard;
+
+use super::{
+    super::HypervisorError,
+    ask, block_jobs,
+    graph::{self, DiskNode, Graph, items},
+    guest::Guest,
+};
+use crate::qmp::Qmp;
+
+/// The prefix of the root of a mirror or a resync.
+pub(super) const JOB_ROOT: &str = "r-";
+/// The prefix of the root below a snapshot's filter.
+pub(super) const SNAPSHOT_BASE: &str = "snap-base";
+/// The prefix of the root above a snapshot's filter.
+pub(super) const SNAPSHOT_ROOT: &str = "snap-root";
+/// Each kind of root, with the prefix of its throttle group. Running guests of earlier releases have these names.
+const GROUPS: [(&str, &str); 3] =
+    [(JOB_ROOT, "g-"), (SNAPSHOT_BASE, "snap-lower"), (SNAPSHOT_ROOT, "snap-group")];
+
+/// Returns the throttle group of a node, if it is a root.
+fn group_of(node: &str) -> Option<String> {
+    GROUPS.iter().find_map(|(root, group)| Some(format!("{group}{}", node.strip_prefix(root)?)))
+}
+
+fn root_options(root: &str, below: &str) -> Value {
+    json!({
+        "driver": "throttle", "node-name": root, "throttle-group": group_of(root), "file": below, "discard": "unmap",
+    })
+}
+
+/// Exclusive access to the stacks of a guest's disks. No other lock of the guest is taken while it is held.
+pub(super) struct Stack<'a> {
+    pub(super) guest: &'a Guest,
+    pub(super) client: &'a Qmp,
+    _turn: MutexGuard<'a, ()>,
+}
+
+impl<'a> Stack<'a> {
+    pub(super) async fn lock(guest: &'a Guest, client: &'a Qmp) -> Self {
+        Stack { guest, client, _turn: guest.stack_turn.lock().await }
+    }
+
+    pub(super) async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
+        ask(self.guest, self.client, command, arguments).await
+    }
+
+    async fn graph(&self) -> Result<Graph, HypervisorError> {
+        Graph::query(self.guest, self.client).await
+    }
+
+    /// Returns the node that a disk's device uses, or the topmost node if it has no device.
+    pub(super) async fn top(&self, disk: &DiskNode) -> Result<String, HypervisorError> {
+        if !disk.has_device {
+            return Ok(self.graph().await?.topmost(&disk.key.node()).to_owned());
+        }
+        Ok(self.ask("qom-get", graph::drive(disk)).await?.as_str().unwrap_or_default().to_owned())
+    }
+
+    /// Connects a disk's device, if it has one, to a node. QEMU first completes the requests in flight.
+    pub(super) async fn set_top(&self, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
+        // QEMU aborts if a device is given the node that it has.
+        if !disk.has_device || self.top(disk).await? == node {
+            return Ok(());
+        }
+        let mut arguments = graph::drive(disk);
+        arguments["value"] = json!(node);
+        self.ask("qom-set", arguments).await.map(drop)
+    }
+
+    /// Puts a root on top of a disk's stack.
+    pub(super) async fn push_root(&self, disk: &DiskNode, root: &str) -> Result<(), HypervisorError> {
+        self.ask("object-add", json!({ "qom-type": "throttle-group", "id": group_of(root) })).await?;
+        self.ask("blockdev-add", root_options(root, &self.top(disk).await?)).await?;
+        self.set_top(disk, root).await
+    }
+
+    /// Moves each root onto another node, at one instant at which none of them has a request in flight.
+    pub(super) async fn move_roots(&self, moves: &[(String, String)]) -> Result<(), HypervisorError> {
+        // QEMU aborts if it is to reopen nothing.
+        if moves.is_empty() {
+            return Ok(());
+        }
+        let options = Vec::from_iter(moves.iter().map(|(root, below)| root_options(root, below)));
+        self.ask("blockdev-reopen", json!({ "options": options })).await.map(drop)
+    }
+
+    /// Connects the device or the root above a node to the node below it. Returns whether the node exists.
+    async fn bypass(&self, disk: &DiskNode, node: &str) -> Result<bool, HypervisorError> {
+        let graph = self.graph().await?;
+        let Some(below) = graph.below(node) else { return Ok(false) };
+        let roots = graph.above(node).into_iter().filter(|it| group_of(it).is_some());
+        self.move_roots(&Vec::from_iter(roots.map(|root| (root.to_owned(), below.to_owned())))).await?;
+        if self.top(disk).await? == node {
+            self.set_top(disk, below).await?;
+        }
+        Ok(true)
+    }
+
+    /// Removes a node that belongs to no job from any position in a stack, if it exists.
+    pub(super) async fn remove(&self, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
+        if self.bypass(disk, node).await? {
+            self.ask("blockdev-del", json!({ "node-name": node })).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the roots that a disk's jobs have left.
+    pub(super) async fn remove_idle_roots(&self, disk: &DiskNode) -> Result<(), HypervisorError> {
+        let graph = self.graph().await?;
+        for root in graph.stacked_on(&disk.key.node()).into_iter().rev() {
+            if root.starts_with(JOB_ROOT) && graph.above(root).iter().all(|it| group_of(it).is_some()) {
+                self.remove(disk, root).await?;
+            }
+        }
+        self.remove_idle_groups().await
+    }
+
+    /// Removes the throttle groups that have no root.
+    pub(super) async fn remove_idle_groups(&self) -> Result<(), HypervisorError> {
+        let nodes = graph::nodes(self.guest, self.client).await?;
+        let used = Vec::from_iter(items(&nodes).filter_map(|node| group_of(node["node-name"].as_str()?)));
+        let objects = self.ask("qom-list", json!({ "path": "/objects" })).await?;
+        for name in Vec::from_iter(items(&objects).filter_map(|object| object["name"].as_str())) {
+            if GROUPS.iter().any(|(_, group)| name.starts_with(group)) && used.iter().all(|it| it != name) {
+                self.ask("object-del", json!({ "id": name })).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a synchronous mirror. `options` are the arguments of `blockdev-mirror` that differ between its uses.
+    pub(super) async fn start_mirror(&self, mut options: Value) -> Result<(), HypervisorError> {
+        options["copy-mode"] = json!("write-blocking");
+        options["auto-dismiss"] = json!(false);
+        // These pause the job, not the guest.
+        options["on-source-error"] = json!("stop");
+        options["on-target-error"] = json!("stop");
+        self.ask("blockdev-mirror", options).await.map(drop)
+    }
+
+    /// Takes a mirror out of the path of the guest's writes, after which it can be aborted. QEMU does not notice that
+    /// the target misses writes from here on. Its main loop waits for the requests in flight, so the target must not hang.
+    pub(super) async fn detach_mirror(&self, disk: &DiskNode, job: &str) -> Result<(), HypervisorError> {
+        // A mirror that 0.2.0 or earlier started ends by itself after an error, unless it is paused.
+        if block_jobs::pause(self.guest, self.client, job).await?
+            && let Some(filter) = self.graph().await?.filter_of(job)
+        {
+            self.bypass(disk, filter).await?;
+        }
+        Ok(())
+    }
+}
