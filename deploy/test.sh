@@ -72,7 +72,7 @@ fi
 labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
 case "${1-}" in
 '') selection=$(echo "$labs" | sed 's/^/--skip /') ;;
---labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install --skip schedules::long_ --skip plans_for_larger" ;;
+--labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install --skip schedules::long_ --skip copy_failures::long:: --skip plans_for_larger" ;;
 --long) selection= ;;
 esac
 

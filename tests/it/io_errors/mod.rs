@@ -82,7 +82,7 @@ impl Shell {
     }
 }
 
-/// The operator's QMP socket of web1 on node2.
+/// The operator's QMP socket of web1.
 pub(crate) struct Monitor {
     stream: BufReader<UnixStream>,
     /// The names of the events received so far.
@@ -90,8 +90,13 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
+    /// Connects on node2.
     pub(crate) fn open(cluster: &Cluster) -> Self {
-        let mut monitor = Monitor { stream: BufReader::new(connect(cluster, 2, "o")), events: Vec::new() };
+        Self::on(cluster, 2)
+    }
+
+    pub(crate) fn on(cluster: &Cluster, node: u32) -> Self {
+        let mut monitor = Monitor { stream: BufReader::new(connect(cluster, node, "o")), events: Vec::new() };
         monitor.execute("qmp_capabilities", json!({}));
         monitor
     }
@@ -102,7 +107,8 @@ impl Monitor {
             .unwrap();
         loop {
             let mut line = String::new();
-            self.stream.read_line(&mut line).unwrap();
+            let read = self.stream.read_line(&mut line);
+            assert!(matches!(read, Ok(1..)), "QEMU died or hangs in {command}: {read:?}");
             let line: Value = serde_json::from_str(&line).unwrap();
             self.events.extend(line["event"].as_str().map(str::to_owned));
             if line["id"] == 1 {

@@ -1,12 +1,12 @@
 //! Migrations between nodes that differ: in their CPU, or in their QEMU.
 
-use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command, time::Duration};
+use std::fs;
 
 use super::guests::{disks_have_their_own_data, label_disks, nics, shell};
 use crate::{
-    cluster::{Cluster, run, start, wait_for},
+    cluster::Cluster,
     guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid},
-    python::tests_dir,
+    node_programs::{has_qemu_7, prefer, qemu_10, restart_node, wrapper},
     tools::not_run,
 };
 
@@ -19,27 +19,6 @@ fn two_nodes() -> Option<Cluster> {
     Some(cluster(2))
 }
 
-/// Makes node2 prefer the programs in a directory: the daemon searches a fixed `PATH`.
-fn give_programs_to_node2(cluster: &Cluster, bin: &Path) {
-    restart_node2(
-        cluster,
-        &format!("mount -t tmpfs none /usr/local/sbin; ln -s {}/* /usr/local/sbin", bin.display()),
-    );
-}
-
-/// Restarts node2's daemon in a mount namespace of its own, which shell commands set up.
-fn restart_node2(cluster: &Cluster, setup: &str) {
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    let inner = cluster.devcluster_command(&["start", "node2"]);
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
-    command.arg(inner.get_program()).args(inner.get_args());
-    run(command).exits(0);
-    wait_for("node2 is reachable", || {
-        cluster.ok("node list --live --no-headers -o state node2").stdout.trim() == "online"
-    });
-}
-
 #[test]
 fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
     let Some(cluster) = two_nodes() else { return };
@@ -48,7 +27,7 @@ fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
         |line| if str::starts_with(line, "model name") { "model name\t: Other CPU 3000" } else { line };
     let text = fs::read_to_string("/proc/cpuinfo").unwrap();
     fs::write(&cpuinfo, text.lines().map(other).collect::<Vec<_>>().join("\n")).unwrap();
-    restart_node2(&cluster, &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()));
+    restart_node(&cluster, 2, &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()));
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=host host1");
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=Nehalem named1");
 
@@ -69,11 +48,8 @@ fn a_failed_migration_reports_what_the_receiving_qemu_said() {
     let Some(cluster) = two_nodes() else { return };
     // This QEMU gives every guest less memory than it should, which only the receiver can notice.
     let bin = cluster.dir().join("odd");
-    fs::create_dir(&bin).unwrap();
-    let program = bin.join("qemu-system-x86_64");
-    fs::write(&program, "#!/bin/sh\nexec /usr/bin/qemu-system-x86_64 \"$@\" -m size=48M\n").unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    give_programs_to_node2(&cluster, &bin);
+    wrapper(&bin, "qemu-system-x86_64", "exec /usr/bin/qemu-system-x86_64 \"$@\" -m size=48M");
+    restart_node(&cluster, 2, &prefer(&bin));
     cluster.ok("instance add -t diskless -n node1 -m 64M -o none web1");
     let before = pid(&cluster, 1, "web1");
 
@@ -87,20 +63,12 @@ fn a_failed_migration_reports_what_the_receiving_qemu_said() {
 /// Only `--long` runs it: it downloads QEMU 10.
 #[test]
 fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
-    let mut version = Command::new("qemu-system-x86_64");
-    version.arg("--version");
-    if !run(version).stdout.contains("version 7.2") {
+    if !has_qemu_7() {
         return not_run("a migration from QEMU 7.2 to 10: this needs Debian 12");
     }
-    let fetch = Command::new(tests_dir().join("guest/qemu10.sh"));
-    let unpacked = start(fetch, "").finish_within(Duration::from_secs(600)).exits(0).stdout;
     let Some(cluster) = two_nodes() else { return };
-    // Guests run as users of their own, which may not be able to enter the checkout.
-    let newer = cluster.dir().join("qemu10");
-    let mut copy = Command::new("cp");
-    copy.args(["-a", unpacked.trim()]).arg(&newer);
-    run(copy).exits(0);
-    give_programs_to_node2(&cluster, &newer.join("bin"));
+    let newer = qemu_10(&cluster);
+    restart_node(&cluster, 2, &prefer(&newer.join("bin")));
     // One NIC: QEMU 7.2 cannot take the state of a second user-mode NIC from a newer release.
     cluster.ok("instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M -m 112M -o tiny web1");
     booted(&cluster, 1, "web1", 1);
