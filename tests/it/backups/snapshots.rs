@@ -80,3 +80,15 @@ fn no_move_or_removal_of_a_node_or_pool_loses_a_snapshot() {
     cluster.ok("instance snapshot remove web1");
     cluster.ok("node remove node2");
 }
+
+#[test]
+fn a_rollback_names_the_settings_that_it_takes_back() {
+    let cluster = Cluster::up(2);
+    cluster.ok("instance add -t mirror -n node1:node2 -s 1M -o none --no-start web1");
+    cluster.ok("instance snapshot create web1");
+    cluster.ok("instance modify -B on_failure=recover --net add web1");
+    cluster
+        .ok("instance snapshot rollback -f web1")
+        .says(&["on_failure=recover becomes on_failure=restart", "NIC 1 is not in the snapshot"]);
+    cluster.ok("instance snapshot rollback -f web1").does_not_say("warning");
+}

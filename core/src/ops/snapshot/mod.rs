@@ -5,3 +5,4 @@ pub(super) mod create;
 pub(super) mod remove;
 pub(super) mod rollback;
 mod rollback_nics;
+mod rollback_settings;

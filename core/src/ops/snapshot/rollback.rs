@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{common, rollback_nics};
+use super::{common, rollback_nics, rollback_settings};
 use crate::{
     calls::{BackupCall, VolumeCopy},
     devices::Device,
@@ -124,6 +124,7 @@ impl Operation for SnapshotRollback {
         warnings.extend(newer.map(|(index, disk)| {
             format!("disk {} is not in the snapshot, and is removed", disk.label(index))
         }));
+        warnings.extend(rollback_settings::warnings(given.cluster, before, &after));
         // The data must be recoverable even if the old configuration no longer suits the cluster.
         warnings.extend(
             guest::check(given.cluster, &after)
