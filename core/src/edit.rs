@@ -13,7 +13,8 @@ use crate::{
     master_address::MasterAddress,
     model::{
         CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
-        NodeMode, Roll, Tracked, Transition, backup::BackupSchedules,
+        NodeMode, Roll, Tracked, Transition,
+        backup::{BackupSchedules, ExportChange},
     },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
@@ -136,6 +137,11 @@ pub enum Edit {
     /// An export is new.
     ExportPut {
         export: Box<Export>,
+    },
+    /// An export's record changes, if it still exists.
+    ExportChange {
+        export: Uuid,
+        change: ExportChange,
     },
     /// An export is gone.
     ExportRemove {
@@ -288,6 +294,7 @@ impl Edit {
             | Edit::BackupSchedulesSet { .. }
             | Edit::TransitionSet { .. }
             | Edit::TrackedPut { .. }
+            | Edit::ExportChange { .. }
             | Edit::ExportRemove { .. }
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
@@ -331,7 +338,7 @@ impl Edit {
             | Edit::GuardSet { instance, .. }
             | Edit::CopiesSettle { instance, .. } => ConfigPart::Instance(instance.clone()),
             Edit::ExportPut { export } => ConfigPart::Export(export.uuid),
-            Edit::ExportRemove { export } => ConfigPart::Export(*export),
+            Edit::ExportChange { export, .. } | Edit::ExportRemove { export } => ConfigPart::Export(*export),
             Edit::ImagePut { image } => ConfigPart::Image(image.name.clone()),
             Edit::ImageRemove { image } => ConfigPart::Image(image.clone()),
             Edit::ClientPut { client } => ConfigPart::Client(client.name.clone()),
@@ -403,6 +410,7 @@ impl Edit {
             Edit::TransitionSet { transition } => cluster.transition = transition,
             Edit::TrackedPut { tracked } => track(cluster, tracked),
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),
+            Edit::ExportChange { export, change } => change_export(cluster, export, change),
             Edit::ExportRemove { export } => drop(cluster.exports.remove(&export)),
             Edit::ImagePut { image } => cluster.images.insert(image.name.clone(), image),
             Edit::ImageRemove { image } => drop(cluster.images.remove(&image)),
@@ -423,6 +431,12 @@ impl Edit {
             Edit::CleanupPut { id, cleanup } => drop(cluster.cleanups.insert(id, cleanup)),
             Edit::CleanupRemove { id } => drop(cluster.cleanups.remove(&id)),
         }
+    }
+}
+
+fn change_export(cluster: &mut Cluster, export: Uuid, change: ExportChange) {
+    if let Some(export) = cluster.exports.get_mut(&export) {
+        export.change(change);
     }
 }
 
@@ -472,6 +486,10 @@ fn was_frozen(saved: Uuid, outputs: &[Output]) -> bool {
 }
 
 fn fill_export(export: &mut Export, outputs: &[Output]) {
+    // An export that was found on its node is complete already.
+    if !export.path.is_empty() {
+        return;
+    }
     if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
         export.path = path;
     }

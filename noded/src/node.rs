@@ -60,7 +60,7 @@ pub(crate) struct Node {
     pub(crate) share: Option<Arc<ShareProbe>>,
     pub(crate) heartbeats: Option<Heartbeats>,
     pub(crate) exports: Arc<dyn ExportStore>,
-    export_dir: PathBuf,
+    pub(crate) export_dir: PathBuf,
     pub(crate) captures: ActiveCaptures,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,

@@ -350,6 +350,15 @@ impl NodeService for NodeGrpc {
         pools::query(Arc::clone(&self.node), request.into_inner()).await.map(Response::new)
     }
 
+    async fn list_backups(
+        &self,
+        request: Request<v1::ListBackupsRequest>,
+    ) -> Result<Response<v1::ListBackupsResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        manifests::list(self.node.export_dir.clone(), request.into_inner()).await.map(Response::new)
+    }
+
     async fn read_manifest(
         &self,
         request: Request<v1::ReadManifestRequest>,

@@ -4938,6 +4938,14 @@ pub struct VolumeCopy {
     #[prost(uint64, tag = "3")]
     pub size_mib: u64,
 }
+/// The place of a generation on its node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GenerationRef {
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
 /// A call about snapshots or backup generations.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupCall {
@@ -5004,7 +5012,7 @@ pub mod backup_call {
         #[prost(string, optional, tag = "3")]
         pub parent: ::core::option::Option<::prost::alloc::string::String>,
     }
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Publish {
         #[prost(string, tag = "1")]
         pub directory: ::prost::alloc::string::String,
@@ -5012,6 +5020,9 @@ pub mod backup_call {
         pub name: ::prost::alloc::string::String,
         #[prost(string, tag = "3")]
         pub manifest: ::prost::alloc::string::String,
+        /// The older generations that stay while the job prunes others. The node confirms that it has them.
+        #[prost(message, repeated, tag = "4")]
+        pub kept: ::prost::alloc::vec::Vec<super::GenerationRef>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Prune {
@@ -5143,6 +5154,51 @@ pub mod backup_image {
         External(External),
         #[prost(message, tag = "6")]
         Dump(Dump),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBackupsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    /// Continues a listing after this directory.
+    #[prost(string, tag = "2")]
+    pub after: ::prost::alloc::string::String,
+    /// The directories to leave out.
+    #[prost(string, repeated, tag = "3")]
+    pub skipped: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBackupsResponse {
+    /// In ascending order.
+    #[prost(message, repeated, tag = "1")]
+    pub directories: ::prost::alloc::vec::Vec<BackupDirectory>,
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+}
+/// The directory of a plain export, or of generations.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupDirectory {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<backup_directory::Entry>,
+    /// Why its content is unknown.
+    #[prost(string, optional, tag = "4")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Nested message and enum types in `BackupDirectory`.
+pub mod backup_directory {
+    /// An export that has a manifest.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Entry {
+        /// Unset for a plain export.
+        #[prost(string, optional, tag = "1")]
+        pub name: ::core::option::Option<::prost::alloc::string::String>,
+        /// The number of disks, from the first, whose files exist.
+        #[prost(uint32, tag = "2")]
+        pub disks: u32,
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9578,6 +9634,9 @@ pub struct BackupRemove {
     /// Removes the plain export and all generations.
     #[prost(bool, tag = "4")]
     pub all: bool,
+    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
+    #[prost(string, optional, tag = "5")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_INSTANCE_START.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14208,6 +14267,9 @@ pub struct Output {
     /// Whether a staged generation builds on its parent.
     #[prost(bool, tag = "11")]
     pub continues_chain: bool,
+    /// Whether one of the generations in Publish.kept is missing or damaged.
+    #[prost(bool, tag = "20")]
+    pub kept_is_damaged: bool,
     /// The space that a published generation takes.
     #[prost(uint64, optional, tag = "12")]
     pub stored_bytes: ::core::option::Option<u64>,
@@ -14489,6 +14551,9 @@ pub struct ReadManifestRequest {
     /// By default the newest.
     #[prost(uint32, optional, tag = "4")]
     pub generation: ::core::option::Option<u32>,
+    /// The prefix of its files, which tells two generations with one number apart.
+    #[prost(string, optional, tag = "5")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadManifestResponse {
@@ -14497,6 +14562,11 @@ pub struct ReadManifestResponse {
     /// The manifest is the config.ini of a Ganeti export.
     #[prost(bool, tag = "2")]
     pub is_ganeti: bool,
+    /// For a generation: whether it has a parent, and the space that its files take.
+    #[prost(bool, tag = "3")]
+    pub is_incremental: bool,
+    #[prost(uint64, tag = "4")]
+    pub stored_bytes: u64,
 }
 /// A step of a move between Ganeti and Muster.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -15079,6 +15149,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ReadManifest"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the plain exports and the generations in the export directory. Since protocol 4.
+        pub async fn list_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ListBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ListBackups"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reads the files of a Ganeti on this host.
         pub async fn read_ganeti(
             &mut self,
@@ -15220,6 +15315,14 @@ pub mod node_service_server {
             request: tonic::Request<super::ReadManifestRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReadManifestResponse>,
+            tonic::Status,
+        >;
+        /// Lists the plain exports and the generations in the export directory. Since protocol 4.
+        async fn list_backups(
+            &self,
+            request: tonic::Request<super::ListBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
             tonic::Status,
         >;
         /// Reads the files of a Ganeti on this host.
@@ -15842,6 +15945,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadManifestSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ListBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBackupsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListBackupsRequest>
+                    for ListBackupsSvc<T> {
+                        type Response = super::ListBackupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::list_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -17567,6 +17715,15 @@ pub struct ExportInfo {
     /// As in SnapshotInfo.
     #[prost(string, tag = "9")]
     pub consistency: ::prost::alloc::string::String,
+    /// The instance to which it belongs; unset if that is unknown.
+    #[prost(string, optional, tag = "10")]
+    pub owner_uuid: ::core::option::Option<::prost::alloc::string::String>,
+    /// The present name of that instance; unset if it was removed.
+    #[prost(string, optional, tag = "11")]
+    pub owner: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the node lacked its files when it was last asked.
+    #[prost(bool, tag = "12")]
+    pub missing: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodeHooksRequest {

@@ -120,6 +120,9 @@ pub(crate) enum BackupOperation {
         /// Remove the plain export and all generations
         #[arg(long, conflicts_with = "generation")]
         all: bool,
+        /// If several instances had the name: the UUID of the export that is meant; with --all, of any one of that instance
+        #[arg(long, value_name = "UUID")]
+        uuid: Option<uuid::Uuid>,
         #[command(flatten)]
         operation: OperationFlags,
     },

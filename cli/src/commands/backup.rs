@@ -24,10 +24,17 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Result<(), Failure> {
     match verb {
         BackupVerb::Query(query) => show::exports(connection, query).await,
-        BackupVerb::Operation(BackupOperation::Remove { names, node: None, generation, all, operation }) => {
+        BackupVerb::Operation(BackupOperation::Remove {
+            names,
+            node: None,
+            generation,
+            all,
+            uuid,
+            operation,
+        }) => {
             let known = exports(connection, Vec::new()).await?;
             let removed = |instance: InstanceName| {
-                Ok(BackupRemove { node: node_of(&known, &instance)?, instance, generation, all })
+                Ok(BackupRemove { node: node_of(&known, &instance)?, instance, generation, all, uuid })
             };
             let operations = names.into_iter().map(removed).collect::<Result<Vec<_>, Failure>>()?;
             operation::carry_out(connection, OperationBatch::all(operations, operation)).await
@@ -58,16 +65,24 @@ async fn exports(connection: &ConnectionFlags, nodes: Vec<NodeName>) -> Result<V
     Ok(answer(master.queries().list_exports(ListExportsRequest { nodes: texts(nodes) })).await?.exports)
 }
 
+/// Iterates over the names that find an export: its own, and the present one of its owner.
+fn names(export: &ExportInfo) -> impl Iterator<Item = &String> {
+    export.owner.iter().chain([&export.instance])
+}
+
 /// Returns an instance's full name, and the nodes that store its exports, or those with a generation if any has it.
 fn nodes_of(
     exports: &[ExportInfo],
     instance: &InstanceName,
     generation: Option<u32>,
 ) -> Result<(InstanceName, Vec<NodeName>), Failure> {
-    let exported: SharedMap<InstanceName, ()> =
-        exports.iter().filter_map(|export| Some((InstanceName::parse(&export.instance).ok()?, ()))).collect();
+    let exported: SharedMap<InstanceName, ()> = exports
+        .iter()
+        .flat_map(names)
+        .filter_map(|name| Some((InstanceName::parse(name).ok()?, ())))
+        .collect();
     let instance = instance.meant(&exported).unwrap_or(instance);
-    let of_instance = exports.iter().filter(|export| export.instance == instance.as_str());
+    let of_instance = exports.iter().filter(|export| names(export).any(|name| name == instance.as_str()));
     let is_meant =
         |export: &&ExportInfo| export.generation.as_ref().is_some_and(|it| Some(it.number) == generation);
     let narrows = of_instance.clone().any(|export| is_meant(&export));
@@ -110,8 +125,8 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         BackupOperation::Remove { node: None, .. } | BackupOperation::Verify { node: None, .. } => {
             return Err(Failure::Usage("specify the node that stores the export, with -n".to_owned()));
         }
-        BackupOperation::Remove { names, node: Some(node), generation, all, operation } => {
-            let remove = |instance| BackupRemove { instance, node: node.clone(), generation, all };
+        BackupOperation::Remove { names, node: Some(node), generation, all, uuid, operation } => {
+            let remove = |instance| BackupRemove { instance, node: node.clone(), generation, all, uuid };
             OperationBatch::all(names.into_iter().map(remove), operation)
         }
         BackupOperation::Export {
@@ -129,13 +144,12 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             warn_if_given(long_sleep, "--long-sleep", "the transfer needs no extra time to start");
             let shutdown_timeout_s = timeout.seconds;
             let export = BackupExport {
-                instance: name,
-                node,
                 no_shutdown: noshutdown,
                 shutdown_timeout_s,
                 incremental,
                 keep,
                 schedule,
+                ..BackupExport::new(name, node)
             };
             OperationBatch::one(export, operation)
         }

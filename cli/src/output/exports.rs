@@ -14,8 +14,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
 /// The fields that are added to either if a generation is listed.
 pub(crate) const OF_GENERATIONS: [&str; 4] = ["generation", "type", "stored", "schedule"];
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str =
-    "size ctime shutdown path uuid generation type stored schedule consistency prefix";
+pub(crate) const OWN: &str = "size ctime shutdown path uuid generation type stored schedule consistency prefix owner owner_uuid missing";
 
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
@@ -60,4 +59,14 @@ pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
         Value::optional(export.generation.as_ref(), |it| Value::text(&it.name))
     })
     .about(Kind::Text, "Start of the generation's file names"),
+    field("owner", "Owner", |export: &ExportInfo| {
+        Value::optional(export.owner.as_ref(), |it| Value::text(it))
+    })
+    .about(Kind::Host, "Present name of the instance to which it belongs"),
+    field("owner_uuid", "OwnerUUID", |export: &ExportInfo| {
+        Value::optional(export.owner_uuid.as_ref(), |it| Value::text(it))
+    })
+    .about(Kind::Text, "UUID of that instance, which may have been removed"),
+    field("missing", "Missing", |export: &ExportInfo| Value::Bool(export.missing))
+        .about(Kind::Bool, "Whether the node lacks its files"),
 ];

@@ -14,6 +14,13 @@ pub struct VolumeCopy {
     pub size_mib: u64,
 }
 
+/// The place of a generation on its node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GenerationRef {
+    pub directory: Uuid,
+    pub name: GenerationName,
+}
+
 /// A call about snapshots or backup generations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action")]
@@ -39,7 +46,14 @@ pub enum BackupCall {
     /// Starts a generation. It builds on `parent` if that is intact, and otherwise warns.
     Stage { directory: Uuid, name: GenerationName, parent: Option<GenerationName> },
     /// Completes a generation by writing its manifest.
-    Publish { directory: Uuid, name: GenerationName, manifest: String },
+    Publish {
+        directory: Uuid,
+        name: GenerationName,
+        manifest: String,
+        /// The older generations that stay while the job prunes others. The node confirms that it has them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        kept: Vec<GenerationRef>,
+    },
     /// Removes generations, staged or published. Their successors inherit the data that they need.
     Prune { directory: Uuid, names: Vec<GenerationName> },
     /// Reads generations, from the oldest, and compares them with their checksums.

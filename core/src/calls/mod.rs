@@ -25,7 +25,7 @@ mod node;
 mod os;
 mod volume;
 
-pub use backup::{BackupCall, BackupImage, VolumeCopy};
+pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
@@ -208,6 +208,9 @@ pub struct Output {
     /// Whether a staged generation builds on its parent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continues_chain: bool,
+    /// Whether a generation that retention would keep is missing or damaged, so that none may be pruned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kept_is_damaged: bool,
     /// The space that a published generation takes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_bytes: Option<u64>,

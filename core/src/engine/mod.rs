@@ -33,6 +33,7 @@ mod call_id;
 mod deferral;
 mod elected;
 mod ending;
+mod exports;
 mod filtering;
 mod follow_up;
 mod guards;
@@ -84,7 +85,7 @@ use crate::{
     edit::ConfigPart,
     hooks::{Env, HookPhase, HookPolicy, NodeReport},
     locks::LockTable,
-    model::{CleanupId, Cluster},
+    model::{CleanupId, Cluster, backup::ExportChange},
     names::NodeName,
     ops::GLOBAL_PREFIX,
     placement::{Hosts, Ledger},
@@ -146,6 +147,8 @@ pub enum Input {
     Guards(NodeName, Vec<GuardReport>),
     /// The store may lack commits, after `master-failover --no-voting` or a restore.
     CommitsLost,
+    /// The master has compared exports with the files on their node.
+    ExportsChecked(Vec<(Uuid, ExportChange)>),
     /// The job filters are replaced.
     JobFilters(Vec<JobFilter>),
 }
@@ -431,6 +434,7 @@ impl Engine {
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
             Input::CommitsLost => self.discard_proofs(),
+            Input::ExportsChecked(changes) => self.exports_checked(changes),
             Input::JobFilters(filters) => self.change_filters(filters, now),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),

@@ -225,6 +225,7 @@ impl Engine {
             unreachable!("job {id} commits at another stage")
         };
         let plan = &mut prepared.plan;
+        super::exports::skip_unsafe_pruning(plan, outputs);
         let mut edits: Vec<Edit> = plan.edits.iter().cloned().chain(extra_edits).collect();
         edits.iter_mut().for_each(|edit| edit.fill(outputs));
         plan.cleanups.iter_mut().for_each(|(call, _)| call.fill(outputs));

@@ -20,8 +20,15 @@ use crate::{
 pub struct Export {
     /// Names the directory of a plain export.
     pub uuid: Uuid,
-    /// The instance that was exported.
+    /// The name that the instance had at the time. Another may have it now, so decisions go by `owner`.
     pub instance: InstanceName,
+    /// The UUID of the exported instance, or of the one that was restored in its place. Releases before 0.3.0 wrote it only
+    /// to the manifest, so it is `None` until the master has read that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Uuid>,
+    /// Whether its node lacked its files when it was last asked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_missing: bool,
     /// The node that has it.
     pub node: NodeName,
     /// The directory on that node.
@@ -49,6 +56,14 @@ pub struct Export {
 }
 
 impl Export {
+    /// Names it in a message, such as `generation 2 of db`.
+    pub fn describe(&self) -> String {
+        match self.number() {
+            Some(number) => format!("generation {number} of {}", self.instance),
+            None => format!("the plain export of {}", self.instance),
+        }
+    }
+
     /// Returns the image file of the disk at an index: `sda.raw`, `sdb.raw` and so on.
     pub fn image(index: usize) -> String {
         format!("{}.raw", Export::disk_name(index))

@@ -261,6 +261,8 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
     Export {
         generation: None,
         uuid: uuid(300),
+        owner: (instance == "web1").then(|| uuid(101)),
+        is_missing: false,
         instance: instance_name(instance),
         node: node_name(node),
         path: format!("/srv/exports/{instance}"),

@@ -506,6 +506,7 @@ operations! {
     ganeti::finish::GanetiFinish,
 }
 
+pub use backup::export::ExportContext;
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;

@@ -100,6 +100,7 @@ pub(super) fn prepare_checked<O: Operation>(
     let mut plan = op.plan(given, checked);
     stamp_instances(&mut plan, given);
     plan.warnings.extend(snapshot::common::left_behind(given.cluster, &plan));
+    plan.warnings.extend(super::backup::owners::colocated(given.cluster, &plan));
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
     let (nodes, mut post_offline) = node_sets(nodes, given.cluster, &plan);
     let hook_prefix = O::ROW.prefix_in(given.cluster.hooks.version);

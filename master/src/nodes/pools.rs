@@ -11,6 +11,7 @@ use super::{CallError, NodeClient, link::Link};
 
 /// A node answers within 20 s, even about a pool that hangs.
 const QUERY_LIMIT: Duration = Duration::from_secs(25);
+const LIST_BACKUPS_PROTOCOL: u32 = 4;
 
 impl NodeClient {
     /// Returns the definitions of the added pools among these. A pool cannot be removed while a call needs it.
@@ -50,6 +51,23 @@ impl NodeClient {
             link.node().read_manifest(v1::ReadManifestRequest { context, ..request }).await
         };
         self.ask_storage(protocol2::BACKUPS, read).await
+    }
+
+    /// Lists a page of the export directory. Returns `None` if the node's protocol lacks the call.
+    ///
+    /// # Errors
+    /// When the node is not reached or refuses.
+    pub async fn list_backups(
+        &self,
+        request: v1::ListBackupsRequest,
+    ) -> Result<Option<v1::ListBackupsResponse>, CallError> {
+        if self.link().await?.info.protocol < LIST_BACKUPS_PROTOCOL {
+            return Ok(None);
+        }
+        let list = |link: Arc<Link>, context| async move {
+            link.node().list_backups(v1::ListBackupsRequest { context, ..request }).await
+        };
+        self.ask_storage(protocol2::BACKUPS, list).await.map(Some)
     }
 
     /// Reads a part of Ganeti's files, as JSON.

@@ -150,7 +150,7 @@ impl QueryService for Queries {
         let nodes: Vec<&NodeName> =
             nodes_named(&cluster, &wanted)?.into_iter().map(|node| &node.name).collect();
         let exports = cluster.exports.values().filter(|export| nodes.contains(&&export.node));
-        let exports = exports.map(convert::export_info).collect();
+        let exports = muster_proto::convert::backup::export_infos(&cluster, exports);
         Ok(Response::new(v1::ListExportsResponse { exports }))
     }
 

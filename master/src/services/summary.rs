@@ -10,6 +10,7 @@ use muster_core::{
     model::{Cluster, Instance, InstancesByNode},
 };
 use muster_proto::{
+    convert::backup::export_infos,
     convert::query as convert,
     v1::{self, summary_service_server::SummaryService},
 };
@@ -96,16 +97,20 @@ impl SummaryService for Summaries {
         let cluster = self.0.handle.cluster()?;
         let all = cluster.exports.values();
         let exports = if let Some(name) = request.into_inner().instance {
-            all.filter(|export| export.instance.as_str() == name).map(convert::export_info).collect()
+            let instance = cluster.instances.values().find(|it| it.name.as_str() == name);
+            let named = all.filter(|export| {
+                export.instance.as_str() == name || instance.is_some_and(|it| export.belongs_to(it))
+            });
+            export_infos(&cluster, named)
         } else {
             let mut newest = BTreeMap::new();
             for export in all {
-                let kept = newest.entry(&export.instance).or_insert(export);
-                if export.created_ms > kept.created_ms {
+                let kept = newest.entry((&export.instance, export.owner)).or_insert(export);
+                if (!export.is_missing, export.created_ms) > (!kept.is_missing, kept.created_ms) {
                     *kept = export;
                 }
             }
-            newest.into_values().map(convert::export_info).collect()
+            export_infos(&cluster, newest.into_values())
         };
         Ok(Response::new(v1::ListExportsResponse { exports }))
     }

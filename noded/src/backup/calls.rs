@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use muster_core::calls::{BackupCall, Output};
+use muster_host::error_chain;
 
-use super::{Result, capture, directory::Directory, error::check_cancel, generations, prune, snapshots};
+use super::{
+    Result, capture, directory::Directory, error::check_cancel, generations, inventory, prune, snapshots,
+};
 use crate::{hypervisor::CaptureRequest, node::Node, storage::Task};
 
 pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_>) -> Result<Output> {
@@ -30,8 +33,17 @@ pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_
         BackupCall::Stage { directory, name, parent } => {
             generations::stage(&on.backup_path(*directory), name, parent.as_ref(), task.cancel)
         }
-        BackupCall::Publish { directory, name, manifest } => {
-            generations::publish(&Directory::own(&on.backup_path(*directory))?, name, manifest, task.cancel)
+        BackupCall::Publish { directory, name, manifest, kept } => {
+            let directory = Directory::own(&on.backup_path(*directory))?;
+            let mut output = generations::publish(&directory, name, manifest, task.cancel)?;
+            if let Err(error) = inventory::confirm(&on.export_dir, (&directory, name), kept, task.cancel) {
+                check_cancel(task.cancel)?;
+                output.kept_is_damaged = true;
+                output.warnings.push(format!(
+                    "nothing is pruned, because a generation to keep is unusable: {}; run gnt-backup verify, and \
+                     remove the damaged generations", error_chain(&error)));
+            }
+            Ok(output)
         }
         BackupCall::Prune { directory, names } => {
             prune::prune(&on.backup_path(*directory), names, &|| check_cancel(task.cancel)).map(done)

@@ -18,6 +18,7 @@ use super::{
     directory::{Directory, MANIFEST},
     error::{damaged, read_failed},
     generations,
+    layer::Layer,
 };
 use crate::{
     backup::BackupError,
@@ -35,19 +36,29 @@ pub(crate) fn manifest(
     path: &FilePath,
     roots: &[FilePath],
     number: Option<u32>,
+    prefix: Option<&str>,
 ) -> Result<ReadManifestResponse> {
     let directory = Directory::external(path, roots)?;
     let mut all = Vec::from_iter(directory.generations(MANIFEST)?);
+    all.retain(|name| prefix.is_none_or(|prefix| name.as_str() == prefix));
     all.sort_by(|left, right| left.parts().cmp(&right.parts()));
     let number_of = |name: &GenerationName| name.parts().map(|(_, number)| number);
-    let own = |manifest| ReadManifestResponse { manifest, is_ganeti: false };
+    let own = |manifest| ReadManifestResponse { manifest, ..Default::default() };
     match (all.iter().rfind(|name| number.is_none() || number_of(name) == number), number) {
-        (Some(name), _) => Ok(own(generations::read_manifest(&directory, name)?.0)),
+        (Some(name), _) => Ok(ReadManifestResponse {
+            is_incremental: Layer::open(&directory, name, 0).is_ok_and(|layer| layer.parent.is_some()),
+            stored_bytes: generations::stored_bytes(&directory, name)?,
+            ..own(generations::read_manifest(&directory, name)?.0)
+        }),
         (None, None) if directory.entries()?.iter().any(|file| file == EXPORT_MANIFEST) => {
             directory.text(EXPORT_MANIFEST).map(own)
         }
         (None, None) if directory.entries()?.iter().any(|file| file == GANETI_MANIFEST) => {
-            Ok(ReadManifestResponse { manifest: directory.text(GANETI_MANIFEST)?, is_ganeti: true })
+            Ok(ReadManifestResponse {
+                manifest: directory.text(GANETI_MANIFEST)?,
+                is_ganeti: true,
+                ..Default::default()
+            })
         }
         (None, None) => Err(BackupError::Refused(format!(
             "{path} has no manifest: name the directory of one instance's backups, or one with Ganeti's {GANETI_MANIFEST}"

@@ -60,7 +60,7 @@ pub(super) fn read_manifest(directory: &Directory, name: &GenerationName) -> Res
 }
 
 /// Checks the tables and the lists of checksums of a generation.
-fn check_structure(
+pub(super) fn check_structure(
     directory: &Directory,
     name: &GenerationName,
     sizes: Vec<u64>,
@@ -98,8 +98,15 @@ pub(super) fn stage(
     make_private_dir(path)?;
     path.parent().map_or(Ok(()), sync_dir)?;
     let (directory, mut output) = (Directory::own(path)?, Output::default());
+    // A job from a restored store may have run before.
+    if directory.path_of(name, MANIFEST).exists() {
+        return Err(BackupError::Refused(format!(
+            "generation {name} exists already: see gnt-cluster reconcile"
+        )));
+    }
     // One job at a time writes here, so these are of attempts whose undo has failed.
-    let stale = Vec::from_iter(directory.generations(STAGED)?.into_iter().filter(|it| it != name));
+    let is_stale = |it: &GenerationName| it != name && !directory.path_of(it, MANIFEST).exists();
+    let stale = Vec::from_iter(directory.generations(STAGED)?.into_iter().filter(is_stale));
     if let Some(Err(error)) =
         (!stale.is_empty()).then(|| prune::remove(&directory, &stale, &|| check_cancel(cancel)))
     {
@@ -147,15 +154,21 @@ pub(super) fn publish(
     remove_file(&directory.path_of(name, STAGED))?;
     remove_file(&directory.path.join(SUSPECT))?;
     directory.sync()?;
-    let files = directory.entries()?.into_iter().filter(|file| file.starts_with(name.as_str()));
-    let bytes = files
-        .filter_map(|file| Some(directory.path.join(file).metadata().ok()?.blocks() * STAT_BLOCK_BYTES))
-        .sum();
     Ok(Output {
         path: Some(directory.path.display().to_string()),
-        stored_bytes: Some(bytes),
+        stored_bytes: Some(stored_bytes(directory, name)?),
         ..Output::default()
     })
+}
+
+/// Returns the space that a generation's own files take.
+pub(super) fn stored_bytes(directory: &Directory, name: &GenerationName) -> Result<u64> {
+    let files = directory.entries()?.into_iter().filter(|file| file.starts_with(name.as_str()));
+    Ok(files
+        .filter_map(|file| {
+            Some(directory.path.join(file).symlink_metadata().ok()?.blocks() * STAT_BLOCK_BYTES)
+        })
+        .sum())
 }
 
 /// Verifies all of these generations, and names every one that cannot be restored.

@@ -12,6 +12,7 @@ mod directory;
 mod error;
 pub(crate) mod external;
 mod generations;
+pub(crate) mod inventory;
 mod layer;
 mod layer_writer;
 mod prune;

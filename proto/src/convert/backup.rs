@@ -1,14 +1,16 @@
 //! Converts snapshots, backup generations and schedules between protobuf and core types.
 
+use std::collections::BTreeMap;
+
 use muster_core::{
-    calls::{BackupCall, BackupImage, DumpName, Dumps, VolumeCopy},
+    calls::{BackupCall, BackupImage, DumpName, Dumps, GenerationRef, VolumeCopy},
     devices::DISKS_MAX,
     model::{
-        Export, Snapshot,
+        Cluster, Export, Snapshot,
         backup::{BackupSchedule, Generation},
     },
     node_access::FilePath,
-    ops::{ScheduleSettings, SnapshotRollback},
+    ops::{BackupExport, ScheduleSettings, SnapshotRollback},
     storage::VolumeRef,
 };
 
@@ -43,6 +45,21 @@ impl Field for VolumeCopy {
 
     fn write(self) -> Self::Wire {
         v1::VolumeCopy { from: self.from.write(), to: self.to.write(), size_mib: self.size_mib }
+    }
+}
+
+impl Field for GenerationRef {
+    type Wire = v1::GenerationRef;
+
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(GenerationRef {
+            directory: Field::read(field, wire.directory)?,
+            name: Field::read(field, wire.name)?,
+        })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::GenerationRef { directory: self.directory.write(), name: self.name.write() }
     }
 }
 
@@ -99,7 +116,7 @@ variants! {
     Capture { instance, export, volumes, since, tracked }
     Release { instance }
     Stage { directory, name, parent }
-    Publish { directory, name, manifest }
+    Publish { directory, name, manifest, kept }
     Prune { directory, names }
     Verify { directory, names }
 }
@@ -112,6 +129,24 @@ variants! {
     Changes { instance, disk, size_mib }
     External { path, roots, name, index, size_mib }
     Dump { path, roots, file, index, exported_mib, size_mib }
+}
+
+impl Message for BackupExport {
+    type Wire = v1::BackupExport;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        let v1::BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule } =
+            wire;
+        let op = BackupExport::new(Field::read("instance", instance)?, Field::read("node", node)?);
+        let schedule = Field::read("schedule", schedule)?;
+        Ok(BackupExport { no_shutdown, shutdown_timeout_s, incremental, keep, schedule, ..op })
+    }
+
+    fn write(self) -> Self::Wire {
+        let BackupExport { no_shutdown, shutdown_timeout_s, incremental, keep, .. } = self;
+        let (instance, node, schedule) = (self.instance.write(), self.node.write(), self.schedule.write());
+        v1::BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule }
+    }
 }
 
 impl Message for SnapshotRollback {
@@ -152,11 +187,11 @@ impl Field for ScheduleSettings {
     }
 }
 
-pub fn schedule_settings(schedule: &BackupSchedule) -> v1::ScheduleSettings {
+pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::ScheduleSettings {
     v1::ScheduleSettings {
         node: Some(schedule.node.to_string()),
         at: Some(schedule.at.into()),
-        instances: write_list(Some(schedule.instances.keys().cloned().collect())),
+        instances: write_list(Some(schedule.instance_names(cluster).into_iter().cloned().collect())),
         tags: Some(v1::TextList { items: schedule.tags.to_texts() }),
         keep_daily: Some(schedule.keep_daily),
         keep_weekly: Some(schedule.keep_weekly),
@@ -171,6 +206,13 @@ pub fn schedule_settings(schedule: &BackupSchedule) -> v1::ScheduleSettings {
 /// If one of them is not an absolute path.
 pub fn manifest_paths(request: v1::ReadManifestRequest) -> Result<(FilePath, Vec<FilePath>), WireError> {
     Ok((Field::read("path", request.path)?, Field::read("roots", request.roots)?))
+}
+
+/// Describes exports, with the present names of their owners.
+pub fn export_infos<'a>(cluster: &Cluster, exports: impl Iterator<Item = &'a Export>) -> Vec<v1::ExportInfo> {
+    let names = BTreeMap::from_iter(cluster.instances.values().map(|it| (Some(it.uuid), &it.name)));
+    let owner = |export: &Export| names.get(&export.owner).map(ToString::to_string);
+    exports.map(|it| v1::ExportInfo { owner: owner(it), ..super::query::export_info(it) }).collect()
 }
 
 pub(super) fn generation_info(export: &Export) -> Option<v1::GenerationInfo> {

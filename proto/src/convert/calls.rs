@@ -285,6 +285,7 @@ impl From<Output> for v1::Output {
             warnings: output.warnings,
             frozen_for: output.frozen_for.write(),
             continues_chain: output.continues_chain,
+            kept_is_damaged: output.kept_is_damaged,
             stored_bytes: output.stored_bytes,
         }
     }
@@ -314,6 +315,7 @@ impl TryFrom<v1::Output> for Output {
                 .collect(),
             frozen_for: Field::read("frozen_for", wire.frozen_for)?,
             continues_chain: wire.continues_chain,
+            kept_is_damaged: wire.kept_is_damaged,
             stored_bytes: wire.stored_bytes,
             warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()

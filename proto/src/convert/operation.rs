@@ -151,8 +151,7 @@ macro_rules! operations {
 }
 
 operations! {
-    BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule }
-    BackupRemove { instance, node, generation, all }
+    BackupRemove { instance, node, generation, all, uuid }
     BackupVerify { instance, node, generation }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
@@ -209,7 +208,7 @@ operations! {
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
-        GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport
+        BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport
 }
 
 #[cfg(test)]

@@ -137,7 +137,7 @@ macro_rules! new_fields {
 
 new_fields! {
     BackupExport { shutdown_timeout_s, incremental, keep, schedule }
-    BackupRemove { generation, all }
+    BackupRemove { generation, all, uuid }
     ClusterInit { defaults, ganeti_compat, allow_paths, address }
     ClusterModify { defaults, ganeti_compat, allow_paths, disallow_paths }
     DiskGrow { absolute, ignore_ipolicy }

@@ -269,6 +269,9 @@ pub fn export_info(export: &Export) -> v1::ExportInfo {
         size_mib: export.disks.iter().fold(0, |sum, disk| sum.saturating_add(disk.size_mib)),
         did_shutdown: export.did_shutdown,
         generation: backup::generation_info(export),
+        owner_uuid: export.owner.map(|uuid| uuid.to_string()),
+        owner: None,
+        missing: export.is_missing,
         consistency: export.consistency().as_str().to_owned(),
     }
 }

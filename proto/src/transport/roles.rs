@@ -260,6 +260,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/QueryPool", Roles::MASTER),
     ("/muster.v1.NodeService/ReadGaneti", Roles::MASTER),
     ("/muster.v1.NodeService/ReadManifest", Roles::MASTER),
+    ("/muster.v1.NodeService/ListBackups", Roles::MASTER),
     ("/muster.v1.HostShutdownService/StopGuests", Roles::MASTER),
     ("/muster.v1.HostShutdownService/AllowGuests", Roles::MASTER),
     ("/muster.v1.NodeImageService/StoreImage", Roles::MASTER),

@@ -3,7 +3,9 @@
 mod freezing;
 mod ganeti;
 mod generations;
+mod inventory;
 mod kills;
+mod owners;
 mod paths;
 mod running;
 mod schedules;
@@ -26,6 +28,18 @@ use crate::{
 /// Returns the rows of a listing, separated by spaces.
 fn list(cluster: &Cluster, command: &str, fields: &str) -> String {
     cluster.ok(&format!("{command} --no-headers --separator=: -o {fields}")).stdout.trim().replace('\n', " ")
+}
+
+/// Adds the schedule `nightly` for web1 on node2, at a time that no test reaches.
+fn add_schedule(cluster: &Cluster) {
+    let at = muster_core::hooks::timestamp(schedules::now_ms() + 12 * 3_600_000);
+    cluster.ok(&format!("backup schedule add -n node2 --instances web1 --at {} nightly", &at[11..16]));
+}
+
+/// Creates a stopped web1 on node1, writes to it, and returns its disks.
+fn create(cluster: &Cluster, byte: u8) -> Vec<Vec<u8>> {
+    cluster.ok("instance add -t file -n node1 -s 2M -o none --no-nics --no-start web1");
+    write(cluster, 1, byte)
 }
 
 fn disk_files(cluster: &Cluster, instance: &str) -> Vec<PathBuf> {

@@ -2,14 +2,14 @@
 
 use muster_core::hooks::timestamp;
 
-use super::list;
+use super::{add_schedule, create, list};
 use crate::{
     cluster::{Cluster, wait_for},
     guest_metrics::sample,
     web::{metrics::checked_metrics, serve},
 };
 
-fn now_ms() -> u64 {
+pub(super) fn now_ms() -> u64 {
     std::time::UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap()
 }
 
@@ -81,4 +81,16 @@ fn a_schedule_runs_jobs_with_hooks_and_reports_what_is_missed_or_failed() {
     cluster.ok("backup schedule modify --instances= nightly");
     assert_eq!(list(&cluster, "backup schedule list", "instances,tags,keep_daily"), ":prod:1");
     cluster.ok("backup schedule remove nightly").says(&["stay until"]);
+}
+
+#[test]
+fn an_instance_on_the_node_of_its_backups_is_reported() {
+    let cluster = Cluster::up(2);
+    create(&cluster, 1);
+    add_schedule(&cluster);
+    cluster.ok("instance move -f -n node2 web1").says(&["schedule nightly are both on node2"]);
+    cluster.ok("cluster verify").says(&["EBACKUPNODE", "web1", "both on node2"]);
+    cluster.ok("instance move -f -n node1 web1").does_not_say("both on");
+    cluster.ok("cluster verify").does_not_say("EBACKUPNODE");
+    cluster.ok("backup schedule modify -n node1 nightly").says(&["web1", "both on node1"]);
 }

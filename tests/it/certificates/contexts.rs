@@ -79,6 +79,8 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     ask!("NodeService/ReadImage", read);
     let manifest = v1::ReadManifestRequest { context: context.clone(), ..Default::default() };
     ask!("NodeService/ReadManifest", manifest);
+    let backups = v1::ListBackupsRequest { context: context.clone(), ..Default::default() };
+    ask!("NodeService/ListBackups", backups);
     ask!("NodeService/ReadGaneti", v1::ReadGanetiRequest { context: context.clone(), part: None });
     ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });

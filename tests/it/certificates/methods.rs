@@ -121,6 +121,7 @@ const TABLE: [(&str, Callers); 103] = [
     ("/muster.v1.NodeService/QueryPool", MASTERS),
     ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),
+    ("/muster.v1.NodeService/ListBackups", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),
     ("/muster.v1.NodeImageService/StoreImage", MASTERS),

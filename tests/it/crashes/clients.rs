@@ -116,7 +116,7 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             no_shutdown: random.permille(300),
             ..Default::default()
         }),
-        70..72 => Op::BackupRemove(v1::BackupRemove { generation: None, all: false, instance, node }),
+        70..72 => Op::BackupRemove(v1::BackupRemove { instance, node, ..Default::default() }),
         72..78 => Op::MirrorAdd(v1::MirrorAdd {
             instance,
             disk: "sda".to_owned(),

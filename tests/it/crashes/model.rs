@@ -24,8 +24,8 @@ pub(super) struct Instance {
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct Config {
     pub(super) instances: BTreeMap<String, Instance>,
-    /// Instance and node of each export.
-    exports: BTreeSet<(String, String)>,
+    /// The name, the node and the present owner of each export, sorted.
+    exports: Vec<(String, String, Option<String>)>,
     drained: BTreeSet<String>,
     timeout_max_ms: Option<u64>,
 }
@@ -46,9 +46,12 @@ pub(super) fn found(
         up: info.admin_up,
         copies: info.disks.iter().map(|disk| (disk.name.clone(), disk.mirrors.len())).collect(),
     };
+    let mut exports =
+        Vec::from_iter(exports.iter().map(|it| (it.instance.clone(), it.node.clone(), it.owner.clone())));
+    exports.sort();
     Config {
         instances: instances.iter().map(|info| (info.name.clone(), instance(info))).collect(),
-        exports: exports.iter().map(|export| (export.instance.clone(), export.node.clone())).collect(),
+        exports,
         drained: nodes.iter().filter(|node| node.drained).map(|node| node.name.clone()).collect(),
         timeout_max_ms: cluster.hooks.as_ref().and_then(|hooks| hooks.timeout_max_ms),
     }
@@ -77,7 +80,22 @@ pub(super) fn replay(mut config: Config, jobs: &[v1::Job]) -> Result<Config, Str
             format!("job {} ({}) succeeded and can't have: {:?}", job.id, job.summary, config.instances)
         })?;
     }
+    config.exports.sort();
     Ok(config)
+}
+
+fn pass_exports(config: &mut Config, from: &String, to: Option<&String>) {
+    for (_, _, owner) in config.exports.iter_mut().filter(|(_, _, owner)| owner.as_ref() == Some(from)) {
+        *owner = to.cloned();
+    }
+}
+
+/// Removes an instance's own export on a node, if it has one.
+fn remove_own_export(config: &mut Config, instance: &String, node: &String) -> Option<()> {
+    let index =
+        config.exports.iter().position(|(_, on, owner)| on == node && owner.as_ref() == Some(instance))?;
+    config.exports.remove(index);
+    Some(())
 }
 
 #[expect(clippy::too_many_lines, reason = "a few lines for each operation, side by side")]
@@ -88,15 +106,26 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
             let fresh = config.instances.insert(add.name.clone(), added(add)).is_none();
             fresh.then_some(())
         }
-        Op::InstanceRemove(remove) => config.instances.remove(&remove.instance).map(drop),
+        Op::InstanceRemove(remove) => {
+            pass_exports(config, &remove.instance, None);
+            config.instances.remove(&remove.instance).map(drop)
+        }
         Op::BackupExport(export) => {
             config.instances.get(&export.instance)?;
-            config.exports.insert((export.instance.clone(), export.node.clone()));
+            remove_own_export(config, &export.instance, &export.node);
+            config.exports.push((
+                export.instance.clone(),
+                export.node.clone(),
+                Some(export.instance.clone()),
+            ));
             Some(())
         }
-        Op::BackupRemove(remove) => {
-            config.exports.remove(&(remove.instance.clone(), remove.node.clone())).then_some(())
-        }
+        Op::BackupRemove(remove) => remove_own_export(config, &remove.instance, &remove.node).or_else(|| {
+            let named = config
+                .exports
+                .extract_if(.., |(name, node, _)| *name == remove.instance && *node == remove.node);
+            (named.count() == 1).then_some(())
+        }),
         Op::NodeModify(modify) => {
             if modify.drained? {
                 config.drained.insert(modify.name.clone());
@@ -130,6 +159,7 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
         }
         Op::InstanceRename(rename) => {
             let instance = config.instances.remove(&rename.instance)?;
+            pass_exports(config, &rename.instance, Some(&rename.new_name));
             let fresh = config.instances.insert(rename.new_name.clone(), instance).is_none();
             fresh.then_some(())
         }

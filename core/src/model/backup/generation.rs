@@ -5,8 +5,8 @@ use uuid::Uuid;
 
 use crate::{
     hooks::timestamp,
-    model::{Cluster, Consistency, Export},
-    names::{GenerationName, NodeName, ScheduleName},
+    model::{Consistency, Export},
+    names::{GenerationName, ScheduleName},
     params::{HvParams, Overrides},
 };
 
@@ -20,7 +20,7 @@ pub const BACKUP_DISK_MIB_MAX: u64 = 128 << 20;
 pub struct Generation {
     /// Names the directory on the node.
     pub directory: Uuid,
-    /// One more than that of the newest generation at the time.
+    /// Above all numbers that its instance, or its instance's name, had on the node at the time.
     pub number: u32,
     /// The schedule that prunes it. `--keep` prunes those that have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,16 +81,5 @@ impl Export {
             Some(Generation { was_frozen: true, .. }) => Consistency::Frozen,
             Some(_) | None => Consistency::Crash,
         }
-    }
-}
-
-impl Cluster {
-    /// Lists the exports of an instance on a node: the plain one, and then the generations from the oldest.
-    pub fn exports_of(&self, instance: &str, node: &NodeName) -> Vec<&Export> {
-        let mut found = Vec::from_iter(
-            self.exports.values().filter(|it| it.instance.as_str() == instance && it.node == *node),
-        );
-        found.sort_by_key(|export| export.number());
-        found
     }
 }

@@ -199,6 +199,8 @@ impl Manifest {
         Ok(Export {
             uuid: self.export,
             instance: self.instance,
+            owner: Some(self.instance_uuid),
+            is_missing: false,
             node: node.clone(),
             path: path.to_owned(),
             disks: self.disks.into_iter().enumerate().map(disk).collect::<Result<_, _>>()?,

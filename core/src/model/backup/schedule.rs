@@ -100,14 +100,29 @@ impl BackupSchedule {
         Retention { last: 1, daily: self.keep_daily, weekly: self.keep_weekly }
     }
 
+    fn selects(&self, instance: &Instance) -> bool {
+        self.instances.values().any(|uuid| *uuid == instance.uuid) || self.selects_by_label(instance)
+    }
+
+    fn selects_by_label(&self, instance: &Instance) -> bool {
+        self.instances.contains_key(&instance.name) || self.tags.iter().any(|tag| instance.tags.contains(tag))
+    }
+
+    /// Returns the present names of the instances that it lists, and the last known names of the removed ones.
+    pub fn instance_names<'a>(&'a self, cluster: &'a Cluster) -> BTreeSet<&'a InstanceName> {
+        let present = BTreeMap::from_iter(self.selected(cluster).map(|it| (it.uuid, &it.name)));
+        let namesakes = self.instances.keys().filter(|name| cluster.instances.contains_key(*name));
+        self.instances
+            .iter()
+            .map(|(name, uuid)| present.get(uuid).copied().unwrap_or(name))
+            .chain(namesakes)
+            .collect()
+    }
+
     /// Iterates over the instances that it selects.
     pub fn selected<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Instance> {
         let uuids = BTreeSet::from_iter(self.instances.values());
-        cluster.instances.values().filter(move |it| {
-            uuids.contains(&it.uuid)
-                || self.instances.contains_key(&it.name)
-                || self.tags.iter().any(|tag| it.tags.contains(tag))
-        })
+        cluster.instances.values().filter(move |it| uuids.contains(&it.uuid) || self.selects_by_label(it))
     }
 
     /// Returns when an instance's next backup is due, given the time of its last one. That may be long ago.
@@ -118,6 +133,21 @@ impl BackupSchedule {
             .chain(last_ms)
             .filter(|ms| *ms < now_ms + DAY_MS);
         self.at.next_ms(times.max().unwrap_or(0))
+    }
+}
+
+impl Cluster {
+    /// Returns a warning if one node has both the only copy of an instance's disk and all its scheduled backups.
+    pub fn colocated_backups(&self, instance: &Instance) -> Option<String> {
+        let (node, schedules) = (&instance.primary, self.backup_schedules.iter());
+        let (name, _) = schedules.clone().find(|(_, it)| it.node == *node && it.selects(instance))?;
+        let is_exposed = instance.disks.iter().any(|disk| disk.is_local() && disk.mirrors.is_empty())
+            && !schedules.clone().any(|(_, it)| it.node != *node && it.selects(instance))
+            && self.nodes.values().any(|other| other.name != *node && !other.hooks_only);
+        is_exposed.then(|| format!(
+            "its disks and its backups of schedule {name} are both on {node}, and would be lost together: move the \
+             instance, or add it to a schedule on another node"
+        ))
     }
 }
 

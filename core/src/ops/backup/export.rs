@@ -1,9 +1,11 @@
 //! OP_BACKUP_EXPORT: exports an instance's disks to a node, in place of its previous plain export there or as a
 //! [generation].
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::generation;
+use super::{deletion, generation, owners};
 use crate::{
     calls::{Call, Image, NodeCall},
     edit::Edit,
@@ -40,6 +42,24 @@ pub struct BackupExport {
     /// Adds an incremental generation that belongs to this schedule, and applies its retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleName>,
+    #[serde(default, skip_serializing_if = "ExportContext::is_empty")]
+    pub context: ExportContext,
+}
+
+/// The part of an export job that the master fills in.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExportContext {
+    /// The other names under which the instance has exports on the node. An import locks an export by its name.
+    pub former_names: BTreeSet<InstanceName>,
+    /// The highest number among its generations that are on the node, but not in the configuration.
+    pub unlisted_number: Option<u32>,
+}
+
+impl ExportContext {
+    fn is_empty(&self) -> bool {
+        *self == ExportContext::default()
+    }
 }
 
 impl BackupExport {
@@ -53,6 +73,7 @@ impl BackupExport {
             incremental: false,
             keep: None,
             schedule: None,
+            context: ExportContext::default(),
         }
     }
 
@@ -187,11 +208,12 @@ impl Operation for BackupExport {
     }
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster()
+        let locks = Locks::within_cluster()
             .exclusive(LockName::Instance(&self.instance))
             .shared(LockName::Node(&self.node))
-            .shared(LockName::Exports(&self.node))
-            .exclusive(LockName::Export(self.instance.as_str(), &self.node))
+            .shared(LockName::Exports(&self.node));
+        let names = self.context.former_names.iter().chain([&self.instance]);
+        names.fold(locks, |locks, name| locks.exclusive(LockName::Export(name.as_str(), &self.node)))
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
@@ -204,13 +226,15 @@ impl Operation for BackupExport {
         let (generation, older) = if self.is_incremental() || self.keep.is_some() {
             generation::check(self, given, instance).map(|(new, pruned)| (Some(new), pruned))?
         } else {
-            let exports = given.cluster.exports_of(self.instance.as_str(), &self.node).into_iter();
+            let exports = given.cluster.exports_of(instance, &self.node).into_iter();
             (None, exports.filter(|it| it.generation.is_none()).cloned().collect())
         };
         let export = Export {
             generation,
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             instance: self.instance.clone(),
+            owner: Some(instance.uuid),
+            is_missing: false,
             node: self.node.clone(),
             path: String::new(),
             disks: exported_disks(instance),
@@ -256,10 +280,10 @@ impl Operation for BackupExport {
             return generation::plan(self, given, checked, &name);
         }
         let on_target = |call: NodeCall| Call::Node(self.node.clone(), call);
-        let remove = |export: &Export| on_target(NodeCall::ExportRemove { export: export.uuid });
-
+        let discard = on_target(NodeCall::ExportRemove { export: export.uuid });
         let mut plan =
-            Plan::new().step(on_target(NodeCall::ExportStage { export: export.uuid }), remove(export));
+            Plan::new().step(on_target(NodeCall::ExportStage { export: export.uuid }), discard.clone());
+        plan.warnings.extend(owners::namesakes(given.cluster, instance, export));
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
         let files = if live { snapshots(given, instance) } else { disk_files(instance) };
         if live {
@@ -272,12 +296,9 @@ impl Operation for BackupExport {
         plan = self.plan_read(plan, given, instance, |plan| copies.fold(plan, Plan::harmless));
         let publish =
             NodeCall::ExportPublish { export: export.uuid, manifest: manifest::write(export, instance) };
-        plan = plan
-            .step(on_target(publish), remove(export))
-            .edit(Edit::ExportPut { export: Box::new(export.clone()) });
-        for old in older {
-            plan = plan.edit(Edit::ExportRemove { export: old.uuid }).cleanup(remove(old));
-        }
+        plan =
+            plan.step(on_target(publish), discard).edit(Edit::ExportPut { export: Box::new(export.clone()) });
+        plan = deletion::plan(plan, older);
         if live {
             for file in &files {
                 plan = plan.cleanup(volumes::remove(&instance.primary, file));
@@ -323,15 +344,7 @@ mod tests {
 
     fn check(cluster: &Cluster, instance: &str, node: &str, text: &str) {
         let (instance, node) = (examples::instance_name(instance), examples::node_name(node));
-        let op = BackupExport {
-            incremental: false,
-            keep: None,
-            schedule: None,
-            instance,
-            node,
-            no_shutdown: false,
-            shutdown_timeout_s: None,
-        };
+        let op = BackupExport::new(instance, node);
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 

@@ -4,15 +4,19 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::export::{BackupExport, Checked};
+use super::{
+    deletion,
+    export::{BackupExport, Checked},
+    owners,
+};
 use crate::{
-    calls::{BackupCall, BackupImage, Image},
+    calls::{BackupCall, BackupImage, GenerationRef, Image},
     edit::Edit,
     model::{
         Cluster, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest, sort_by_age},
     },
-    names::{GenerationName, InstanceName},
+    names::GenerationName,
     ops::{CheckInput, Plan, Refusal, lookup, plan_parts},
     params::{Overrides, Params},
     text,
@@ -29,10 +33,31 @@ const HARDWARE: [&str; 7] = [
     "use_localtime",
 ];
 
-fn generations<'a>(op: &BackupExport, cluster: &'a Cluster) -> Vec<&'a Export> {
-    let mut all = cluster.exports_of(op.instance.as_str(), &op.node);
+/// Lists the instance's own generations on the target node, from the oldest.
+fn generations<'a>(op: &BackupExport, cluster: &'a Cluster, instance: &Instance) -> Vec<&'a Export> {
+    let mut all = cluster.exports_of(instance, &op.node);
     all.retain(|export| export.generation.is_some());
     all
+}
+
+/// Whether the job's retention applies to a generation. A missing one must not take the place of one that exists.
+fn is_counted(op: &BackupExport, export: &Export) -> bool {
+    !export.is_missing && export.generation.as_ref().is_some_and(|it| it.schedule == op.schedule)
+}
+
+/// Whether no other generation follows this one in its directory. Release 0.2.0 let instances of one name share a
+/// directory, and only one of them may go on writing there.
+fn ends_directory(cluster: &Cluster, last: &Export) -> bool {
+    !cluster
+        .exports
+        .values()
+        .any(|it| it.node == last.node && it.directory() == last.directory() && it.number() > last.number())
+}
+
+/// Returns a number that neither the instance nor its name has on the node, so that both identify the generation.
+fn next_number(op: &BackupExport, cluster: &Cluster) -> u32 {
+    let listed = cluster.exports_named(op.instance.as_str(), &op.node).into_iter().filter_map(Export::number);
+    listed.chain(op.context.unlisted_number).max().unwrap_or(0).saturating_add(1)
 }
 
 fn retention(op: &BackupExport, cluster: &Cluster) -> Result<Retention, Refusal> {
@@ -66,11 +91,8 @@ pub(super) fn check(
             text::size(BACKUP_DISK_MIB_MAX)
         )));
     }
-    let all = generations(op, given.cluster);
-    let own = all
-        .iter()
-        .rev()
-        .filter(|export| export.generation.as_ref().is_some_and(|it| it.schedule == op.schedule));
+    let all = generations(op, given.cluster, instance);
+    let own = all.iter().rev().filter(|export| is_counted(op, export));
     let times = Vec::from_iter(
         std::iter::once(given.context.now_ms).chain(own.clone().map(|export| export.created_ms)),
     );
@@ -89,8 +111,9 @@ pub(super) fn check(
     let generation = Generation {
         directory: all
             .last()
+            .filter(|last| ends_directory(given.cluster, last))
             .map_or(plan_parts::fresh_uuid(given, plan_parts::FILES), |last| last.directory()),
-        number: all.last().and_then(|last| last.number()).unwrap_or(0).saturating_add(1),
+        number: next_number(op, given.cluster),
         schedule: op.schedule.clone(),
         is_incremental: false,
         stored_bytes: 0,
@@ -103,10 +126,18 @@ pub(super) fn check(
 }
 
 /// Returns the generation on which an incremental backup builds, or why there is none.
-fn parent<'a>(op: &BackupExport, cluster: &'a Cluster, new: &Export) -> Result<&'a Export, String> {
-    let last = generations(op, cluster)
+fn parent<'a>(
+    op: &BackupExport,
+    cluster: &'a Cluster,
+    instance: &Instance,
+    new: &Export,
+) -> Result<&'a Export, String> {
+    let last = generations(op, cluster, instance)
         .pop()
         .ok_or_else(|| format!("{} has no earlier generation of {}", op.node, op.instance))?;
+    if last.directory() != new.directory() {
+        return Err("another instance has continued its chain".to_owned());
+    }
     let shape = |disk: &ExportedDisk| (disk.slot, disk.size_mib);
     match last.disks.iter().map(shape).eq(new.disks.iter().map(shape)) {
         true => Ok(last),
@@ -115,22 +146,25 @@ fn parent<'a>(op: &BackupExport, cluster: &'a Cluster, new: &Export) -> Result<&
 }
 
 /// Lists the newest generation of an instance on each node.
-fn newest(cluster: &Cluster, instance: &InstanceName) -> Vec<Uuid> {
+fn newest(cluster: &Cluster, instance: &Instance) -> Vec<Uuid> {
     let mut all = Vec::from_iter(
-        cluster.exports.values().filter(|it| it.instance == *instance && it.generation.is_some()),
+        cluster.exports.values().filter(|it| it.belongs_to(instance) && it.generation.is_some()),
     );
-    all.sort_by_key(|export| export.number());
+    sort_by_age(&mut all);
     BTreeMap::from_iter(all.into_iter().map(|export| (&export.node, export.uuid))).into_values().collect()
 }
 
-/// Forgets generations of one directory at the commit, and prunes their files afterwards.
-pub(super) fn plan_prune(plan: Plan, generations: &[Export]) -> Plan {
-    let Some(first) = generations.first() else { return plan };
-    let names = generations.iter().filter_map(Export::generation_name).collect();
-    let edits = generations.iter().map(|export| Edit::ExportRemove { export: export.uuid });
-    edits
-        .fold(plan, Plan::edit)
-        .cleanup(plan_parts::backup(&first.node, BackupCall::Prune { directory: first.directory(), names }))
+/// Lists the older generations on which the pruning relies.
+fn kept(
+    op: &BackupExport,
+    cluster: &Cluster,
+    Checked { instance, older, .. }: &Checked,
+) -> Vec<GenerationRef> {
+    let mut kept = generations(op, cluster, instance);
+    kept.retain(|it| !older.is_empty() && is_counted(op, it) && older.iter().all(|old| old.uuid != it.uuid));
+    kept.iter()
+        .filter_map(|it| Some(GenerationRef { directory: it.directory(), name: it.generation_name()? }))
+        .collect()
 }
 
 pub(super) fn plan(
@@ -140,22 +174,26 @@ pub(super) fn plan(
     name: &GenerationName,
 ) -> Plan {
     let Checked { instance, export, older } = checked;
-    let (primary, directory, mut plan) = (&instance.primary, export.directory(), Plan::new());
-    let parent = op.is_incremental().then(|| parent(op, given.cluster, export));
-    let parent = parent.and_then(|found| {
-        found.map_err(|why| plan.warnings.push(format!("making a full backup: {why}"))).ok()
-    });
+    let (primary, directory) = (&instance.primary, export.directory());
+    let (parent, warning) =
+        match op.is_incremental().then(|| parent(op, given.cluster, instance, export)).transpose() {
+            Ok(parent) => (parent, None),
+            Err(why) => (None, Some(format!("making a full backup: {why}"))),
+        };
     let stage =
         BackupCall::Stage { directory, name: name.clone(), parent: parent.and_then(Export::generation_name) };
     let discard = BackupCall::Prune { directory, names: vec![name.clone()] };
-    plan = plan.step(plan_parts::backup(&op.node, stage), plan_parts::backup(&op.node, discard));
+    let mut plan =
+        Plan::new().step(plan_parts::backup(&op.node, stage), plan_parts::backup(&op.node, discard));
+    plan.warnings.extend(owners::namesakes(given.cluster, instance, export));
+    plan.warnings.extend(warning);
     plan = op.plan_read(plan, given, instance, |mut plan| {
         let capture = BackupCall::Capture {
             instance: instance.uuid,
             export: export.uuid,
             volumes: instance.disks.iter().map(|disk| disk.volume.name).collect(),
             since: parent.map(|it| it.uuid),
-            tracked: newest(given.cluster, &instance.name),
+            tracked: newest(given.cluster, instance),
         };
         let release = plan_parts::backup(primary, BackupCall::Release { instance: instance.uuid });
         plan = plan.step(plan_parts::backup(primary, capture), release.clone());
@@ -173,8 +211,12 @@ pub(super) fn plan(
         }
         plan.harmless(release)
     });
-    let publish =
-        BackupCall::Publish { directory, name: name.clone(), manifest: manifest::write(export, instance) };
+    let publish = BackupCall::Publish {
+        directory,
+        name: name.clone(),
+        manifest: manifest::write(export, instance),
+        kept: kept(op, given.cluster, checked),
+    };
     plan = plan.harmless(plan_parts::backup(&op.node, publish));
-    plan_prune(plan.edit(Edit::ExportPut { export: Box::new(export.clone()) }), older)
+    deletion::plan(plan.edit(Edit::ExportPut { export: Box::new(export.clone()) }), older)
 }

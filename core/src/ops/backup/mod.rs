@@ -1,6 +1,10 @@
 //! Operations on exports of instances.
 
+mod deletion;
 pub(super) mod export;
 mod generation;
+pub(super) mod owners;
 pub(super) mod remove;
+#[cfg(test)]
+mod tests;
 pub(super) mod verify;

@@ -1,11 +1,10 @@
 //! OP_BACKUP_REMOVE: removes an instance's export on a node from the configuration, then deletes its files.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-use super::generation;
+use super::{deletion, owners};
 use crate::{
-    calls::{Call, NodeCall},
-    edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
@@ -24,6 +23,9 @@ pub struct BackupRemove {
     /// Removes the plain export and all generations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
+    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uuid: Option<Uuid>,
 }
 
 /// The instances that a node stores exports of.
@@ -60,24 +62,66 @@ pub(crate) fn no_export(cluster: &Cluster, node: &NodeName, name: &str) -> Refus
     })
 }
 
-/// Returns one generation of an instance on a node, or all its exports there. The list is never empty.
+/// Returns the exports on a node that a name and a number can mean, from the oldest. The list is never empty.
 pub(crate) fn select<'a>(
     cluster: &'a Cluster,
     instance: &str,
     node: &NodeName,
     generation: Option<u32>,
 ) -> Result<Vec<&'a Export>, Refusal> {
-    let all = cluster.exports_of(instance, node);
+    let mut all = cluster.exports_named(instance, node);
     if all.is_empty() {
         return Err(no_export(cluster, node, instance));
     }
     let Some(number) = generation else { return Ok(all) };
-    all.iter().find(|export| export.number() == generation).map(|export| vec![*export]).ok_or_else(|| {
+    if all.iter().all(|export| export.number() != generation) {
+        all.sort_by_key(|export| export.number());
         let known = Vec::from_iter(
             all.iter().map(|it| it.number().map_or("a plain export".to_owned(), |it| it.to_string())),
         );
-        Refusal(format!("node {node} has no generation {number} of {instance}; it has {}", known.join(", ")))
-    })
+        return Err(Refusal(format!(
+            "node {node} has no generation {number} of {instance}; it has {}",
+            known.join(", ")
+        )));
+    }
+    all.retain(|export| export.number() == generation);
+    Ok(all)
+}
+
+/// Refuses to guess which of these exports is meant, and tells how to choose one with `flag`.
+pub(crate) fn ambiguous(cluster: &Cluster, name: &str, exports: &[&Export], flag: &str) -> Refusal {
+    let choices =
+        Vec::from_iter(exports.iter().map(|it| {
+            format!("{flag}={} for {} ({})", it.uuid, it.describe(), owners::describe(cluster, it))
+        }));
+    Refusal(format!("the name {name} is ambiguous: specify {}", choices.join(", or ")))
+}
+
+impl BackupRemove {
+    /// Narrows the matching exports to those that are meant, so that a reused name deletes nothing of another instance.
+    fn choose<'a>(&self, cluster: &Cluster, mut found: Vec<&'a Export>) -> Result<Vec<&'a Export>, Refusal> {
+        if let Some(uuid) = self.uuid {
+            let owner = found.iter().find(|it| it.uuid == uuid).map(|it| it.owner).ok_or_else(|| {
+                Refusal(format!(
+                    "--uuid={uuid} does not match the name, node and generation: see gnt-backup list -o +uuid"
+                ))
+            })?;
+            found.retain(|it| it.uuid == uuid || (self.all && it.owner == owner));
+            return Ok(found);
+        }
+        let present = cluster.instances.get(&self.instance).filter(|_| self.generation.is_none());
+        if let Some(instance) = present.filter(|instance| found.iter().any(|it| it.belongs_to(instance))) {
+            found.retain(|it| it.belongs_to(instance));
+            return Ok(found);
+        }
+        let mut choices = found.clone();
+        choices.dedup_by(|one, other| self.all && one.owner == other.owner);
+        let is_clear = match choices.iter().any(|it| cluster.owner_of(it).is_some()) {
+            true => choices.len() == 1 && present.is_none(),
+            false => choices.len() == 1 || self.all,
+        };
+        if is_clear { Ok(found) } else { Err(ambiguous(cluster, self.instance.as_str(), &choices, "--uuid")) }
+    }
 }
 
 impl Operation for BackupRemove {
@@ -110,7 +154,7 @@ impl Operation for BackupRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Vec<Export>, Refusal> {
-        let BackupRemove { instance, node, generation, all } = self;
+        let BackupRemove { instance, node, generation, all, uuid: _ } = self;
         lookup::node(given.cluster, node)?;
         if *all && generation.is_some() {
             return Err(Refusal("specify one generation or all, not both".to_owned()));
@@ -122,22 +166,27 @@ impl Operation for BackupRemove {
                 "node {node} has only generations of {instance}: specify --generation N or --all"
             )));
         }
-        Ok(found.into_iter().cloned().collect())
+        Ok(self.choose(given.cluster, found)?.into_iter().cloned().collect())
     }
 
-    fn plan(&self, _given: CheckInput<'_>, exports: &Vec<Export>) -> Plan {
-        let (plain, generations) = exports.split_at(exports.partition_point(|it| it.generation.is_none()));
-        // On a node that is away the files are removed when it is back.
-        plain.iter().fold(generation::plan_prune(Plan::new(), generations), |plan, export| {
-            plan.edit(Edit::ExportRemove { export: export.uuid })
-                .cleanup(Call::Node(self.node.clone(), NodeCall::ExportRemove { export: export.uuid }))
-        })
+    fn plan(&self, given: CheckInput<'_>, exports: &Vec<Export>) -> Plan {
+        let mut left = given.cluster.exports_named(self.instance.as_str(), &self.node);
+        left.retain(|it| (self.all || it.number() == self.generation) && !exports.contains(it));
+        left.dedup_by_key(|it| it.owner);
+        let warnings = left.iter().map(|it| {
+            format!("backups of {} stay under the name {}", owners::describe(given.cluster, it), it.instance)
+        });
+        deletion::plan(Plan { warnings: warnings.collect(), ..Plan::new() }, exports)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let remove = |cluster: Cluster| {
             let (instance, node) = (examples::instance_name("web1"), examples::node_name("node2"));
-            (cluster, examples::context(), BackupRemove { instance, node, generation: None, all: false })
+            (
+                cluster,
+                examples::context(),
+                BackupRemove { instance, node, generation: None, all: false, uuid: None },
+            )
         };
         let mut without_instance = examples::cluster();
         without_instance.instances.remove(&examples::instance_name("web1"));
@@ -163,6 +212,7 @@ mod tests {
             let op = BackupRemove {
                 generation: None,
                 all: false,
+                uuid: None,
                 instance: examples::instance_name(instance),
                 node: examples::node_name(node),
             };

@@ -60,13 +60,13 @@ impl Operation for BackupVerify {
     }
 
     fn plan(&self, _given: CheckInput<'_>, exports: &Vec<Export>) -> Plan {
-        let (plain, generations) = exports.split_at(exports.partition_point(|it| it.generation.is_none()));
-        let names = generations.iter().filter_map(Export::generation_name).collect();
-        let verify = generations
-            .first()
-            .map(|it| NodeCall::Backup(BackupCall::Verify { directory: it.directory(), names }));
-        let calls =
-            verify.into_iter().chain(plain.iter().map(|it| NodeCall::ExportCheck { export: it.uuid }));
+        let calls = exports.chunk_by(|one, other| one.directory() == other.directory()).map(|group| {
+            let (first, names) = (&group[0], group.iter().filter_map(Export::generation_name).collect());
+            match first.generation {
+                Some(_) => NodeCall::Backup(BackupCall::Verify { directory: first.directory(), names }),
+                None => NodeCall::ExportCheck { export: first.uuid },
+            }
+        });
         calls.map(|call| Call::Node(self.node.clone(), call)).fold(Plan::new(), Plan::harmless)
     }
 

@@ -133,6 +133,8 @@ impl Translation<'_> {
         let seconds: Option<u64> = head.optional("timestamp", "a number", parsed)?;
         let export = Export {
             uuid: Uuid::nil(),
+            owner: None,
+            is_missing: false,
             instance: instance.required("name", "a host name", |name| InstanceName::parse(name).ok())?,
             node: self.source.node.clone(),
             path: self.source.export.clone(),

@@ -15,7 +15,7 @@ use crate::{
     node_access::FilePath,
     ops::{
         Change, InstanceAdd, IpChange, Plan, Refusal,
-        backup::{export::exported_nics, remove},
+        backup::{export::exported_nics, owners, remove},
         lookup,
         network::allocation,
         plan_parts, volumes,
@@ -111,17 +111,26 @@ impl ImportSource {
                 Err(Refusal("a UUID names one export: omit the generation".to_owned()))
             }
             Some(export) => Ok(export),
-            None => {
-                // The plain export is the first, and the newest generation the last.
-                let all = remove::select(cluster, &self.export, &self.node, self.generation)?;
-                let (first, last) = (all[0], all[all.len() - 1]);
-                Ok(if first.generation.is_none() && first.created_ms > last.created_ms {
-                    first
-                } else {
-                    last
-                })
-            }
+            None => self.find_by_name(cluster),
         }
+    }
+
+    /// Returns the generation that is listed under the name, or by default the newest export, preferably of the instance that
+    /// has the name now.
+    fn find_by_name<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+        let mut all = remove::select(cluster, &self.export, &self.node, self.generation)?;
+        let instance = cluster.instances.values().find(|it| it.name.as_str() == self.export);
+        let is_preferred = |export: &&Export| match self.generation {
+            Some(_) => export.instance.as_str() == self.export,
+            None => instance.is_some_and(|it| export.belongs_to(it)),
+        };
+        if all.iter().any(is_preferred) {
+            all.retain(is_preferred);
+        }
+        if self.generation.is_some() && all.len() > 1 {
+            return Err(remove::ambiguous(cluster, &self.export, &all, "--src-dir"));
+        }
+        Ok(all[all.len() - 1])
     }
 
     /// Returns the export, if its node can be used.
@@ -176,6 +185,14 @@ impl ImportSource {
                 true => plan.harmless(install::import(cluster, instance, dumps)),
                 false => plan_raw_dumps(plan, &dumps, export, instance),
             };
+        }
+        plan = owners::plan_restore(plan, cluster, export, instance);
+        if export.is_missing {
+            plan.warnings.push(format!(
+                "{} was not found on {}: gnt-cluster reconcile shows what the node has",
+                export.describe(),
+                export.node
+            ));
         }
         match (self.path(), &export.generation) {
             // All others are checked while they are read.

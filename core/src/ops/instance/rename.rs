@@ -68,9 +68,9 @@ impl Operation for InstanceRename {
 
     fn plan(&self, given: CheckInput<'_>, after: &Instance) -> Plan {
         let mut plan = Plan::new();
-        if given.cluster.exports.values().any(|it| it.instance == self.instance && it.generation.is_some()) {
+        if given.cluster.exports.values().any(|it| it.belongs_to(after) && it.instance == self.instance) {
             plan.warnings.push(format!(
-                "its backup generations keep the name {}, and are no longer pruned",
+                "its backups stay listed as {}, and its later ones still prune or replace them",
                 self.instance
             ));
         }

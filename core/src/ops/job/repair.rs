@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    calls::{Call, GanetiCall, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall, VolumeCall},
+    calls::{
+        BackupCall, Call, GanetiCall, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall,
+        VolumeCall,
+    },
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
@@ -124,6 +127,9 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         NodeCall::DiskRemove { disk } => !is_configured(cluster, disk),
         NodeCall::DiskClose { disk, .. } => !is_configured(cluster, &(*disk).into()),
         NodeCall::Volume(call) => volume_call_is_wanted(cluster, node, call),
+        NodeCall::Backup(BackupCall::Prune { names, .. }) => {
+            !cluster.exports.values().any(|it| it.generation_name().is_some_and(|name| names.contains(&name)))
+        }
         NodeCall::Backup(call) => !call.copies().iter().any(|copy| is_configured(cluster, &copy.to)),
         NodeCall::Ganeti(call) => ganeti_call_is_wanted(cluster, call),
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),

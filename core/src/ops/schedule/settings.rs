@@ -117,5 +117,9 @@ pub(super) fn plan(cluster: &Cluster, name: &ScheduleName, after: Option<&Backup
         plan.warnings.push(format!("schedule {name} selects no instance at present"));
     }
     schedules.extend(after.map(|schedule| (name.clone(), schedule.clone())));
-    plan.edit(Edit::BackupSchedulesSet { schedules: Arc::new(schedules) })
+    let changed = Cluster { backup_schedules: Arc::new(schedules), ..cluster.clone() };
+    let exposed = cluster.instances.values().filter(|it| cluster.colocated_backups(it).is_none());
+    plan.warnings
+        .extend(exposed.filter_map(|it| Some(format!("{}: {}", it.name, changed.colocated_backups(it)?))));
+    plan.edit(Edit::BackupSchedulesSet { schedules: changed.backup_schedules })
 }

@@ -7,15 +7,17 @@ use std::{
 
 use muster_core::{
     model::{
-        Cluster, Instance,
-        backup::{BackupSchedule, Generation},
+        Cluster, Export, Instance,
+        backup::{BackupSchedule, Generation, sort_by_age},
     },
-    names::{InstanceName, NodeName, ScheduleName},
+    names::{NodeName, ScheduleName},
 };
+use uuid::Uuid;
 
 use crate::leader::reconcile::Backoff;
 
-pub(super) type Key = (ScheduleName, InstanceName);
+/// A schedule, and the UUID of an instance.
+pub(super) type Key = (ScheduleName, Uuid);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BackupStatus {
@@ -77,20 +79,22 @@ pub(crate) struct Entry<'a> {
 
 impl Entry<'_> {
     pub(super) fn key(&self) -> Key {
-        (self.name.clone(), self.instance.name.clone())
+        (self.name.clone(), self.instance.uuid)
     }
 }
 
-/// Returns the number and the time of the newest generation of each backup.
-fn newest(cluster: &Cluster) -> BTreeMap<(&ScheduleName, &NodeName, &InstanceName), (u32, u64)> {
-    let mut newest = BTreeMap::new();
+/// Lists the generations of each schedule by node and owner, from the oldest.
+fn generations(cluster: &Cluster) -> BTreeMap<(&ScheduleName, &NodeName, Uuid), Vec<&Export>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
     for export in cluster.exports.values() {
-        if let Some(Generation { schedule: Some(name), number, .. }) = &export.generation {
-            let known = newest.entry((name, &export.node, &export.instance)).or_default();
-            *known = (*number, export.created_ms).max(*known);
+        if let (Some(Generation { schedule: Some(name), .. }), Some(owner)) =
+            (&export.generation, export.owner)
+        {
+            all.entry((name, &export.node, owner)).or_default().push(export);
         }
     }
-    newest
+    all.values_mut().for_each(|exports| sort_by_age(exports));
+    all
 }
 
 impl Observed<'_> {
@@ -133,16 +137,19 @@ impl Observed<'_> {
 }
 
 pub(super) fn decide<'a>(cluster: &'a Cluster, observed: &Observed<'_>) -> Vec<Entry<'a>> {
-    let (newest, mut all) = (newest(cluster), Vec::new());
+    let (generations, mut all) = (generations(cluster), Vec::new());
     for (name, schedule) in cluster.backup_schedules.iter() {
         let mut entries = Vec::from_iter(schedule.selected(cluster).map(|instance| {
-            let last_ms = newest.get(&(name, &schedule.node, &instance.name)).map(|(_, ms)| *ms);
+            let own = generations.get(&(name, &schedule.node, instance.uuid)).map_or(&[][..], Vec::as_slice);
+            let last_ms = own.iter().rfind(|it| !it.is_missing).map(|it| it.created_ms);
+            // If the newest backup is lost, it is due again.
+            let lost_ms = own.last().filter(|it| it.is_missing).map_or(u64::MAX, |it| it.created_ms);
             let status = if last_ms.is_some() { BackupStatus::Ok } else { BackupStatus::New };
             Entry {
                 name,
                 instance,
                 last_ms,
-                due_ms: schedule.due_ms(instance, last_ms, observed.now_ms),
+                due_ms: schedule.due_ms(instance, last_ms, observed.now_ms).min(lost_ms),
                 status,
                 detail: String::new(),
                 starts: false,
@@ -166,7 +173,7 @@ pub(super) fn decide<'a>(cluster: &'a Cluster, observed: &Observed<'_>) -> Vec<E
 mod tests {
     use std::{sync::Arc, time::Duration};
 
-    use muster_core::ops::examples;
+    use muster_core::{names::InstanceName, ops::examples};
 
     use super::*;
     use crate::leader::reconcile::Schedule;
@@ -177,7 +184,7 @@ mod tests {
         cluster.instances.update(|instance| instance.created_ms = 0);
         let all = cluster.instances.values().map(|it| (it.name.clone(), it.uuid)).collect();
         Arc::make_mut(&mut cluster.backup_schedules).get_mut(&name).unwrap().instances = all;
-        let key = |instance| (name.clone(), InstanceName::parse(instance).unwrap());
+        let key = |instance| (name.clone(), cluster.instances[&InstanceName::parse(instance).unwrap()].uuid);
         let pause = Duration::from_secs(60);
         let failure = Failure {
             error: "full".to_owned(),

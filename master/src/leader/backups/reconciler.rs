@@ -14,7 +14,10 @@ use muster_core::{
 use muster_host::{lock, wall_clock_ms};
 use tokio::time::sleep;
 
-use super::decide::{BackupStatus, Entry, Failure, Key, Observed, decide};
+use super::{
+    decide::{BackupStatus, Entry, Failure, Key, Observed, decide},
+    records,
+};
 use crate::{
     driver::Request,
     leader::{
@@ -49,13 +52,15 @@ fn unfinished(handle: &ClusterHandle) -> BTreeMap<Key, (u64, bool)> {
         .map(|view| view.job)
         .filter(|job| !job.is_unlocked() && !job.submission.dry_run);
     let admission = handle.view.admission();
+    let cluster = handle.view.cluster();
     let entry = |job: Arc<Job>| {
         let Op::BackupExport(op) = &job.submission.op else { return None };
         let is_held = admission.is_held(&job);
         if is_held && !job.submission.is_automatic() {
             return None;
         }
-        Some(((op.schedule.clone()?, op.instance.clone()), (job.id(), is_held)))
+        let instance = cluster.as_ref()?.instances.get(&op.instance)?;
+        Some(((op.schedule.clone()?, instance.uuid), (job.id(), is_held)))
     };
     jobs.filter_map(entry).collect()
 }
@@ -111,6 +116,19 @@ impl Scheduler {
 
 /// Runs until it is dropped.
 pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
+    tokio::join!(records::keep(&handle), run_schedules(scheduler, watcher, handle.clone()));
+}
+
+/// Returns the request for a backup that is due, unless the records by which it is due turn out to be outdated.
+async fn checked_request(handle: &ClusterHandle, cluster: &Cluster, entry: &Entry<'_>) -> Option<Request> {
+    let (instance, node) = (entry.instance, &cluster.backup_schedules[entry.name].node);
+    let mut request = request(cluster, entry);
+    records::prepare(handle, cluster, &mut request.op).await;
+    (handle.view.cluster()?.exports_of(instance, node) == cluster.exports_of(instance, node))
+        .then_some(request)
+}
+
+async fn run_schedules(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
     let (mut submitter, mut period) = (Submitter::default(), PERIOD);
     loop {
         sleep(period).await;
@@ -128,7 +146,8 @@ pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handl
         period = PERIOD.max(begun.elapsed() * PERIOD_PER_PASS_TIME);
         for entry in entries.iter().filter(|entry| entry.starts && !running.contains_key(&entry.key())) {
             if submitter.refusal(Instant::now()).is_none()
-                && let Some(job) = submitter.submit(&handle, request(&cluster, entry)).await
+                && let Some(request) = checked_request(&handle, &cluster, entry).await
+                && let Some(job) = submitter.submit(&handle, request).await
             {
                 lock(&scheduler.0).jobs.insert(entry.key(), job);
             }

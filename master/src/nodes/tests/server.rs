@@ -547,6 +547,13 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("no Ganeti"))
     }
 
+    async fn list_backups(
+        &self,
+        _: Request<v1::ListBackupsRequest>,
+    ) -> Result<Response<v1::ListBackupsResponse>, Status> {
+        Err(Status::unimplemented("no backups"))
+    }
+
     async fn read_manifest(
         &self,
         _: Request<v1::ReadManifestRequest>,

@@ -29,6 +29,7 @@ pub(super) async fn read_source(
         path: path.to_string(),
         roots,
         generation: source.generation,
+        name: None,
     };
     let read = async { handle.nodes.node(&node)?.read_manifest(request).await }.await;
     let read = read.map_err(|error| refuse(&error.to_string()))?;

@@ -26,7 +26,7 @@ use tonic::Status;
 
 use super::explain;
 use crate::{
-    leader::{cluster_handle::ClusterHandle, host_facts::HostFactsStore, state::LeaderState},
+    leader::{backups, cluster_handle::ClusterHandle, host_facts::HostFactsStore, state::LeaderState},
     nodes::CallError,
 };
 
@@ -90,6 +90,7 @@ async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, St
         let text = format!("this host is already the master of cluster {}", cluster.name);
         return Err(Status::failed_precondition(text));
     }
+    backups::records::prepare(handle, &cluster, op).await;
     import::read_source(handle, &cluster, op).await?;
     ganeti::read(handle, &cluster, op).await?;
     let op = &*op;

@@ -1,4 +1,4 @@
-//! Reports scheduled backups that have failed or are overdue.
+//! Reports scheduled backups that have failed, are overdue, or share a node with their instance.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +22,11 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
             "EINSTANCEBACKUP",
             format!("the backup of schedule {} {problem}: {}", entry.name, entry.detail),
         );
+    }
+    for instance in cluster.instances.values() {
+        if let Some(text) = cluster.colocated_backups(instance) {
+            findings.warning("instance", &instance.name, "EBACKUPNODE", text);
+        }
     }
     for (name, schedule) in cluster.backup_schedules.iter() {
         let uuids = BTreeSet::from_iter(schedule.selected(cluster).map(|instance| instance.uuid));

@@ -1,10 +1,9 @@
-//! Checks for missing and orphaned disk files and exports on a node.
+//! Checks for missing and orphaned disk files on a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    model::{Cluster, Instance, Node},
-    names::InstanceName,
+    model::{Instance, Node},
     storage::VolumeRef,
 };
 use muster_proto::v1;
@@ -17,7 +16,6 @@ use crate::leader::mirrors::disk_words;
 
 /// Files wanted on a node against those that are there.
 pub(super) fn file_findings(
-    cluster: &Cluster,
     node: &Node,
     instances: &[&Instance],
     state: &v1::NodeState,
@@ -57,22 +55,11 @@ pub(super) fn file_findings(
     if let Some(text) = listed("missing disk files", missing.map(|(_, what)| what)) {
         findings.error("node", &node.name, "ENODEDISK", text);
     }
-    let exports = cluster.exports.values().filter(|export| export.node == node.name);
-    let exports: BTreeMap<String, &InstanceName> =
-        exports.map(|export| (export.directory().to_string(), &export.instance)).collect();
-    let missing = exports.iter().filter(|(uuid, _)| !state.exports.contains(uuid) && !busy.has_file(uuid));
-    if let Some(text) = listed("missing exports", missing.map(|(_, instance)| instance)) {
-        findings.error("node", &node.name, "ENODEEXPORT", text);
-    }
     // What nobody knows has no other name than its file's.
     let orphans = there.iter().filter(|uuid| {
         !wanted.contains_key(**uuid) && !others.contains(&format!("{uuid}.raw")) && !busy.has_file(uuid)
     });
     if let Some(text) = listed("disk files that belong to no instance", orphans) {
-        findings.error("node", &node.name, "ENODEORPHAN", text);
-    }
-    let orphans = state.exports.iter().filter(|uuid| !exports.contains_key(*uuid) && !busy.has_file(uuid));
-    if let Some(text) = listed("unknown exports", orphans) {
         findings.error("node", &node.name, "ENODEORPHAN", text);
     }
     if let Some(text) = listed(
@@ -96,7 +83,6 @@ mod tests {
         let node = cluster.nodes.remove(&export.node).unwrap();
         let mut findings = Findings::default();
         file_findings(
-            &cluster,
             &node,
             muster_core::model::InstancesByNode::new(&cluster).on(&node.name),
             &v1::NodeState::default(),
@@ -104,8 +90,6 @@ mod tests {
             &mut findings,
         );
         let found = findings.lines();
-        let text = format!("{} ENODEEXPORT: missing exports: {}", node.name, export.instance);
-        assert!(found.contains(&text), "{found:?}");
         let disks: Vec<_> = found.iter().filter(|line| line.contains("ENODEDISK")).collect();
         assert_eq!(disks, ["node2 ENODEDISK: missing disk files: sda of mail1, sdb of mail1"]);
     }

@@ -7,6 +7,7 @@
 //! | `cluster` | failed cleanups and undos, blocked jobs, the epoch, the master address |
 //! | `certificates`, `versions` | keys and certificates; releases and store replicas |
 //! | `nodes`, `files`, `memory` | each node's reachability, clock and hypervisor; its files; its memory |
+//! | `backups`, `exports` | backup schedules; the list of backups against the nodes' files |
 //! | `hooks`, `hook_sets` | hook directories, and the distribution of the hook set |
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
 //! | `recovery` | guests that are paused by I/O errors, automatic restarts, the watcher |
@@ -19,6 +20,7 @@ mod busy;
 mod capacity;
 mod certificates;
 mod cluster;
+mod exports;
 mod files;
 mod findings;
 mod guest_advice;

@@ -63,7 +63,7 @@ pub(super) fn node_findings(
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, findings);
-    file_findings(cluster, node, instances, &state, busy, findings);
+    file_findings(node, instances, &state, busy, findings);
     served_findings(cluster, node, instances, &state, busy, findings);
     for problem in &state.problems {
         findings.error("node", name, "ENODESTORAGE", problem.clone());

@@ -13,6 +13,7 @@ use super::{
     busy::Busy,
     capacity::capacity_findings,
     cluster::{advice, cluster_findings},
+    exports::ExportReports,
     findings::Findings,
     guest_advice::guest_advice,
     hook_sets::hook_set_findings,
@@ -49,6 +50,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let hooks = futures::future::join_all(asked.map(|node| node_hooks(&term.handle, node))).await;
     let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
     let images = image_findings(&term.handle, &reached).await;
+    let exports = ExportReports::collect(&term.handle, &before, &reached).await;
     let pools = PoolReports::collect(term, &before, &reached).await;
     let cluster = term.handle.cluster()?;
     let mut finished = Vec::new();
@@ -73,6 +75,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     for node in online {
         node_findings(term, &cluster, node, index.on(&node.name), &busy, &mut findings);
     }
+    exports.findings(&term.handle, &cluster, &busy, &mut findings);
     pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);

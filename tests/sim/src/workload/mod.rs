@@ -173,6 +173,7 @@ impl Simulation {
         if draw == 97 && !exports.is_empty() {
             let export = self.context.random.pick(&exports);
             return Op::BackupRemove(BackupRemove {
+                uuid: Some(export.uuid),
                 generation: None,
                 all: false,
                 instance: export.instance.clone(),

@@ -171,13 +171,14 @@ pub(crate) const REMOVE: Action = Action {
     about: "Permanently deletes this backup. Other generations stay complete.",
     is_harsh: true,
     row: &ops::BackupRemove::ROW,
-    fields: &[STORED_ON, GENERATION],
+    fields: &[optional("export", "Backup", "", Kind::Hidden), STORED_ON, GENERATION],
     operation: |instance, form| {
         Ok(Operation::BackupRemove(v1::BackupRemove {
             instance,
             node: form.value("node").to_owned(),
             generation: form.number("generation")?,
             all: false,
+            uuid: form.text("export"),
         }))
     },
 };

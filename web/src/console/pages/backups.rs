@@ -57,7 +57,9 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let (schedules, exports) = tokio::try_join!(visit.data.schedules(), visit.data.backups(None))?;
     let mut states: BTreeMap<&String, State<'_>> = BTreeMap::new();
     for export in &exports {
-        states.entry(&export.instance).or_default().newest.get_or_insert(export);
+        let state = states.entry(export.owner.as_ref().unwrap_or(&export.instance)).or_default();
+        let rank = |it: &&ExportInfo| (it.owner.is_some(), !it.missing, it.created_ms);
+        state.newest = state.newest.into_iter().chain([export]).max_by_key(rank);
     }
     for entry in schedules.iter().flat_map(|schedule| &schedule.backups) {
         let state = states.entry(&entry.instance).or_default();
@@ -80,7 +82,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             Column::new(
                 "time",
                 "Newest backup (UTC)",
-                |(_, it)| it.newest.map_or(name("none"), |it| moment(it.created_ms)),
+                |(_, it)| it.newest.map_or(name("none"), taken),
                 |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
             ),
             Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
@@ -143,6 +145,19 @@ pub(super) async fn page(visit: &PageRequest, instance: &str) -> Result<Page, Re
     Ok(Page::live(heading, Tab::BACKUPS, vec![("content", content)]))
 }
 
+/// Shows the time of a backup, and says so if it is not what its name suggests.
+fn taken(export: &ExportInfo) -> Markup {
+    let owner = match &export.owner {
+        Some(owner) => (*owner != export.instance).then(|| format!("belongs to {owner}")),
+        None => export.owner_uuid.is_some().then(|| "removed instance".to_owned()),
+    };
+    html! {
+        (moment(export.created_ms))
+        @if let Some(owner) = owner { " " (badge(Severity::Off, &owner)) }
+        @if export.missing { " " (badge(Severity::Bad, "missing")) }
+    }
+}
+
 /// Explains the state in which a snapshot or a backup has the disks.
 pub(super) fn consistency(keyword: &str) -> Markup {
     name(match keyword {
@@ -164,7 +179,7 @@ pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a Ex
         let buttons = html! {
             @for (action, label) in [(RESTORE, "Restore"), (VERIFY, "Verify"), (REMOVE, "Remove")] { (action.button_with(visit, &it.instance, label, &which)) }
         };
-        [name(kind), moment(it.created_ms), link("nodes", &it.node), name(size(it.size_mib)), name(stored), consistency(&it.consistency), buttons]
+        [name(kind), taken(it), link("nodes", &it.node), name(size(it.size_mib)), name(stored), consistency(&it.consistency), buttons]
     });
     table(["Backup", "Taken (UTC)", "Stored on", "Disks", "Space added", "Consistency", ""], rows)
 }

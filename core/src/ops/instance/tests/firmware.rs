@@ -88,15 +88,7 @@ fn disk_changes_and_hooks_do_not_see_the_store() {
 #[test]
 fn an_import_with_a_further_disk_restores_the_store_from_its_own_image() {
     let (instance, node) = (examples::instance_name("web1"), examples::node_name("node3"));
-    let export = BackupExport {
-        incremental: false,
-        keep: None,
-        schedule: None,
-        instance,
-        node: node.clone(),
-        no_shutdown: true,
-        shutdown_timeout_s: None,
-    };
+    let export = BackupExport { no_shutdown: true, ..BackupExport::new(instance, node.clone()) };
     let cluster = committed(&export, &with_store());
     let mut source = ImportSource::new(node, "web1".to_owned());
     source.expect_nics(&cluster);

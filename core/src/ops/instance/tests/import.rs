@@ -27,15 +27,7 @@ fn before_export() -> (Cluster, BackupExport) {
         ..modify("web1")
     };
     let (instance, node) = (examples::instance_name("web1"), examples::node_name("node3"));
-    let export = BackupExport {
-        incremental: false,
-        keep: None,
-        schedule: None,
-        instance,
-        node,
-        no_shutdown: true,
-        shutdown_timeout_s: None,
-    };
+    let export = BackupExport { no_shutdown: true, ..BackupExport::new(instance, node) };
     (committed(&change, &examples::networked()), export)
 }
 

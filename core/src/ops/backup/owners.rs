@@ -1,0 +1,73 @@
+//! What the ownership of backups means for exports, restores and moves of an instance.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    edit::Edit,
+    model::{Cluster, Export, Instance, backup::ExportChange},
+    ops::Plan,
+};
+
+/// Names the owner of an export in a message.
+pub(super) fn describe(cluster: &Cluster, export: &Export) -> String {
+    match (cluster.owner_of(export), export.owner) {
+        (Some(instance), _) => format!("instance {}", instance.name),
+        (None, Some(_)) => "a removed instance".to_owned(),
+        (None, None) => "an unknown owner".to_owned(),
+    }
+}
+
+/// Warns of the backups that a new one leaves alone although they are listed under the same name.
+pub(super) fn namesakes(cluster: &Cluster, instance: &Instance, new: &Export) -> Option<String> {
+    let mut others = cluster.exports_named(instance.name.as_str(), &new.node);
+    others.retain(|it| !it.belongs_to(instance) && it.generation.is_some() == new.generation.is_some());
+    others.dedup_by_key(|it| it.owner);
+    let owners = Vec::from_iter(BTreeSet::from_iter(others.iter().map(|it| describe(cluster, it))));
+    (!owners.is_empty()).then(|| format!(
+        "{} also has backups of {} under the name {}, which this job does not prune or replace: see gnt-backup list \
+         -o +owner,uuid",
+        new.node, owners.join(" and "), instance.name
+    ))
+}
+
+/// Passes the backups of a removed instance on to the one that is restored from `source`.
+///
+/// A plain export passes only to an instance of its name. Under another it serves as a template, which the first export of
+/// a copy must not replace.
+pub(crate) fn plan_restore(mut plan: Plan, cluster: &Cluster, source: &Export, restored: &Instance) -> Plan {
+    // The manifest of an import from a path knows nothing of earlier restores.
+    let source = cluster.exports.get(&source.uuid).unwrap_or(source);
+    if source.owner.is_none() {
+        return plan;
+    }
+    if cluster.instances.get(&source.instance).is_some_and(|namesake| !source.belongs_to(namesake)) {
+        let (what, owner) = (source.describe(), describe(cluster, source));
+        plan.warnings.push(format!("{what} is a backup of {owner}, not of the present {}", source.instance));
+    }
+    if cluster.owner_of(source).is_some() {
+        return plan;
+    }
+    let passes =
+        |it: &&Export| it.owner == source.owner && (it.generation.is_some() || it.instance == restored.name);
+    let inherited = Vec::from_iter(cluster.exports.values().filter(passes));
+    if !inherited.is_empty() && source.instance != restored.name {
+        plan.warnings.push(format!(
+            "{} continues the backups of the removed instance {}, so its retention applies to them",
+            restored.name, source.instance
+        ));
+    }
+    let change = ExportChange::Owner { from: source.owner, to: restored.uuid };
+    inherited.iter().map(|it| Edit::ExportChange { export: it.uuid, change }).fold(plan, Plan::edit)
+}
+
+/// Warns if a plan leaves an instance's disks only on the node that stores its scheduled backups.
+pub(crate) fn colocated(cluster: &Cluster, plan: &Plan) -> Option<String> {
+    let after = plan.claim()?;
+    let warning = cluster.colocated_backups(after)?;
+    cluster
+        .instances
+        .get(&after.name)
+        .and_then(|before| cluster.colocated_backups(before))
+        .is_none()
+        .then_some(warning)
+}

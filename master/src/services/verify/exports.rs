@@ -1,0 +1,101 @@
+//! Reports the differences between the list of backups and the nodes' files, and backups without a known owner.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use muster_core::{
+    model::{Cluster, Export},
+    names::NodeName,
+};
+
+use super::{
+    busy::Busy,
+    findings::{Findings, listed},
+};
+use crate::{
+    leader::{
+        backups::{Inventory, inventory, records},
+        cluster_handle::ClusterHandle,
+    },
+    nodes::CallError,
+};
+
+/// A wiped node lacks thousands of generations, and a finding is one line.
+const NAMED_MAX: usize = 20;
+
+/// The inventories of the nodes that have exports, or should have.
+pub(super) struct ExportReports(Vec<(NodeName, Result<Inventory, CallError>)>);
+
+fn described<'a>(cause: &str, mut exports: impl Iterator<Item = &'a Export>) -> Option<String> {
+    let text = listed(cause, exports.by_ref().take(NAMED_MAX).map(Export::describe))?;
+    Some(match exports.count() {
+        0 => text,
+        more => format!("{text} and {more} more"),
+    })
+}
+
+fn directories(handle: &ClusterHandle, node: &NodeName) -> Vec<String> {
+    handle.nodes.state(node).map(|(state, _)| state.exports.clone()).unwrap_or_default()
+}
+
+impl ExportReports {
+    pub(super) async fn collect(
+        handle: &ClusterHandle,
+        cluster: &Cluster,
+        reached: &BTreeSet<NodeName>,
+    ) -> Self {
+        let used = BTreeSet::from_iter(cluster.exports.values().map(|it| &it.node));
+        let nodes = Vec::from_iter(
+            reached.iter().filter(|it| used.contains(it) || !directories(handle, it).is_empty()).cloned(),
+        );
+        let ask = |node: NodeName| async move {
+            let (found, _) = tokio::join!(
+                inventory(handle, cluster, &node),
+                records::refresh_node(handle, cluster, &node)
+            );
+            (node, found)
+        };
+        ExportReports(join_all(nodes.into_iter().map(ask)).await)
+    }
+
+    pub(super) fn findings(
+        &self,
+        handle: &ClusterHandle,
+        cluster: &Cluster,
+        busy: &Busy,
+        findings: &mut Findings,
+    ) {
+        for (node, report) in &self.0 {
+            let Inventory { missing, unlisted, unreadable } = match report {
+                Ok(inventory) => inventory,
+                Err(error) => {
+                    findings.error("node", node, "ENODEEXPORT", format!("cannot list its exports: {error}"));
+                    continue;
+                }
+            };
+            if let Some(text) = described("missing exports", missing.iter()) {
+                let text = format!("{text}; bring their files back, or run gnt-cluster reconcile");
+                findings.error("node", node, "ENODEEXPORT", text);
+            }
+            let settled = unlisted.iter().filter(|it| !busy.has_file(&it.uuid.to_string()));
+            if let Some(text) = described("exports that the configuration does not list", settled) {
+                findings.error("node", node, "ENODEEXPORT", format!("{text}; run gnt-cluster reconcile"));
+            }
+            if let Some(text) = listed("unusable exports", unreadable.iter().take(NAMED_MAX)) {
+                findings.error("node", node, "ENODEEXPORT", text);
+            }
+            let own = || cluster.exports.values().filter(|it| it.node == *node);
+            let known = BTreeSet::from_iter(own().chain(unlisted).map(|it| it.directory().to_string()));
+            let orphans =
+                directories(handle, node).into_iter().filter(|it| !known.contains(it) && !busy.has_file(it));
+            if let Some(text) = listed("unknown exports", orphans) {
+                findings.error("node", node, "ENODEORPHAN", text);
+            }
+            let ownerless = own().filter(|it| it.owner.is_none() && !it.is_missing);
+            if let Some(text) = described("backups of an unknown owner are never pruned", ownerless) {
+                let remedy = "their manifests cannot be read: upgrade the node, or run gnt-backup verify";
+                findings.warning("node", node, "EBACKUPOWNER", format!("{text}; {remedy}"));
+            }
+        }
+    }
+}
