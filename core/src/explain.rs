@@ -90,6 +90,7 @@ fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusa
         now_ms: question.now_ms.saturating_add(u64::from(drawing)),
         repair: question.repair.cloned(),
         node_facts: question.node_facts.cloned(),
+        pending_addresses: Default::default(),
         // Only a node knows the real sizes.
         adopted_mib: question
             .op

@@ -43,7 +43,7 @@ pub enum LockName<'a> {
     Node(&'a NodeName),
     /// A group's record, and that it is there.
     Group(&'a GroupName),
-    /// A network's record and who has which of its addresses. Alone also for whoever draws an address, as it is not known yet.
+    /// A network's record. Shared by jobs that assign its addresses.
     Network(&'a NetworkName),
     /// A client's certificate.
     Client(&'a ClientName),
@@ -396,6 +396,25 @@ impl LockTable {
     /// Jobs that hold locks, with them.
     pub fn holders(&self) -> impl Iterator<Item = (u64, &Locks)> {
         self.holders.iter().map(|job| (*job, &self.jobs[job].locks))
+    }
+
+    /// Lists the IP addresses that other jobs lock or wait for, if this job could draw one from a network.
+    pub fn rival_addresses(&self, job: u64) -> BTreeSet<IpAddr> {
+        if !self
+            .jobs
+            .get(&job)
+            .is_some_and(|it| it.locks.iter().any(|(name, _)| name.starts_with("network:")))
+        {
+            return BTreeSet::new();
+        }
+        let queues = self
+            .names
+            .range("ip:".to_owned()..)
+            .map_while(|(name, queue)| Some((name.strip_prefix("ip:")?, queue)));
+        queues
+            .filter(|(_, queue)| queue.values().any(|it| it.job != job))
+            .filter_map(|(ip, _)| ip.parse().ok())
+            .collect()
     }
 
     /// Invariant: no two holders conflict.

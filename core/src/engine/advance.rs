@@ -9,7 +9,7 @@ use super::{
 use crate::{
     hooks::{HookPhase, NodeAnswer},
     names::NodeName,
-    ops::{CheckInput, Prepared, Refusal, cluster_for},
+    ops::{CheckInput, PendingAddresses, Prepared, Refusal, SubmitContext, cluster_for},
 };
 
 impl Engine {
@@ -62,6 +62,7 @@ impl Engine {
 
     /// Checks that the nodes have room for a prepared job, and starts its pre hooks. From then on its plan is a claim.
     pub(super) fn start_round(&mut self, id: u64, mut prepared: Prepared, now: Now) -> Result<(), Refusal> {
+        prepared.plan.claim().map_or(Ok(()), |instance| self.claimed_addresses(id).check(instance))?;
         prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
         for warning in &prepared.plan.warnings {
             self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
@@ -91,13 +92,27 @@ impl Engine {
         self.with_input(id, |given| job.submission.op.prepare(given, &job.facts()))
     }
 
+    /// Collects the new addresses in the plans of the other running jobs. Plans are stored, so a new master has them too.
+    fn claimed_addresses(&self, id: u64) -> PendingAddresses {
+        let mut pending = PendingAddresses::default();
+        let others = self.locks.holders().map(|(other, _)| &self.jobs[&other]).filter(|job| job.id() != id);
+        for job in others {
+            if let Some((cluster, instance)) = self.cluster.as_ref().zip(job.uncommitted_instance()) {
+                pending.claim(cluster, job.id(), instance);
+            }
+        }
+        pending
+    }
+
     /// Calls a check with a job's inputs.
     pub(super) fn with_input<T>(
         &self,
         id: u64,
         check: impl FnOnce(CheckInput<'_>) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let context = &self.jobs[&id].submission.context;
+        let mut pending_addresses = self.claimed_addresses(id);
+        pending_addresses.requested = self.locks.rival_addresses(id);
+        let context = &SubmitContext { pending_addresses, ..self.jobs[&id].submission.context.clone() };
         let cluster = cluster_for(self.cluster.as_ref(), context.new_cluster.as_deref())?;
         let (undone, hosts) = (self.undone_calls(), Some(self.ledger.hosts()));
         check(CheckInput { cluster, context, local: &self.local, undone: &undone, hosts })

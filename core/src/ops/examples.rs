@@ -494,6 +494,7 @@ pub fn context() -> SubmitContext {
         has_place_hooks: Default::default(),
         unfit_nodes: Default::default(),
         adopted_mib: Default::default(),
+        pending_addresses: Default::default(),
     }
 }
 

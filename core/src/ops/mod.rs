@@ -258,6 +258,9 @@ pub struct SubmitContext {
     /// The sizes of the volumes that the operation adopts, in MiB.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub adopted_mib: BTreeMap<VolumeId, u64>,
+    /// Filled in by the engine for each check, and not stored.
+    #[serde(skip)]
+    pub pending_addresses: PendingAddresses,
 }
 
 impl SubmitContext {
@@ -520,6 +523,7 @@ pub use instance::multi_alloc::PlacementInput;
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
 pub use job::repair::Repair;
+pub use network::pending::PendingAddresses;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use prepare::{JobFacts, cluster_for};

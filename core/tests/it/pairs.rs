@@ -15,15 +15,16 @@ use muster_core::{
     change::IpChange,
     devices::{DeviceChange, DeviceRef, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
+    engine::{Engine, Now, Stage, Submission},
     groups::AllocPolicy,
     model::Cluster,
     names::{GroupName, InstanceName, NetworkName, NodeName},
     networks::{Connection, LinkMode, Subnet},
     ops::{
-        Change, CheckInput, GroupAdd, GroupAssignNodes, GroupRemove, GroupRename, InstanceAdd,
-        InstanceModify, InstanceRemove, JobFacts, MirrorAdd, NetworkAdd, NetworkConnect, NetworkDisconnect,
-        NetworkModify, NetworkRemove, NodeAdd, NodeModify, NodeRemove, ObjectKind, Op, Prepared,
-        SubmitContext, all_examples, examples,
+        Change, GroupAdd, GroupAssignNodes, GroupRemove, GroupRename, InstanceAdd, InstanceModify,
+        InstanceRemove, MirrorAdd, NetworkAdd, NetworkConnect, NetworkDisconnect, NetworkModify,
+        NetworkRemove, NodeAdd, NodeModify, NodeRemove, ObjectKind, Op, Prepared, SubmitContext,
+        all_examples, examples,
     },
 };
 use uuid::Uuid;
@@ -193,12 +194,12 @@ fn operations() -> Vec<Op> {
     operations
 }
 
-/// Prepares an operation; `number` keeps what is drawn for one apart from what is drawn for another.
-fn prepare(op: &Op, cluster: &Cluster, number: u128) -> Option<Prepared> {
-    let context =
-        SubmitContext { seed: Uuid::from_u128(u128::MAX - number), ..examples::context_pending("node4") };
-    let given = CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
-    op.prepare(given, &JobFacts { id: 17, user: "root", reason: "", dry_run: false }).ok()
+/// Submits a job, and returns its plan if it starts. It then waits for its hooks.
+fn start(engine: &mut Engine, id: u64, op: &Op) -> Option<Prepared> {
+    let seed = Uuid::from_u128(u128::MAX - u128::from(id));
+    let context = SubmitContext { seed, ..examples::context_pending("node4") };
+    engine.handle(Submission { context, ..Submission::example(id, op.clone()) }.into(), Now::default());
+    engine.job(id).filter(|job| job.stage() == Some(&Stage::PreHooks))?.prepared().cloned()
 }
 
 /// The rules of groups and networks.
@@ -263,14 +264,11 @@ fn what_may_go_on_at_once_keeps_the_rules_in_either_order() {
     let before = cluster();
     check(&before).unwrap();
     let (operations, mut pairs) = (operations(), 0);
-    let prepared: Vec<Option<Prepared>> =
-        operations.iter().zip(0..).map(|(op, number)| prepare(op, &before, number)).collect();
-    for (first, one) in operations.iter().zip(&prepared) {
-        for (second, other) in operations.iter().zip(&prepared) {
-            let (Some(one), Some(other)) = (one, other) else { continue };
-            if first == second || first.locks().conflicts(&second.locks()) {
-                continue;
-            }
+    for first in &operations {
+        let mut engine = Engine::new(before.master.clone(), Some(before.clone()));
+        let Some(one) = start(&mut engine, 1, first) else { continue };
+        for second in &operations {
+            let Some(other) = start(&mut engine.clone(), 2, second) else { continue };
             pairs += 1;
             let mut slot = Some(before.clone());
             for edit in one.plan.edits.iter().chain(&other.plan.edits) {

@@ -135,6 +135,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             unfit_nodes: request.unfit_nodes,
             has_place_hooks: request.has_place_hooks,
             adopted_mib: request.adopted_mib,
+            pending_addresses: Default::default(),
         };
         let mut submission = Submission {
             id,

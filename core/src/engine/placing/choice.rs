@@ -17,9 +17,14 @@ const RANKING_MAX: usize = 10;
 impl Job {
     /// Returns the instance that the job is about to commit, if that may take room that it does not have yet.
     fn claim(&self) -> Option<&Instance> {
+        self.submission.op.placement().and(self.uncommitted_instance())
+    }
+
+    /// Returns the instance that the job is about to commit.
+    pub(in crate::engine) fn uncommitted_instance(&self) -> Option<&Instance> {
         let is_open =
             !self.committed && !self.submission.dry_run && !matches!(self.stage()?, Stage::Placing(_));
-        self.prepared().filter(|_| is_open && self.submission.op.placement().is_some())?.plan.claim()
+        self.prepared().filter(|_| is_open)?.plan.claim()
     }
 }
 

@@ -11,10 +11,10 @@ use crate::{
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance, backup::Generation},
-    names::{NetworkName, NodeName},
+    names::{InstanceName, NetworkName, NodeName},
     node_access::FilePath,
     ops::{
-        Change, InstanceAdd, IpChange, Plan, Refusal,
+        Change, InstanceAdd, Plan, Refusal,
         backup::{export::exported_nics, owners, remove},
         lookup,
         network::allocation,
@@ -49,6 +49,9 @@ pub struct ImportSource {
     /// The NICs that the export may have when the job starts. Locks are taken before the export is read, so they come from here.
     #[serde(default)]
     pub expected_nics: Vec<ExportedNic>,
+    /// The instance of an export that is named by its UUID, which the lock needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_instance: Option<InstanceName>,
 }
 
 /// The parts of an export that the user does not want restored.
@@ -79,11 +82,14 @@ impl ImportSource {
             raw: false,
             omitted: Omitted::default(),
             expected_nics: Vec::new(),
+            expected_instance: None,
         }
     }
 
     /// Records the export's NICs at submission, and those of the instance, which an earlier job in the queue may export again.
     pub fn expect_nics(&mut self, cluster: &Cluster) {
+        let by_uuid = Uuid::try_parse(&self.export).ok().and_then(|uuid| cluster.exports.get(&uuid));
+        self.expected_instance = by_uuid.map(|export| export.instance.clone());
         let exported = self.find(cluster).ok().and_then(|export| export.nics.as_ref());
         self.expected_nics = exported.into_iter().flatten().map(|nic| current(cluster, nic)).collect();
         let instance = self.export.clone().try_into().ok().and_then(|name| cluster.instances.get(&name));
@@ -109,6 +115,11 @@ impl ImportSource {
         match by_uuid.filter(|export| export.node == self.node) {
             Some(_) if self.generation.is_some() => {
                 Err(Refusal("a UUID names one export: omit the generation".to_owned()))
+            }
+            Some(export) if self.expected_instance.as_ref().is_some_and(|name| *name != export.instance) => {
+                Err(Refusal(
+                    "the export changed after this job was submitted: submit the import again".to_owned(),
+                ))
             }
             Some(export) => Ok(export),
             None => self.find_by_name(cluster),
@@ -250,15 +261,20 @@ impl ImportSource {
             self.expected_nics.iter().filter_map(|nic| self.network(nic)).collect();
         let mut locks = nics::lock(locks, requested, &networks).shared(LockName::Node(&self.node));
         for nic in &self.expected_nics {
-            // An override may take the address out of its network.
-            locks = allocation::lock(locks, None, self.address(nic).map(IpChange::Set));
-            locks = allocation::lock(locks, self.network(nic), None).exclusive(LockName::Mac(nic.mac));
+            // Restores of one export run in parallel, and the first gets its addresses.
+            locks = allocation::lock(locks, self.network(nic), None).shared(LockName::Mac(nic.mac));
+            if let Some(ip) = self.address(nic) {
+                // An override may take the address out of its network.
+                locks =
+                    locks.shared(LockName::Ip(ip)).shared(LockName::NodeAddresses).shared(LockName::Subnets);
+            }
         }
-        if Uuid::try_parse(&self.export).is_ok() {
-            // An export that is named by its UUID could be replaced under any instance's name.
+        if self.expected_instance.is_none() && Uuid::try_parse(&self.export).is_ok() {
+            // An export that is not known yet could be replaced under any instance's name.
             return locks.exclusive(LockName::Exports(&self.node));
         }
-        locks.shared(LockName::Exports(&self.node)).shared(LockName::Export(&self.export, &self.node))
+        let name = self.expected_instance.as_ref().map_or(self.export.as_str(), InstanceName::as_str);
+        locks.shared(LockName::Exports(&self.node)).shared(LockName::Export(name, &self.node))
     }
 }
 
@@ -377,7 +393,9 @@ pub(super) fn restore_nics(
         })?;
         let Some(ip) = ip else { continue };
         let network = draft.cluster.network_of(&draft.instance.nics[index]);
-        match allocation::check_address(draft.cluster, network, ip, &op.name) {
+        match allocation::check_address(draft.cluster, network, ip, &op.name)
+            .and(draft.context.pending_addresses.check_ip(ip))
+        {
             Ok(()) => draft.instance.nics[index].ip = Some(ip),
             Err(why) => draft.warnings.push(format!("{} gets no IP address: {why}", op.name)),
         }
@@ -395,11 +413,16 @@ fn restore_nic(
     let index = draft.insert_nic(None)?;
     let nic = &mut draft.instance.nics[index];
     (nic.name, nic.slot, nic.params) = (saved.name.clone(), saved.slot, saved.params.clone());
-    match (settings.mac, draft.cluster.instances.with_mac(saved.mac)) {
+    let owner = draft
+        .cluster
+        .instances
+        .with_mac(saved.mac)
+        .map(|other| format!("instance {} has {}", other.name, saved.mac));
+    let claim = draft.context.pending_addresses.check_mac(saved.mac).err().map(|why| why.0);
+    match (settings.mac, owner.or(claim)) {
         (Some(_), _) => {}
-        (None, Some(other)) => {
-            let (name, other, mac) = (&draft.instance.name, &other.name, saved.mac);
-            draft.warnings.push(format!("{name} gets a new MAC address: instance {other} has {mac}"));
+        (None, Some(why)) => {
+            draft.warnings.push(format!("{} gets a new MAC address: {why}", draft.instance.name));
         }
         // The network's prefix may have changed since; it only applies to NICs that are new in it.
         (None, None) if inherited.is_some() => settings.mac = Some(MacRequest::Address(saved.mac)),

@@ -188,7 +188,11 @@ impl<'a> Draft<'a> {
             }
             (Some(IpChange::Pool), _, _) => {
                 let nics = &self.instance.nics;
-                let taken = |ip| self.reserved.contains(&ip) || nics.iter().any(|nic| nic.ip == Some(ip));
+                let taken = |ip| {
+                    self.reserved.contains(&ip)
+                        || self.context.pending_addresses.reserves(ip)
+                        || nics.iter().any(|nic| nic.ip == Some(ip))
+                };
                 allocation::from_pool(self.cluster, network, taken).map(Some)
             }
             (None, Some(ip), Some(network)) if settings.network.is_some() => {
@@ -215,7 +219,10 @@ impl<'a> Draft<'a> {
         let others = || self.instance.nics.iter().enumerate().filter(|(other, _)| *other != index);
         let in_ganeti = |mac| self.cluster.in_ganeti().any(|it| it.macs.contains(&mac));
         let taken = |mac| {
-            self.explicit_mac(mac).is_err() || in_ganeti(mac) || others().any(|(_, nic)| nic.mac == mac)
+            self.explicit_mac(mac).is_err()
+                || in_ganeti(mac)
+                || self.context.pending_addresses.check_mac(mac).is_err()
+                || others().any(|(_, nic)| nic.mac == mac)
         };
         allocation::free_mac(network, start, taken)
     }

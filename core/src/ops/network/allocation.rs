@@ -34,12 +34,8 @@ pub(crate) fn lock(locks: Locks, network: Option<&NetworkName>, ip: Option<IpCha
         Some(IpChange::Clear) | None => locks,
     };
     match (network, ip) {
-        (Some(network), Some(IpChange::Pool)) => {
-            locks.exclusive(LockName::Network(network)).shared(LockName::InstanceNetworks)
-        }
-        (Some(network), Some(IpChange::Set(_) | IpChange::Clear) | None) => {
-            locks.shared(LockName::Network(network)).shared(LockName::InstanceNetworks)
-        }
+        // `PendingAddresses` keeps parallel jobs from drawing the same address.
+        (Some(network), _) => locks.shared(LockName::Network(network)).shared(LockName::InstanceNetworks),
         (None, Some(IpChange::Set(_))) => locks.shared(LockName::Subnets),
         (None, Some(IpChange::Pool | IpChange::Clear) | None) => locks,
     }

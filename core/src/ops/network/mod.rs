@@ -5,5 +5,6 @@ pub(super) mod allocation;
 pub(super) mod connect;
 pub(super) mod disconnect;
 pub(super) mod modify;
+pub(super) mod pending;
 pub(super) mod remove;
 pub(super) mod rename;

@@ -72,9 +72,10 @@ pub(super) fn restore(
                     cluster.instances.with_mac(mac).is_some()
                 })?;
             }
-            if let Some(Err(why)) =
-                nic.ip.map(|ip| allocation::check_address(cluster, network, ip, &instance.name))
-            {
+            if let Some(Err(why)) = nic.ip.map(|ip| {
+                allocation::check_address(cluster, network, ip, &instance.name)
+                    .and(given.context.pending_addresses.check_ip(ip))
+            }) {
                 warnings.push(format!("NIC {index} gets no IP address: {why}"));
                 nic.ip = None;
             }

@@ -68,13 +68,13 @@ fn a_nic_in_no_network_keeps_its_address_with_network_none() {
 fn a_new_address_locks_the_network_that_the_nic_was_in_at_submission() {
     let cluster = examples::networked();
     let op = nics(&cluster, "web1", &["0:ip=pool"]);
-    assert!(op.locks().iter().any(|lock| lock == ("network:lan", LockMode::Exclusive)));
+    assert!(op.locks().iter().any(|lock| lock == ("network:lan", LockMode::Shared)));
     assert_eq!(addresses(&after(&op, &cluster)), ["198.51.100.3"]);
     let early = nics(&examples::cluster(), "web1", &["0:ip=pool"]);
     refused(&early, &cluster, "the network of NIC 0 changed after this job was submitted");
     let joined = nics(&cluster, "db1", &["add:network=lan", "-1:ip=pool", "0:mac=02:00:00:00:00:09"]);
-    for name in ["network:lan", "mac:02:00:00:00:00:09"] {
-        assert!(joined.locks().iter().any(|lock| lock == (name, LockMode::Exclusive)), "{name}");
+    for (name, mode) in [("network:lan", LockMode::Shared), ("mac:02:00:00:00:00:09", LockMode::Exclusive)] {
+        assert!(joined.locks().iter().any(|lock| lock == (name, mode)), "{name}");
     }
     assert_eq!(addresses(&after(&joined, &cluster)), ["none", "198.51.100.3"]);
 }
