@@ -132,7 +132,7 @@ pub(crate) enum NodeOperation {
         /// The node
         #[arg(value_name = "NODE", value_parser = values::node)]
         name: NodeName,
-        /// Mark the node offline; an offline node is never contacted
+        /// Mark the node offline; an offline node is never contacted, and its instances are not recovered automatically
         #[arg(short = 'O', long, value_name = "yes|no", value_parser = values::yes_no)]
         offline: Option<bool>,
         /// Mark the node drained; a drained node gets no new instances

@@ -108,6 +108,9 @@ async fn tell_of_guests(master: &Master, lost: &[String]) -> Result<(), Failure>
     let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?.instances;
     for node in lost {
         let there = instances.iter().filter(|instance| instance.admin_up && instance.primary == *node);
+        if there.clone().any(|instance| instance.recovery.is_some()) {
+            print(&format!("{node}: {}", muster_core::recovery::WAIT_ADVICE))?;
+        }
         let there: Vec<&str> = there.map(|instance| instance.name.as_str()).collect();
         if let Some(steps) = steps_for_guests(node, &there, has_fence_command) {
             print(&format!("{node}: {steps}"))?;

@@ -14,6 +14,9 @@ pub const CANDIDATES_MIN: usize = 3;
 /// An instance is recovered at most this often in [`RECOVERIES_WINDOW_MS`], because it may be what crashes its hosts.
 pub const RECOVERIES_MAX: usize = 2;
 const RECOVERIES_WINDOW_MS: u64 = 3_600_000;
+/// The warning that precedes any advice to mark a node offline while it has instances to recover.
+pub const WAIT_ADVICE: &str = "first wait for the automatic recovery of its instances with on_failure=recover \
+    (`gnt-cluster watcher info`), because marking the node offline ends it";
 
 impl Cluster {
     /// Whether an instance has `on_failure=recover`. This is cheaper than resolving its parameters.
@@ -21,6 +24,11 @@ impl Cluster {
         let value = instance.params.be.get("on_failure").or_else(|| self.defaults.be.get("on_failure"));
         value == Some(OnFailure::Recover.as_str())
     }
+}
+
+/// Whether the death of an instance's primary calls for its recovery.
+pub fn is_covered(cluster: &Cluster, instance: &Instance) -> bool {
+    instance.up && cluster.wants_recovery(instance) && check_storage(cluster, instance).is_ok()
 }
 
 /// Checks that the masters survive the loss of one host.

@@ -5,7 +5,10 @@ mod conditions;
 mod guard;
 
 pub use self::{
-    conditions::{CANDIDATES_MIN, RECOVERIES_MAX, check_candidates, check_proof, check_rate, check_storage},
+    conditions::{
+        CANDIDATES_MIN, RECOVERIES_MAX, WAIT_ADVICE, check_candidates, check_proof, check_rate,
+        check_storage, is_covered,
+    },
     guard::{FREEZE_WAIT_MS, GuardAction, GuardReport, LEASE_CHECK_MS, LEASE_MS, Permit},
 };
 pub use crate::{calls::Guard, model::GuardRecord};

@@ -51,10 +51,12 @@ pub(crate) fn check_old_primary(
 
 /// What somebody does for the guests of a node whose host may be down; `None` where none is to run there.
 pub fn lost_host_steps(cluster: &Cluster, node: &NodeName) -> Option<String> {
-    let recovers = |it: &Instance| cluster.wants_recovery(it) && recovery::check_storage(cluster, it).is_ok();
-    let there = cluster.primaries_on(node).filter(|instance| instance.up && !recovers(instance));
+    let there =
+        cluster.primaries_on(node).filter(|instance| instance.up && !recovery::is_covered(cluster, instance));
     let there: Vec<&str> = there.map(|instance| instance.name.as_str()).collect();
-    steps_for_guests(node.as_str(), &there, cluster.fence_command.is_some())
+    let steps = steps_for_guests(node.as_str(), &there, cluster.fence_command.is_some())?;
+    let recovers = cluster.primaries_on(node).any(|instance| recovery::is_covered(cluster, instance));
+    Some(if recovers { format!("{}; {steps}", recovery::WAIT_ADVICE) } else { steps })
 }
 
 /// The same for these guests.

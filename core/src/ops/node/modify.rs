@@ -15,6 +15,8 @@ use crate::{
         Submitter, addresses, examples, hooks, lookup,
         plan_parts::{candidate_add, candidate_remove},
     },
+    recovery::is_covered,
+    text::counted,
 };
 
 /// The operation that modifies a node. Absent fields are left unchanged.
@@ -164,7 +166,7 @@ impl Operation for NodeModify {
 
     fn plan(&self, given: CheckInput<'_>, node: &Node) -> Plan {
         let before = hooks::node_before(given, &self.name);
-        let plan = match (before.master_candidate, node.master_candidate) {
+        let mut plan = match (before.master_candidate, node.master_candidate) {
             (false, true) => Plan::new().step(candidate_add(node), candidate_remove(node)),
             // The others reach it where it is. A host that lost its disk is no member of theirs any more: it is given a copy again.
             (true, true)
@@ -180,6 +182,15 @@ impl Operation for NodeModify {
             (true, true) if self.master_candidate == Some(true) => Plan::new().harmless(candidate_add(node)),
             (true, true) | (false, false) => Plan::new(),
         };
+        let covered =
+            given.cluster.primaries_on(&self.name).filter(|it| is_covered(given.cluster, it)).count();
+        if self.offline == Some(true) && covered > 0 {
+            let (name, instances) = (&self.name, counted(covered, "instance"));
+            plan.warnings.push(format!(
+                "marking {name} offline ends the automatic recovery of {instances}: fail over by hand, or resume it with \
+                 `gnt-node modify --offline no {name}`"
+            ));
+        }
         plan.edit(Edit::NodePut { node: node.clone() })
     }
 

@@ -11,7 +11,7 @@ use muster_core::{
     model::{Cluster, Instance, Node, NodeMode},
     names::{InstanceName, NodeName},
     ops::{DisksReplace, InstanceFailover, NodeFence, NodeRecover, NodeRejoin, Op, PlacementOptions},
-    recovery,
+    recovery::{self, is_covered},
 };
 
 use super::silence::{REBOOT_WAIT, Silences};
@@ -139,10 +139,6 @@ pub(super) fn exemption(node: &Node) -> Option<String> {
         )),
         Some(NodeMode::Lost { .. } | NodeMode::Probation) | None => None,
     }
-}
-
-fn is_covered(cluster: &Cluster, instance: &Instance) -> bool {
-    instance.up && cluster.wants_recovery(instance) && recovery::check_storage(cluster, instance).is_ok()
 }
 
 struct Pass<'a> {

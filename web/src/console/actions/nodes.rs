@@ -101,7 +101,8 @@ pub(crate) const OFFLINE: Action = Action {
     name: "offline",
     title: "Mark offline",
     about: "For a node that is powered off or about to be. The master stops contacting it, and its hook \
-            scripts can no longer deny operations.",
+            scripts can no longer deny operations. This ends the automatic recovery of its instances: if any \
+            has on_failure=recover, wait until it runs elsewhere.",
     is_harsh: true,
     row: &ops::NodeModify::ROW,
     fields: &[],

@@ -70,7 +70,7 @@ const BY_CODE: &[(&str, &str, &str, Fix)] = &[
     ("ENODENET", "Duplicate master address", "Remove it from the node's network configuration.", Fix::Manual),
     ("ENODEOFFLINE", "Node offline", "Mark it online once it is repaired, or evacuate and remove it.", Fix::Run(&nodes::ONLINE)),
     ("ENODEORPHAN", "Leftovers on a node", "Check that nothing needs them, then remove them on the node.", Fix::Manual),
-    ("ENODEREACH", "Node unreachable", "Check the host and muster-noded. If it is dead, mark it offline, then evacuate it.", Fix::Run(&nodes::OFFLINE)),
+    ("ENODEREACH", "Node unreachable", "Check the host and muster-noded. If it is dead, let automatic recovery finish, as marking it offline ends that. Then mark it offline and evacuate it.", Fix::Run(&nodes::OFFLINE)),
     ("ENODERECOVERY", "Node in recovery", "The master continues by itself. Find out why the host fell silent.", Fix::Open(Tab::MAINTENANCE)),
     ("ENODESERIAL", "Commits may be lost", "Compare the node's guests and disks with the instance list before any change.", Fix::Manual),
     ("ENODESTOPPING", "Node shutting down", "Wait for its reboot, or run the command in the message.", Fix::Manual),
@@ -126,6 +126,15 @@ fn by_status(instance: &InstanceInfo) -> Option<(&'static str, &'static str, Fix
             "If its storage is full or failing, make room or repair it.",
             Fix::Open(Tab::POOLS),
         ),
+        "ERROR_nodedown" | "ERROR_nodeoffline"
+            if instance.recovery.as_ref().is_some_and(|it| it.obstacle.is_none()) =>
+        {
+            (
+                "Instance awaiting recovery",
+                "The master starts it elsewhere once its host is proved dead. Do not mark its node offline.",
+                Fix::Open(Tab::MAINTENANCE),
+            )
+        }
         "ERROR_nodedown" => (
             "Instance on an unreachable node",
             "It may still be running. Deal with its node first.",
