@@ -5,6 +5,7 @@
 
 mod parameters;
 mod points;
+mod templates;
 mod titles;
 mod v2;
 
@@ -142,18 +143,16 @@ const COMMON: [(&str, Presence, &str); 19] = [
 ];
 
 /// What the operations' own variables are.
-const MEANINGS: [(&str, &str); 37] = [
+const MEANINGS: [(&str, &str); 35] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
     ("DISK_NAME", "the disk's name, such as sda, or its index if it has none"),
     ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
-    ("DISK_TEMPLATE", "diskless, file, mirror or sharedfile"),
     ("EXPORT_DO_SHUTDOWN", "True if the guest is shut down during the export, else False"),
     ("EXPORT_NODE", "the node that receives the export"),
     ("FORCE", "True if --force was given"),
     ("IGNORE_CONSISTENCY", "True if --ignore-consistency was given"),
     ("INSTANCE_ADD_MODE", "create or import"),
     ("INSTANCE_DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
-    ("INSTANCE_DISK_TYPE", "diskless, file, mirror or sharedfile"),
     ("INSTANCE_IP", "the instance's IP address, if it has one"),
     ("INSTANCE_NAME", "the instance"),
     ("INSTANCE_OS", "its OS definition, or none"),
@@ -222,7 +221,12 @@ fn meaning_of(version: HooksVersion, name: &str) -> Option<(&'static str, &'stat
         HooksVersion::V1 => [].iter(),
         HooksVersion::V2 => v2::MEANINGS.iter(),
     };
-    newer.chain(&MEANINGS).copied().chain(parameters::meanings()).find(|(known, _)| *known == name)
+    newer
+        .chain(&MEANINGS)
+        .copied()
+        .chain(parameters::meanings())
+        .chain(templates::meanings())
+        .find(|(known, _)| *known == name)
 }
 
 /// The variables that examples of one operation have beyond the common ones.

@@ -25,7 +25,6 @@ pub(super) const MEANINGS: &[(&str, &str)] = &[
     ("INSTANCE_BE_memory", "the same as INSTANCE_BE_maxmem"),
     ("INSTANCE_DISK_COUNT", "number of disks"),
     ("INSTANCE_DISK_SIZES", "size of each disk in MiB, separated by spaces"),
-    ("INSTANCE_DISK_TEMPLATE", "diskless, file, sharedfile, or drbd for mirror"),
     ("INSTANCE_DISKn_DEV_TYPE", "the disk's own template; if they differ, INSTANCE_DISK_TEMPLATE is mixed"),
     ("INSTANCE_DISKn_POOL", "the disk's storage pool"),
     ("INSTANCE_DISKn_DRIVER", "loop for a file, rbd for a Ceph image; else not set"),
