@@ -3,6 +3,7 @@
 mod guarded;
 mod jobs;
 mod maintenance;
+mod obstacles;
 mod resync;
 mod roll;
 mod simulated;
