@@ -113,7 +113,7 @@ impl QueryService for Queries {
         let instances = instances_named(&cluster, &wanted.names)?;
         let running = RunningGuests::new(&self.term.handle, &cluster);
         let blocked = blocked_locks(&self.term.handle);
-        let readiness = Readiness::new(&self.term, &cluster);
+        let readiness = Readiness::new(&self.term.recovery, &self.term.watcher, &self.term.handle, &cluster);
         let instances = instances.into_iter().map(|instance| {
             let mut info = convert::instance_info(&cluster, instance);
             info.status = running.status(&cluster, instance).to_owned();

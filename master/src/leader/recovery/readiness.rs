@@ -11,10 +11,13 @@ use muster_core::{
 use muster_host::wall_clock_ms;
 use muster_proto::v1;
 
-use super::planner::{Waits, exemption, failover_job, fence_job, loss_job};
+use super::{
+    planner::{Waits, exemption, failover_job, fence_job, loss_job},
+    state::Recovery,
+};
 use crate::{
     driver::Admission,
-    leader::{reconcile::urgent, state::LeaderState},
+    leader::{cluster_handle::ClusterHandle, reconcile::urgent, watcher::Watcher},
 };
 
 /// The cluster-wide inputs of the prediction.
@@ -28,12 +31,17 @@ pub(crate) struct Readiness<'a> {
 }
 
 impl<'a> Readiness<'a> {
-    pub(crate) fn new(term: &LeaderState, cluster: &'a Cluster) -> Self {
-        let admission = term.handle.view.admission();
-        let hold = term.recovery.hold(&term.watcher, &term.handle).or_else(|| admission.pause());
-        let jobs = term.handle.view.jobs().into_iter().map(|view| view.job);
+    pub(crate) fn new(
+        recovery: &Recovery,
+        watcher: &Watcher,
+        handle: &ClusterHandle,
+        cluster: &'a Cluster,
+    ) -> Self {
+        let admission = handle.view.admission();
+        let hold = recovery.hold(watcher, handle).or_else(|| admission.pause());
+        let jobs = handle.view.jobs().into_iter().map(|view| view.job);
         let blocked = jobs.filter(|job| job.is_blocked() && !job.yields_to_recovery()).collect();
-        Readiness { cluster, hold, admission, blocked, waits: term.recovery.waits() }
+        Readiness { cluster, hold, admission, blocked, waits: recovery.waits() }
     }
 
     /// Describes the recovery of an instance that wants it.

@@ -34,7 +34,7 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
     for (node, state) in &term.recovery.waits().nodes {
         findings.warning("node", node, "ENODERECOVERY", state.clone());
     }
-    let readiness = Readiness::new(term, cluster);
+    let readiness = Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster);
     for instance in cluster.instances.values() {
         let Some(info) = readiness.info(instance) else { continue };
         if let Some(what) = info.waiting_for {
