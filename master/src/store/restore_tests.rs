@@ -96,7 +96,7 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
     let connection = rusqlite::Connection::open(&newer).unwrap();
     let meta: String =
         connection.query_row("SELECT value FROM records WHERE key = 'meta'", [], |row| row.get(0)).unwrap();
-    let meta = meta.replace("\"format\":3", "\"format\":9");
+    let meta = meta.replace(&format!("\"format\":{FORMAT_VERSION}"), "\"format\":99");
     let sum = format::checksum("meta", &meta);
     let write = "UPDATE records SET value = ?1, checksum = ?2 WHERE key = 'meta'";
     connection.execute(write, rusqlite::params![meta, sum]).unwrap();
@@ -112,7 +112,10 @@ fn what_is_no_whole_backup_is_refused_and_nothing_is_touched() {
         (whole[..4096].to_vec(), "it is damaged"),
         (flipped("192.0.2."), "is damaged"),
         (flipped("an archived job"), "its record job/00000000000000000001 is damaged"),
-        (fs::read(&newer).unwrap(), "it has format 9, but this program supports formats up to 3"),
+        (
+            fs::read(&newer).unwrap(),
+            &format!("it has format 99, but this program supports formats up to {FORMAT_VERSION}"),
+        ),
         (fs::read(&none).unwrap(), "it contains no cluster"),
     ] {
         fs::write(&file, bytes).unwrap();

@@ -43,10 +43,11 @@ fn live_and_archived_records_are_migrated_and_the_older_program_refuses_the_resu
     }
     drop(store);
     let error = SqliteStore::open(&path).err().unwrap();
-    assert!(matches!(error, StoreError::Newer { found: 4, known: 3, .. }), "{error}");
+    let is_newer = |error: &StoreError| matches!(error, StoreError::Newer { found, known: FORMAT_VERSION, .. } if *found == NEXT.version);
+    assert!(is_newer(&error), "{error}");
     // Neither its tables nor the rest of its record of itself are looked at.
     rusqlite::Connection::open(&path).unwrap().execute_batch("DROP TABLE position").unwrap();
-    assert!(matches!(stored_format(&path), Err(StoreError::Newer { found: 4, known: 3, .. })));
+    assert!(is_newer(&stored_format(&path).unwrap_err()));
 }
 
 /// Candidates are upgraded one after the other: one that has been is not ahead of the others in the log.
@@ -93,7 +94,8 @@ fn an_entry_of_a_newer_format_or_with_more_fields_is_refused() {
     let mut newer = entry_of(&put("a", "1"));
     newer[4] += 1;
     let error = machine.apply(&[newer], b"1").unwrap_err().to_string();
-    assert!(error.contains("has format version 4") && error.contains("up to 3"), "{error}");
+    assert!(error.contains(&format!("has format version {}", NEXT.version)), "{error}");
+    assert!(error.contains(&format!("up to {FORMAT_VERSION}")), "{error}");
     let longer = lz4_flex::compress_prepend_size(&postcard::to_stdvec(&(put("a", "1"), true)).unwrap());
     assert!(machine.apply(&[longer], b"1").unwrap_err().to_string().contains("1 unknown bytes"));
 }
