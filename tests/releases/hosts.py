@@ -40,6 +40,8 @@ def json_items(value, path="$"):
 class Hosts:
     def __init__(self, programs, directory, network):
         self.programs, self.directory, self.network = programs.resolve(), directory, network
+        # A pool's directory is stored in the cluster, so it is a link that the tests can point at their copy.
+        self.pool_link = Path(f"/tmp/muster-pool-{network}")
         self.daemons = {}
         self.json_items = set()
         self.killed_at = None
@@ -68,7 +70,7 @@ class Hosts:
     def gnt(self, line, code=0, node=1):
         """Runs a command with --json, and notes the keys and types of what it prints."""
         words = shlex.split(line)
-        length = 3 if words[1] in ["token", "queue", "client-cert", "policy"] else 2
+        length = 3 if words[1] in ["token", "queue", "client-cert", "policy", "snapshot", "schedule", "maintenance", "watcher"] else 2
         ended = self.run("gnt", *words[:length], "--json", *words[length:], node=node)
         if ended.returncode != code:
             raise RuntimeError(f"gnt {line}: exit code {ended.returncode}\n{ended.stdout}{ended.stderr}")

@@ -10,7 +10,7 @@ import sys
 
 from google.protobuf import descriptor_pb2
 from hosts import LIMIT_S, json_items, wait_for
-from scenario import LISTS, fields
+from scenario import fields, lists
 
 PROGRAMS = ["gnt", "muster-masterd", "muster-noded", "muster-hooksrv", "muster-web", "muster-devcluster"]
 # Accepted, but left out of --help.
@@ -35,7 +35,7 @@ def describe(hosts, source):
     programs = [program for program in PROGRAMS if (hosts.programs / program).exists()]
     items = {item for program in programs for item in command_line(hosts, [program])}
     items |= {f"hidden gnt {words}" for words in HIDDEN if hosts.run("gnt", *words.split(), "--help").returncode == 0}
-    items |= {item for command in LISTS for item in list_fields(hosts, command)}
+    items |= {item for command in lists(hosts) for item in list_fields(hosts, command)}
     items |= {item for program in programs[1:-1] for item in configuration_keys(hosts, program)}
     items |= {*protobuf(hosts, source), *hook_variables(source), *client_library(source)}
     if "muster-web" in programs:

@@ -35,11 +35,14 @@ def main():
         recorded = scenario.listings(hosts)
         scenario.leave_jobs_unfinished(hosts)
         hosts.kill_all()
+        # It has held the backup until the power failure.
+        (hosts.node(1) / "state/node/faults.toml").unlink(missing_ok=True)
         excludes = [f"--exclude={pattern}" for pattern in LEFT_OUT]
         options = ["--sparse", "--sort=name", "--numeric-owner", *excludes]
         subprocess.run(["tar", *options, "-cJf", out / "state.tar.xz", "-C", hosts.directory, "."], check=True)
     finally:
         hosts.kill_all()
+        hosts.pool_link.unlink(missing_ok=True)
         shutil.rmtree(hosts.directory)
 
     (out / "interface.txt").write_text("".join(f"{item}\n" for item in sorted(items | hosts.json_items)))

@@ -4,6 +4,8 @@ Every line must work with every release, or be guarded by `hosts.offers`. tests/
 """
 
 import re
+import shlex
+import time
 
 from hosts import wait_for
 
@@ -75,10 +77,58 @@ instance add -t diskless -n node1 -o none --no-start offline1
 instance modify --offline offline1
 """
 
+# Releases from 0.2.0 on. `write INSTANCE TEXT` puts the text at the start of the first disk.
+STORAGE_AND_AUTOMATION = """
+storage add nas sharedfile dir={pool}
+storage add vg lvm vg=absent -g rack2 --no-check
+os add cloud cloud.raw
+instance add -t sharedfile --pool nas -n node2 -s 2M -o cloud --tags saved data1
+write data1 first
+instance snapshot create data1 first
+backup export -n node1 --incremental data1
+write data1 second
+backup export -n node1 --incremental --keep 5 data1
+backup schedule add -n node1 --tags saved --at {in_twelve_hours} --keep-daily 3 nightly
+backup schedule modify --parallel 1 nightly
+write data1 third
+backup export -n node1 --schedule nightly data1
+backup verify data1
+instance snapshot create data1 spare
+instance shutdown data1
+instance snapshot rollback -f data1 spare
+instance snapshot remove data1 spare
+instance start data1
+instance snapshot create multi1 mirrored
+instance add -t file -n node2 -s 1M -o marker --no-start former1
+backup export -n node1 --incremental former1
+instance rename former1 renamed1
+instance add -t file -n node2 -s 1M -o marker --no-start gone1
+backup export -n node1 --incremental gone1
+instance remove -f gone1
+node maintenance on --keep-instances node3
+node maintenance off node3
+filter add --priority 1 --action REJECT --predicates '[["opcode", ["=", "instance_name", "filtered1"]]]'
+filter add --priority 2 --action PAUSE --predicates '[["reason", ["=", "reason", "paused"]]]'
+hooks sync
+hooks policy set instance-shutdown-pre.d defer=on defer_interval=1d defer_deadline=30d
+hooks policy set instance-start-post.d redeliver=on
+cluster watcher info
+"""
+
 LISTS = ["node list", "node pending", "instance list", "backup list", "job list", "group list", "network list", "os list", "os diagnose"]
 LISTS += ["hooks list", "hooks history", "hooks diff", "hooks policy list", "cluster client-cert list"]
 REPORTS = ["cluster info", "cluster getmaster", "cluster list-tags", "cluster search-tags .", "node info", "instance info", "group info"]
 REPORTS += ["network info", "os info", "node list-tags node2", "instance list-tags db1", "group list-tags rack2", "network list-tags lan"]
+LISTS_WITH_POOLS = ["storage list", "instance snapshot list", "backup schedule list", "backup schedule status", "filter list"]
+REPORTS_WITH_POOLS = ["storage info nas", "os info cloud"]
+
+
+def has_pools(hosts):
+    return hosts.offers("gnt", "--pool", "instance", "add")
+
+
+def lists(hosts):
+    return LISTS + LISTS_WITH_POOLS * has_pools(hosts)
 
 
 def fields(hosts, command):
@@ -105,6 +155,8 @@ def build(hosts):
     if hosts.offers("gnt", "--no-nics", "instance", "add"):
         for line in PARAMETERS_AND_DEVICES.strip().splitlines():
             hosts.gnt(line)
+    if has_pools(hosts):
+        add_storage_and_automation(hosts)
     fail(hosts)
     hosts.gnt("node token create")
     hosts.gnt("job archive 1 2 3 4")
@@ -113,6 +165,27 @@ def build(hosts):
         hosts.gnt(line)
     for line in ["cluster command -n node1 /bin/true", "hooks lint hooks-source", "hooks init --dir examples", "hooks explain instance shutdown web1"]:
         hosts.gnt(line)
+
+
+def add_storage_and_automation(hosts):
+    pool = hosts.directory / "pool"
+    pool.mkdir()
+    hosts.pool_link.unlink(missing_ok=True)
+    hosts.pool_link.symlink_to(pool)
+    hosts.write("cloud.raw", "cloud image".ljust(4096, "\0"))
+    hosts.script("hooks-source/instance-shutdown-pre.d/10-window", '[ ! -e "$GANETI_DATA_DIR/../closed" ] || { echo "not now"; exit 75; }')
+    hosts.script("hooks-source/instance-start-post.d/90-note", 'echo "$GANETI_INSTANCE_NAME" >>"$GANETI_DATA_DIR/../started"')
+    in_twelve_hours = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+    for line in STORAGE_AND_AUTOMATION.format(pool=hosts.pool_link, in_twelve_hours=in_twelve_hours).strip().splitlines():
+        if line.startswith("write "):
+            _, instance, text = line.split()
+            volume = hosts.gnt(f"instance list -o disk.volumes {instance}")[0]["disk.volumes"][0]
+            with next(pool.glob(f"{volume}*")).open("r+") as disk:
+                disk.write(text.ljust(16))
+        elif line.startswith("filter "):
+            hosts.run("gnt", *shlex.split(line)).check_returncode()
+        else:
+            hosts.gnt(line)
 
 
 def write_site(hosts):
@@ -163,8 +236,8 @@ def listings(hosts):
     """Returns what each listing prints, with all of its fields."""
     hosts.gnt("node list --live")
     last_job = max(job["id"] for job in hosts.gnt("job list -o id"))
-    commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in LISTS]
-    commands += REPORTS + [f"job info {job}" for job in range(1, last_job + 1)]
+    commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in lists(hosts)]
+    commands += REPORTS + REPORTS_WITH_POOLS * has_pools(hosts) + [f"job info {job}" for job in range(1, last_job + 1)]
     return {command: hosts.gnt(command) for command in commands}
 
 
@@ -174,8 +247,25 @@ def has_call(calls, job):
     return any(calls.glob(f"{job}-*")) or journal.exists() and f" record {job}-" in journal.read_text()
 
 
+def leave_jobs_waiting(hosts):
+    """Leaves a post run that node3 has missed, a deferred job, a job that a filter holds, and a backup in mid-copy."""
+    hosts.stop(("noded", 3))
+    (hosts.node(3) / "state/started").unlink(missing_ok=True)
+    hosts.gnt("instance start db1")
+    wait_for("node3 has a backlog", lambda: hosts.gnt("node list -o hook_backlog node3")[0]["hook_backlog"] == 1)
+    hosts.write("node1/state/closed", "")
+    deferred = hosts.gnt("instance shutdown --submit --reason deferred once1")["id"]
+    wait_for("the job is deferred", lambda: "not now" in hosts.run("gnt", "job", "list", str(deferred)).stdout)
+    hosts.gnt("cluster add-tags --submit --reason paused unpaused")
+    hosts.write("node1/state/node/faults.toml", "[read_image]\ndelay_ms = 600000\n")
+    backup = hosts.gnt("backup export --submit --reason unfinished -n node2 --incremental multi1")["id"]
+    wait_for("the backup copies", lambda: "back up disk" in str(hosts.gnt(f"job info {backup}")["log"]))
+
+
 def leave_jobs_unfinished(hosts):
     """Leaves a job in a step, and one that waits in a paused queue."""
+    if has_pools(hosts):
+        leave_jobs_waiting(hosts)
     hosts.write("node2/state/node/faults.toml", "[guest_reboot]\ndelay_ms = 600000\n")
     job = hosts.gnt("instance reboot --submit --reason unfinished web1")["id"]
     wait_for("the reboot has reached its node", lambda: has_call(hosts.node(2) / "state/node/calls/node", job))
