@@ -10,7 +10,7 @@ use std::{
 
 use rusqlite::Connection;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, recorded::unpack};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, recorded::unpack};
 use crate::{
     cluster::{devcluster_program, run, wait_for},
     python::tests_dir,
@@ -29,6 +29,11 @@ fn the_store_of_5759b74_survives_kills_during_its_migration() {
 #[test]
 fn the_store_of_8560023_survives_kills_during_its_migration() {
     survives_kills(FIRST_RAFT, "master", store);
+}
+
+#[test]
+fn the_store_of_f737f81d_survives_kills_during_its_migration() {
+    survives_kills(V0_2_0, "master", store);
 }
 
 #[test]

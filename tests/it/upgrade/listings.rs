@@ -17,6 +17,7 @@ const LIVE: &[&str] = &[
     "mfree",
     "dtotal",
     "dfree",
+    "dlimit",
     "ctotal",
     "used_bytes",
     "hypervisors",
@@ -29,6 +30,9 @@ const LIVE: &[&str] = &[
     "facts_serial",
     "copy",
 ];
+
+/// The keys of `gnt-storage` that describe the file system of the machine that runs the test.
+const POOL_SPACE: [&str; 3] = ["size", "free", "used"];
 
 /// Lists to which the upgraded cluster adds rows.
 const GROWING: [&str; 2] = ["job list", "hooks history"];
@@ -114,6 +118,7 @@ impl Differences<'_> {
                     match found.get(key) {
                         None => self.found.push(format!("{path}.{key} is missing")),
                         Some(_) if self.live.contains(&key.as_str()) && !path.contains("hooks") => {}
+                        Some(_) if path.starts_with("storage") && POOL_SPACE.contains(&key.as_str()) => {}
                         Some(found) => self.of(&format!("{path}.{key}"), expected, found),
                     }
                 }

@@ -1,6 +1,7 @@
 //! Upgrades from the released commits. `tests/releases` has what each release wrote, and the scripts that record it.
 
 mod crashes;
+mod from_0_2_0;
 mod incompatible;
 mod interface;
 mod listings;
@@ -13,4 +14,6 @@ mod state;
 const BEFORE_RAFT: &str = "5759b74";
 /// The first release with Raft, with store format 1.
 const FIRST_RAFT: &str = "8560023";
+/// Version 0.2.0, with store format 3.
+const V0_2_0: &str = "f737f81d";
 const VERSION: &str = env!("CARGO_PKG_VERSION");

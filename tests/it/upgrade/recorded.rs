@@ -4,7 +4,10 @@ use std::{
     fs,
     os::{
         linux::net::SocketAddrExt,
-        unix::net::{SocketAddr, UnixListener},
+        unix::{
+            fs::symlink,
+            net::{SocketAddr, UnixListener},
+        },
     },
     path::{Path, PathBuf},
     process::Command,
@@ -52,8 +55,16 @@ pub(super) struct Recorded {
     pub(super) recording: Value,
     /// Seconds that the programs' clocks are ahead of the real one.
     offset_s: i64,
+    /// The recorded directory of the pool `nas`, which links to the unpacked one.
+    pool_link: PathBuf,
     /// Dropped after the cluster.
     _network: UnixListener,
+}
+
+impl Drop for Recorded {
+    fn drop(&mut self) {
+        fs::remove_file(&self.pool_link).ok();
+    }
 }
 
 impl Recorded {
@@ -72,14 +83,19 @@ impl Recorded {
             fs::remove_dir_all(cluster.node_dir(node).join("state")).unwrap();
             let config = cluster.node_dir(node).join("noded.toml");
             let root = cluster.dir().join("root");
-            fs::write(&config, format!("{}host_root = {root:?}\n", fs::read_to_string(&config).unwrap()))
-                .unwrap();
+            // The recorded hosts have no directory for the built-in shared pool.
+            let text =
+                fs::read_to_string(&config).unwrap().replace("shared_storage_dir", "# shared_storage_dir");
+            fs::write(&config, format!("{text}host_root = {root:?}\n")).unwrap();
         }
         unpack(release, cluster.dir());
+        let pool_link = PathBuf::from(format!("/tmp/muster-pool-{network}"));
+        fs::remove_file(&pool_link).ok();
+        symlink(cluster.dir().join("pool"), &pool_link).unwrap();
         // Not through the C library, in case this test itself runs under a faked clock.
         let offset_s =
             recording["time"].as_i64().unwrap() + later_s - clock_gettime(ClockId::Realtime).tv_sec;
-        Self { cluster, release, recording, offset_s, _network: lock }
+        Self { cluster, release, recording, offset_s, pool_link, _network: lock }
     }
 
     /// Gives a command the cluster's clock.

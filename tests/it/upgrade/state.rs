@@ -4,14 +4,14 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, listings::compare, recorded::Recorded};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, listings::compare, recorded::Recorded};
 use crate::{
     cluster::{Cluster, wait_for},
     guests::disk_file,
     restarts::{end_guest, is_back, restarted},
 };
 
-const SOON_S: i64 = 30;
+pub(super) const SOON_S: i64 = 30;
 /// Certificates last for months, and the CA for ten years.
 const AFTER_ALL_CERTIFICATES_S: i64 = 30 * 365 * 86_400;
 
@@ -72,13 +72,19 @@ fn opens_whole_and_works(release: &'static str) -> Recorded {
     assert_eq!(recorded.finish_jobs(), ["Success", "Success"]);
     cluster.ok("cluster remove-tags waited");
     compare(&recorded, |_| true, &[]);
+    devices_are_kept_and_added(cluster);
+    works(&recorded);
+    recorded
+}
 
+/// Uses what the clusters of all releases have.
+pub(super) fn works(recorded: &Recorded) {
+    let cluster = &recorded.cluster;
     recorded.remote("clients/ci", "instance list").exits(0).says(&["web1"]);
     assert!(!recorded.remote("revoked/gone", "instance list").status.success());
     a_pre_hook_denies_and_then_allows(cluster);
-    what_was_left_undone_is_repaired(&recorded);
+    what_was_left_undone_is_repaired(recorded);
     the_export_is_imported(cluster);
-    devices_are_kept_and_added(cluster);
     cluster.ok("instance failover -f db1");
     cluster.ok("node add --node-group default node4");
     cluster.ok("cluster renew-certs");
@@ -87,7 +93,6 @@ fn opens_whole_and_works(release: &'static str) -> Recorded {
     for daemon in ["master", "master2", "master3", "node1", "node2", "node3", "node4"] {
         assert!(!cluster.log(daemon).contains("damaged"), "{daemon}");
     }
-    recorded
 }
 
 fn a_pre_hook_denies_and_then_allows(cluster: &Cluster) {
@@ -130,7 +135,7 @@ fn devices_are_kept_and_added(cluster: &Cluster) {
 }
 
 fn the_export_is_imported(cluster: &Cluster) {
-    let export = cluster.exports().remove(0);
+    let export = cluster.exports().into_iter().find(|export| export.instance == "web1").unwrap();
     let path = cluster.node_dir(3).join("export").join(&export.uuid).display().to_string();
     cluster.ok(&format!("cluster modify --allow-path {path}"));
     cluster.ok("backup verify web1");
@@ -177,6 +182,11 @@ fn a_backup_of_8560023_is_restored() {
     backup_is_restored(FIRST_RAFT);
 }
 
+#[test]
+fn a_backup_of_f737f81d_is_restored() {
+    backup_is_restored(V0_2_0);
+}
+
 fn backup_is_restored(release: &'static str) {
     let recorded = Recorded::unpack(release, SOON_S);
     let cluster = &recorded.cluster;
@@ -186,9 +196,15 @@ fn backup_is_restored(release: &'static str) {
         // The CA files that its backups need are still there.
         fs::remove_file(cluster.node_dir(1).join("state/master/cluster.db")).unwrap();
     }
+    if release == V0_2_0 {
+        // It holds only the staged generation of a job that began after the backup.
+        let exports = cluster.node_dir(2).join("export");
+        fs::remove_dir_all(&exports).and_then(|()| fs::create_dir(&exports)).unwrap();
+    }
     let restored = cluster.program("masterd", 1, &["--restore", backup.to_str().unwrap()]).exits(0);
+    let instances = recorded.recording["listings"]["instance info"].as_array().unwrap().len();
     restored
-        .says(&["restored cluster released", "3 instances", "4 archived jobs"])
+        .says(&["restored cluster released", &format!("{instances} instances"), "4 archived jobs"])
         .does_not_say("trust-master");
     assert_eq!(fs::read(&backup).unwrap(), before);
     recorded.start(&["node1", "node2", "node3"]);

@@ -1,5 +1,7 @@
 //! Upgrades of running clusters from builds of the released commits. Only `deploy/test.sh --long` runs these tests.
 
+mod from_0_2_0;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -9,7 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{BEFORE_RAFT, FIRST_RAFT, VERSION, incompatible::is_refused_and_named};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, incompatible::is_refused_and_named};
 use crate::{
     ask,
     certificates::remote,
@@ -114,37 +116,35 @@ fn migrates_and_has_lost_nothing(cluster: &Cluster, boot: &str) {
     copies_are_identical(cluster, "web1");
 }
 
+/// Upgrades both daemons of a host under the writing guest. `still_old` lists the hosts that are left.
+fn upgrade_host(cluster: &Cluster, node: u32, still_old: &str) {
+    upgrade(cluster, &format!("node{node}"));
+    upgrade(cluster, &master_daemon(node));
+    keeps_writing(cluster, 1);
+    wait_for("a change is committed", || {
+        cluster.gnt_at(node, &format!("cluster add-tags after{node}")).status.success()
+    });
+    let warning = format!("still need the upgrade to Muster {VERSION}: {still_old}\n");
+    wait_for("the old hosts are named", || {
+        let listed = cluster.gnt_at(node, "node list --live");
+        listed.status.success()
+            && if still_old.is_empty() { listed.stderr.is_empty() } else { listed.stderr.ends_with(&warning) }
+    });
+}
+
 #[test]
 fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes() {
     let old = programs(FIRST_RAFT);
     let cluster = with_writer(&old, "3");
     let (boot, qemus) = (boot_id(&cluster), processes(&cluster));
-    let upgrade_host = |node: u32, still_old: &str| {
-        upgrade(&cluster, &format!("node{node}"));
-        upgrade(&cluster, &master_daemon(node));
-        keeps_writing(&cluster, 1);
-        wait_for("a change is committed", || {
-            cluster.gnt_at(node, &format!("cluster add-tags after{node}")).status.success()
-        });
-        let warning = format!("still need the upgrade to Muster {VERSION}: {still_old}\n");
-        wait_for("the old hosts are named", || {
-            let listed = cluster.gnt_at(node, "node list --live");
-            listed.status.success()
-                && if still_old.is_empty() {
-                    listed.stderr.is_empty()
-                } else {
-                    listed.stderr.ends_with(&warning)
-                }
-        });
-    };
 
     // An upgraded candidate follows the old master, and can't take over.
-    upgrade_host(3, "node1, node2");
+    upgrade_host(&cluster, 3, "node1, node2");
     cluster.gnt_at(3, "cluster watcher info").exits(1).says(&["no watcher", "upgrade"]);
     cluster.gnt_at(3, "cluster verify").exits(0).says(&["still need the upgrade", ": node1, node2"]);
     cluster.gnt_at(3, "cluster master-failover -f").exits(1).says(&["older release: node1, node2"]);
     // With an upgraded majority it can, and the old candidate is left behind.
-    upgrade_host(1, "node2");
+    upgrade_host(&cluster, 1, "node2");
     wait_for("node3 is the master", || cluster.gnt_at(3, "cluster master-failover -f").status.success());
     cluster.ok("cluster add-tags mixed");
     wait_for("verify names the old host", || {
@@ -155,7 +155,7 @@ fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes()
     cluster.script(2, "instance-shutdown-pre.d", "10-busy", "echo 'it is busy'; exit 1");
     cluster.gnt("instance shutdown web1").exits(1).says(&["it is busy"]);
     cluster.unscript(2, "instance-shutdown-pre.d", "10-busy");
-    upgrade_host(2, "");
+    upgrade_host(&cluster, 2, "");
 
     cluster.gnt_at(2, "cluster master-failover -f").exits(0);
     assert_eq!(cluster.ok("cluster list-tags").stdout, "after1\nafter2\nafter3\nmixed\n");
@@ -283,6 +283,11 @@ fn r3_daemons_of_5759b74_and_of_this_release_skip_no_guard_of_each_other() {
 }
 
 #[test]
+fn the_way_back_to_f737f81d_works_as_documented() {
+    the_way_back(V0_2_0, 3);
+}
+
+#[test]
 fn the_way_back_to_8560023_works_as_documented() {
     the_way_back(FIRST_RAFT, 3);
 }
@@ -316,7 +321,7 @@ fn the_way_back(release: &str, masters: u32) {
         }
     }
     shell(1, &format!("cp -a master.before-{VERSION} master"));
-    if release == FIRST_RAFT {
+    if release != BEFORE_RAFT {
         let mut accept = Command::new(old.join("muster-masterd"));
         accept.arg("--config").arg(cluster.node_dir(1).join("masterd.toml")).arg("--accept-loss");
         run(accept).exits(0);
