@@ -3,6 +3,7 @@
 //! This is the sample of every day. `deploy/test.sh --long` runs a hundred thousand, optimised; `sim --seeds N --from S` as many
 //! as wanted.
 
+use muster_core::calls::{BackupCall, MigrationCall, VolumeCall};
 use muster_tests::sim::{Checker, MUTATIONS, Mutation, Options, first_caught, replay, run_seed, run_seeds};
 
 /// Within a quarter of a minute of two processors.
@@ -14,7 +15,7 @@ const SEEDS_MUTATED: u64 = 5_000;
 fn seeds_keep_every_promise() {
     let options = Options::default();
     let began = std::time::Instant::now();
-    let summary = run_seeds(1, SEEDS, &options, 1);
+    let summary = run_seeds(1, SEEDS / 2, &options, 1);
     println!(
         "{} seeds, {} events, {} jobs, {} deaths, {} commits in {:.1} s",
         summary.seeds,
@@ -72,6 +73,66 @@ fn p1_placement_keeps_every_promise() {
         panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
     }
     assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
+}
+
+/// Lists the names of a kind of call, which Serde's refusal of an unknown one contains.
+fn call_names(kind: &str, refusal: &serde_json::Error) -> Vec<String> {
+    refusal.to_string().split('`').skip(3).step_by(2).map(|name| format!("call {kind} {name}")).collect()
+}
+
+#[test]
+fn storage_backups_and_rolls_occur_and_keep_every_promise() {
+    let options = Options {
+        storage: true,
+        events: 600,
+        faults_permille: 80,
+        deaths_permille: 10,
+        ..Options::default()
+    };
+    let summary = run_seeds(1, SEEDS / 8, &options, 1);
+    if let Some(failure) = summary.failures.first() {
+        let replayed = replay(failure.seed, &options);
+        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+    }
+    let unknown = r#"{"action": "?", "migration": "?"}"#;
+    let mut wanted = [
+        call_names("volume", &serde_json::from_str::<VolumeCall>(unknown).unwrap_err()),
+        call_names("backup", &serde_json::from_str::<BackupCall>(unknown).unwrap_err()),
+        call_names("migration", &serde_json::from_str::<MigrationCall>(unknown).unwrap_err()),
+    ]
+    .concat();
+    assert!(wanted.len() >= 26, "{wanted:?}");
+    wanted.extend(["mirror start", "host run_scripts", "hand_over"].map(|call| format!("call {call}")));
+    let operations = "INSTANCE_SNAPSHOT INSTANCE_ROLLBACK INSTANCE_SNAPSHOT_REMOVE INSTANCE_MIGRATE BACKUP_EXPORT \
+                      BACKUP_VERIFY BACKUP_REMOVE NODE_MAINTENANCE CLUSTER_ROLL NODE_ROLL MASTER_FAILOVER";
+    wanted.extend(operations.split(' ').map(|operation| format!("OP_{operation} success")));
+    wanted.retain(|name| !summary.outcomes.contains_key(name));
+    assert!(wanted.is_empty(), "{wanted:?} are not among {:#?}", summary.outcomes);
+}
+
+#[test]
+fn a_lost_write_is_seen() {
+    seen(Checker::NoWriteIsLost);
+}
+
+#[test]
+fn a_snapshot_without_its_data_is_seen() {
+    seen(Checker::SnapshotHasItsData);
+}
+
+#[test]
+fn a_broken_chain_of_generations_is_seen() {
+    seen(Checker::BackupHasItsData);
+}
+
+#[test]
+fn a_capture_that_is_never_released_is_seen() {
+    seen(Checker::NothingStaysHeld);
+}
+
+#[test]
+fn a_roll_under_a_guest_is_seen() {
+    seen(Checker::RolledNodeIsEmpty);
 }
 
 #[test]

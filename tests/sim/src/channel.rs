@@ -267,6 +267,7 @@ impl Simulation {
         };
         if matches!(answer, CallAnswer::Done(_)) {
             self.context.witness.done.insert((id.job, id.step.to_string()));
+            self.context.witness.count(&call);
         }
         self.context.log(|| format!("master's own work: {id} {answer:?}"));
         if let Some(process) = &mut self.process {
@@ -278,6 +279,8 @@ impl Simulation {
         let nodes = match call {
             MasterCall::CopyImage { from_node, to_node, .. } => vec![from_node, to_node],
             MasterCall::PendingDeliver { node, .. } | MasterCall::NodeLeave { node, .. } => vec![node],
+            MasterCall::HandOver { to } => vec![to],
+            MasterCall::Host(call) => return self.host_call(call),
             MasterCall::CaCreate { .. }
             | MasterCall::ImageFetch { .. }
             | MasterCall::ImageDelete { .. }
@@ -290,9 +293,7 @@ impl Simulation {
             | MasterCall::PendingWithdraw { .. }
             | MasterCall::CertificateRenew { .. }
             | MasterCall::Fence { .. }
-            | MasterCall::Host(_)
             | MasterCall::ClientSign { .. }
-            | MasterCall::HandOver { .. }
             | MasterCall::CandidateAdd { .. }
             | MasterCall::CandidateRemove { .. }
             | MasterCall::TakeAddress { .. } => Vec::new(),
@@ -304,11 +305,12 @@ impl Simulation {
         match call {
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let content = self.nodes[node_id(from_node)].holdings.read(from);
-                let written = content.and_then(|text| self.nodes[node_id(to_node)].holdings.write(to, text));
+                let written = content.and_then(|it| self.nodes[node_id(to_node)].holdings.write(to, it));
                 if let Err(why) = written {
                     return CallAnswer::Failed(why);
                 }
             }
+            MasterCall::HandOver { to } if node_id(to) != self.master => self.hand_over(to),
             MasterCall::PendingSign { node, uuid, .. } => {
                 output.node = Some(node.clone());
                 output.fingerprint = Some(format!("signed {uuid}"));

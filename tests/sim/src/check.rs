@@ -75,6 +75,16 @@ pub enum Checker {
     NodesHoldWhatIsConfigured,
     /// In the end a running guest has exactly its configured disks open, with the same exceptions.
     GuestsHaveTheirDisksOpen,
+    /// In the end no guest is paused, no disk is captured and no unused volume is active, with the same exceptions.
+    NothingStaysHeld,
+    /// A guest always finds its last write, or after a rollback the snapshot's. In the end the configured volume has it.
+    NoWriteIsLost,
+    /// Every listed snapshot has the writes from before its job.
+    SnapshotHasItsData,
+    /// Every listed export and generation can be restored, and has the writes from before its job.
+    BackupHasItsData,
+    /// The scripts of a roll run under no guest, unless the operator has allowed that.
+    RolledNodeIsEmpty,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,19 +1,14 @@
-//! The checkers on the configuration and on what nodes hold.
+//! The checkers on the configuration and on where guests run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_core::{
-    calls::{Call, NodeCall},
-    model::{Cluster, Instance, Node},
-    names::NodeName,
-    storage::VolumeRef,
-};
+use muster_core::model::{Cluster, Instance, Node, NodeMode};
 use muster_master::store::cluster_from;
 use uuid::Uuid;
 
 use super::{
     check::Checker,
-    holdings::{Guest, Holdings},
+    holdings::{Guest, RunState},
     process::node_id,
     world::Simulation,
 };
@@ -34,6 +29,9 @@ impl Simulation {
         if let Some(cluster) = published {
             self.check_configuration(&cluster);
             self.check_capacity(&cluster);
+            if self.options.storage {
+                self.check_saved(&cluster);
+            }
             self.switch_marked_off(&cluster);
             self.see_offline(&cluster);
             self.seen = cluster;
@@ -74,136 +72,18 @@ impl Simulation {
         let honest: Vec<_> = self.nodes.iter().filter(|node| !node.lies).collect();
         for (index, node) in honest.iter().enumerate() {
             for other in &honest[index + 1..] {
+                let runs = |guest: &Guest| guest.state != RunState::Incoming;
                 let both =
-                    node.holdings.guests.keys().filter(|guest| other.holdings.guests.contains_key(guest));
-                twice.extend(both.map(|guest| (*guest, node.name.clone(), other.name.clone())));
+                    node.holdings.guests.iter().filter(|(uuid, guest)| {
+                        runs(guest) && other.holdings.guests.get(uuid).is_some_and(runs)
+                    });
+                twice.extend(both.map(|(guest, _)| (*guest, node.name.clone(), other.name.clone())));
             }
         }
         for (guest, one, other) in twice {
             let what = format!("guest {guest} runs on {one} and on {other}");
             self.context.violate(Checker::GuestRunsOnce, what);
         }
-    }
-
-    /// What failed undos that were not made good and recorded cleanups name.
-    fn undone(&self) -> Vec<Call> {
-        let failed = self.tracks.failed_undos.values().flatten();
-        failed.chain(self.seen.cleanups.values().map(|cleanup| &cleanup.call)).cloned().collect()
-    }
-
-    /// In the end: no file, guest or export that nobody knows of, and none missing.
-    pub(crate) fn check_rest(&mut self) {
-        let Some(process) = &self.process else { return };
-        let Some(cluster) = process.cluster.clone() else { return };
-        let undone = self.undone();
-        let is_checked = |node: &&Node| !node.offline && !self.nodes[node_id(&node.name)].lies;
-        for member in cluster.nodes.values().filter(is_checked) {
-            if let Err(what) = self.check_node(&cluster, &member.name, &undone) {
-                self.context.violate(Checker::NodesHoldWhatIsConfigured, what);
-            }
-            if let Err(what) = self.check_open_disks(&cluster, &member.name, &undone) {
-                self.context.violate(Checker::GuestsHaveTheirDisksOpen, what);
-            }
-        }
-    }
-
-    fn check_open_disks(&self, cluster: &Cluster, name: &NodeName, undone: &[Call]) -> Result<(), String> {
-        let (known, found) = (Holdings::of(cluster, name), &self.nodes[node_id(name)].holdings);
-        let named = subjects(undone, name);
-        let volumes = |guest: &Guest| -> Vec<Uuid> {
-            guest.volumes.keys().filter(|volume| !named.contains(volume)).copied().collect()
-        };
-        for (uuid, guest) in found.guests.iter().filter(|(uuid, _)| !named.contains(uuid)) {
-            let Some(configured) = known.guests.get(uuid).map(volumes) else { continue };
-            if volumes(guest) != configured {
-                return Err(format!(
-                    "{name}: guest {uuid} has {:?} open instead of {configured:?}",
-                    volumes(guest)
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    fn check_node(&self, cluster: &Cluster, name: &NodeName, undone: &[Call]) -> Result<(), String> {
-        let (known, found) = (Holdings::of(cluster, name), &self.nodes[node_id(name)].holdings);
-        let mut named = subjects(undone, name);
-        let differ = |what: &str, known: BTreeSet<Uuid>, found: BTreeSet<Uuid>, excused: &BTreeSet<Uuid>| {
-            let odd: Vec<&Uuid> =
-                known.symmetric_difference(&found).filter(|uuid| !excused.contains(uuid)).collect();
-            let is_known = |uuid: &&Uuid| known.contains(*uuid);
-            match odd.first() {
-                None => Ok(()),
-                Some(uuid) if is_known(uuid) => {
-                    Err(format!("{name} has no {what} {uuid}, which is configured"))
-                }
-                Some(uuid) => Err(format!("{name} has {what} {uuid}, which nobody knows of")),
-            }
-        };
-        differ("file", known.disks.keys().copied().collect(), found.disks.keys().copied().collect(), &named)?;
-        differ(
-            "export",
-            known.exports.keys().copied().collect(),
-            found.exports.keys().copied().collect(),
-            &named,
-        )?;
-        for (uuid, file) in known.disks.iter().filter(|(uuid, _)| !named.contains(uuid)) {
-            if found.disks.get(uuid).is_some_and(|found| found.size_mib != file.size_mib) {
-                return Err(format!("{name}: file {uuid} has another size"));
-            }
-        }
-        named.extend(&self.guests_lost);
-        differ(
-            "guest",
-            known.guests.keys().copied().collect(),
-            found.guests.keys().copied().collect(),
-            &named,
-        )?;
-        let is_published = |uuid: &Uuid| found.exports.get(uuid).is_none_or(|directory| directory.published);
-        match known.exports.keys().find(|uuid| !is_published(uuid)) {
-            Some(uuid) => Err(format!("{name}: export {uuid} is not published")),
-            None => Ok(()),
-        }
-    }
-}
-
-/// Returns what the calls to one node are about.
-fn subjects(calls: &[Call], name: &NodeName) -> BTreeSet<Uuid> {
-    let on_node = |call: &Call| match call {
-        Call::Node(node, call) => (node == name).then(|| subject(call)),
-        Call::Master(_) => None,
-    };
-    calls.iter().filter_map(on_node).collect()
-}
-
-/// What a call is about.
-fn subject(call: &NodeCall) -> Uuid {
-    match call {
-        NodeCall::DiskCreate { disk, .. }
-        | NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } }
-        | NodeCall::DiskAbsent { disk: VolumeRef { name: disk, .. } }
-        | NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. } }
-        | NodeCall::DiskClose { disk, .. }
-        | NodeCall::DiskResize { disk: VolumeRef { name: disk, .. }, .. } => *disk,
-        NodeCall::DiskOpen { disk, .. } => disk.volume.name,
-        NodeCall::GuestStart { guest, .. }
-        | NodeCall::OsCreate { guest, .. }
-        | NodeCall::OsRename { guest, .. } => guest.uuid,
-        NodeCall::GuestStop { instance, .. }
-        | NodeCall::GuestReboot { instance, .. }
-        | NodeCall::Hotplug { instance, .. }
-        | NodeCall::GuestResume { instance, .. }
-        | NodeCall::DisksSnapshot { instance, .. } => *instance,
-        NodeCall::Migration(call) => call.instance(),
-        // Nothing that the checks count is theirs.
-        NodeCall::Volume(_) | NodeCall::Backup(_) | NodeCall::Ganeti(_) | NodeCall::Mirror(_) => Uuid::nil(),
-        NodeCall::ExportStage { export }
-        | NodeCall::ExportPublish { export, .. }
-        | NodeCall::ExportRemove { export }
-        | NodeCall::ExportCheck { export } => *export,
-        NodeCall::ImagePublish { image, .. } => image.uuid,
-        NodeCall::ImageRemove { image } => *image,
-        NodeCall::OsVerify { .. } => Uuid::nil(),
     }
 }
 
@@ -248,7 +128,11 @@ fn check(cluster: &Cluster) -> Result<(), String> {
             return Err(format!("node {name} is odd: {node:?}"));
         }
     }
-    if cluster.nodes.get(&cluster.master).is_none_or(|node| node.offline || node.drained) {
+    if cluster
+        .nodes
+        .get(&cluster.master)
+        .is_none_or(|node| node.offline || (node.drained && node.mode() != Some(NodeMode::Maintenance)))
+    {
         return Err(format!("the master {} is no node that can work", cluster.master));
     }
     let anew = cluster.instances.iter().map(|(name, instance)| (name.clone(), instance.clone())).collect();
@@ -277,6 +161,7 @@ fn check(cluster: &Cluster) -> Result<(), String> {
         if let Some(gone) = nodes.find(|node| !cluster.nodes.contains_key(*node)) {
             return Err(format!("instance {name} is on {gone}, which is no node"));
         }
+        instance.snapshot_disks().try_for_each(|(_, disk)| once("snapshot", disk.volume.name))?;
         for disk in &instance.disks {
             once("disk", disk.id)?;
             once("volume", disk.volume.name)?;
@@ -286,7 +171,11 @@ fn check(cluster: &Cluster) -> Result<(), String> {
     let mut exported = BTreeSet::new();
     for (uuid, export) in &cluster.exports {
         once("export", *uuid)?;
-        let is_alone = exported.insert((&export.instance, &export.node));
+        let is_alone = exported.insert((
+            &export.instance,
+            &export.node,
+            export.generation.as_ref().map(|it| (it.directory, it.number)),
+        ));
         if *uuid != export.uuid || !is_alone || !cluster.nodes.contains_key(&export.node) {
             return Err(format!("export {uuid} is odd: {export:?}"));
         }

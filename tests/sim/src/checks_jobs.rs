@@ -31,8 +31,16 @@ use super::{
 const ENDED_WITHIN_MS: u64 = 15_000;
 
 /// What the keys of the configuration's records begin with.
-const CONFIGURATION: [&str; 7] =
-    [keys::CLUSTER, keys::NODE, keys::INSTANCE, keys::EXPORT, keys::IMAGE, keys::CLIENT, keys::CLEANUP];
+const CONFIGURATION: [&str; 8] = [
+    keys::CLUSTER,
+    keys::NODE,
+    keys::INSTANCE,
+    keys::EXPORT,
+    keys::IMAGE,
+    keys::CLIENT,
+    keys::CLEANUP,
+    keys::ROLL,
+];
 
 impl Simulation {
     /// After every event.
@@ -134,6 +142,7 @@ impl Simulation {
             if self.track(job) {
                 allowed.extend(keys_of_edits(job));
             }
+            allowed.extend(key_of_checked_replicas(job));
         }
         self.check_begun(&before);
         self.check_repairs(&released.jobs);
@@ -165,6 +174,8 @@ impl Simulation {
         let id = job.id();
         self.track_undos(job);
         self.track_waits(job);
+        self.see_plan(job);
+        self.see_failed_switchover(job);
         let ended = outcome(job);
         let (asked, asked_depends) = self.clients.asked_for(job);
         let track = self.tracks.jobs.entry(id).or_insert_with(|| Track {
@@ -224,6 +235,7 @@ impl Simulation {
         if is_new {
             self.check_verdict(job);
             self.check_steps(job);
+            self.see_rollback(job);
         }
         is_new
     }
@@ -342,6 +354,14 @@ impl Simulation {
         let now = self.context.now();
         self.tracks.stopping_ms.values_mut().for_each(|since_ms| *since_ms = now);
     }
+}
+
+/// Returns the record in which a job marks the replicas that it finds out of sync, even if it then fails.
+fn key_of_checked_replicas(job: &Job) -> Option<String> {
+    job.prepared()?.plan.steps.iter().find_map(|step| {
+        let StepKind::ChecksCopies { check } = &step.kind else { return None };
+        Some(keys::instance(&check.instance))
+    })
 }
 
 /// The records that a job's commit may write.

@@ -37,7 +37,7 @@ impl Simulation {
     }
 
     /// A machine other than the master's stops and comes back.
-    fn crash_machine(&mut self, node: NodeId) {
+    pub(crate) fn crash_machine(&mut self, node: NodeId) {
         if node == self.master || !self.nodes[node].up {
             return;
         }

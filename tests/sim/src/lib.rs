@@ -7,17 +7,20 @@
 //!
 //! - `world`: one seed's everything, and its loop. `event`: what happens, in which order.
 //! - `process`, `stops`, `office`, `channel`: the master daemon around the real driver. `disk`: under its store.
-//! - `node`, `scripts`, `holdings`, `call_store`: a node around the real journals.
+//! - `node`, `scripts`, `holdings`, `call_store`: a node around the real journals. `storage`: the volumes of all nodes.
+//! - `rolls`: the master's calls that service hosts.
 //! - `clients`, `operators`, `workload`, `faults`: what acts from outside. `placement`: the same for capacity.
-//! - `tracks`, `witness`, `checks_jobs`, `checks_queue`, `checks_waits`, `checks_config`: the checkers and what they know.
+//! - `tracks`, `witness`, `checks_*`: the checkers and what they know.
 //! - [`recovery`]: a second world, with guests that write and hosts that die.
 
 mod call_store;
 mod channel;
 mod check;
 mod checks_config;
+mod checks_data;
 mod checks_jobs;
 mod checks_queue;
+mod checks_rest;
 mod checks_waits;
 mod clients;
 mod disk;
@@ -33,9 +36,11 @@ mod placement;
 mod process;
 mod random;
 pub mod recovery;
+mod rolls;
 mod run;
 mod scripts;
 mod stops;
+mod storage;
 mod tracks;
 mod witness;
 mod workload;

@@ -77,10 +77,34 @@ pub enum Mutation {
     ReversesBacklog,
     /// The master believes that nodes have twice their memory.
     OverstatesMemory,
+    /// A node reports that it has released a capture, and has not.
+    ReleasesNoCapture,
+    /// A node reports that it has copied a running guest's disks, and has not.
+    MovesNoData,
+    /// A node reports a snapshot that it has not taken.
+    TakesNoSnapshot,
+    /// A node deletes generations without merging them into their successors.
+    PrunesWithoutMerging,
+    /// A roll's scripts run on the master's host instead of the emptied one.
+    RollsAnotherNode,
+}
+
+impl Mutation {
+    /// Whether it has an effect only with [`crate::Options::storage`].
+    pub(crate) fn needs_storage(self) -> bool {
+        matches!(
+            self,
+            Self::ReleasesNoCapture
+                | Self::MovesNoData
+                | Self::TakesNoSnapshot
+                | Self::PrunesWithoutMerging
+                | Self::RollsAnotherNode
+        )
+    }
 }
 
 /// Every mutation, with the checker that must see it.
-pub const MUTATIONS: [(Mutation, Checker); 37] = [
+pub const MUTATIONS: [(Mutation, Checker); 42] = [
     (Mutation::AnswersForNodes, Checker::CommitFollowsVerdict),
     (Mutation::SkipsSteps, Checker::CommitFollowsSteps),
     (Mutation::ChangesEnvironment, Checker::RepeatHasSameEnvironment),
@@ -118,4 +142,9 @@ pub const MUTATIONS: [(Mutation, Checker); 37] = [
     (Mutation::ForgetsBacklog, Checker::MissedPostRunIsDelivered),
     (Mutation::ReversesBacklog, Checker::PostRunsKeepTheirOrder),
     (Mutation::OverstatesMemory, Checker::NoNodeIsOverfull),
+    (Mutation::ReleasesNoCapture, Checker::NothingStaysHeld),
+    (Mutation::MovesNoData, Checker::NoWriteIsLost),
+    (Mutation::TakesNoSnapshot, Checker::SnapshotHasItsData),
+    (Mutation::PrunesWithoutMerging, Checker::BackupHasItsData),
+    (Mutation::RollsAnotherNode, Checker::RolledNodeIsEmpty),
 ];

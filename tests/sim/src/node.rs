@@ -79,6 +79,8 @@ pub(crate) struct SimNode {
     /// Since when the master could have told it what is over.
     pub(crate) reachable_since_ms: u64,
     pub(crate) holdings: Holdings,
+    /// The number of times that its host has stopped.
+    pub(crate) host_boot: u64,
     epoch_seen: u64,
     hooks_store: MemoryCalls,
     calls_store: MemoryCalls,
@@ -116,6 +118,7 @@ impl SimNode {
             fenced: false,
             reachable_since_ms: 0,
             holdings,
+            host_boot: 0,
             epoch_seen: 0,
             hooks: Journal::open(hooks_store.clone()).ok(),
             calls: Journal::open(calls_store.clone()).ok(),
@@ -210,7 +213,8 @@ impl SimNode {
         for orphan in std::mem::take(&mut self.orphans) {
             self.script_ended(&orphan.run, context);
         }
-        std::mem::take(&mut self.holdings.guests).into_keys().collect()
+        self.host_boot += 1;
+        self.holdings.lose_power()
     }
 
     /// The daemon dies; its scripts go on.
@@ -238,6 +242,7 @@ impl SimNode {
                 Work::Call(..) => {}
             }
         }
+        self.holdings.captures.clear();
         context.log(|| format!("{} leaves {} scripts at {now}", self.name, self.orphans.len()));
     }
 

@@ -36,6 +36,9 @@ pub struct Options {
     pub waits: bool,
     /// Nodes are small, their capacity is enforced, and most requests name none.
     pub placement: bool,
+    /// Guests write, and the workload adds pools, snapshots, generations, migrations, maintenance and rolls. The data of a
+    /// node that lies cannot be checked, so this excludes `one_lies`.
+    pub storage: bool,
     /// What is broken on purpose.
     pub mutation: Option<Mutation>,
 }
@@ -50,6 +53,7 @@ impl Default for Options {
             one_lies: false,
             waits: false,
             placement: false,
+            storage: false,
             mutation: None,
         }
     }
@@ -62,7 +66,8 @@ pub struct Report {
     /// Events that happened, both phases together.
     pub events: u64,
     pub jobs: u64,
-    /// How they ended: operation and outcome, with their number. Also counts "deferred" rounds and "redelivered" runs.
+    /// How they ended: operation and outcome, with their number. Also counts "deferred" rounds and "redelivered" runs,
+    /// and with [`Options::storage`] the calls that succeeded, such as "call volume move_start".
     pub outcomes: BTreeMap<String, u64>,
     /// Runs of the master daemon.
     pub masters: u64,
@@ -120,6 +125,7 @@ pub fn first_caught(mutation: Mutation, checker: Checker, from: u64, count: u64)
         one_lies,
         waits,
         placement: mutation == Mutation::OverstatesMemory,
+        storage: mutation.needs_storage(),
         ..Options::default()
     };
     let seen =

@@ -54,6 +54,8 @@ pub(crate) enum Said {
 /// Facts that checkers compare the master's doings with.
 #[derive(Default)]
 pub(crate) struct Witness {
+    /// The number of successful calls by name, if they are counted.
+    pub(crate) calls: Option<BTreeMap<String, u64>>,
     /// The jobs whose post runs were redelivered, with the nodes.
     pub(crate) late: BTreeSet<(u64, NodeId)>,
     /// The environment that scripts had.
@@ -98,5 +100,17 @@ pub(crate) fn check_order(call: &HooksCall, node: NodeId, context: &mut Context)
         let what =
             format!("node{} starts the post run of job {} before that of job {job}", node + 1, call.id.job);
         context.violate(Checker::PostRunsKeepTheirOrder, what);
+    }
+}
+
+impl Witness {
+    /// Counts a successful call under its serialized tags.
+    pub(crate) fn count(&mut self, call: &impl serde::Serialize) {
+        let Some(calls) = &mut self.calls else { return };
+        let value = serde_json::to_value(call).expect("calls are plain data");
+        let tags = ["call", "action", "mirror", "migration", "host"]
+            .into_iter()
+            .filter_map(|tag| value[tag].as_str());
+        *calls.entry(format!("call {}", Vec::from_iter(tags).join(" "))).or_default() += 1;
     }
 }

@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::{
     check::Checker,
+    checks_data::Promises,
     clients::Clients,
     disk::Disk,
     edges::SimIds,
@@ -28,7 +29,9 @@ use super::{
     process::{Process, node_id},
     random::Random,
     run::{Options, Report},
+    storage::Storage,
     tracks::Tracks,
+    workload::cluster_with_storage,
 };
 
 /// Hosts that run a node daemon; the cluster begins with three of them.
@@ -60,6 +63,8 @@ pub(crate) struct Simulation {
     pub(crate) context: Context,
     pub(crate) options: Options,
     pub(crate) nodes: Vec<SimNode>,
+    pub(crate) storage: Rc<RefCell<Storage>>,
+    pub(crate) promises: Promises,
     pub(crate) boots_seen: Vec<u64>,
     pub(crate) disk: Rc<RefCell<Disk>>,
     pub(crate) ids: SimIds,
@@ -74,7 +79,7 @@ pub(crate) struct Simulation {
     pub(crate) tracks: Tracks,
     /// The configuration as clients have seen it last.
     pub(crate) seen: Cluster,
-    /// Guests that went with the power of their node.
+    /// Guests that went with the power of their node, or in a failed switchover.
     pub(crate) guests_lost: BTreeSet<Uuid>,
     events: u64,
     /// Deaths of daemons, the master's and the nodes'.
@@ -83,7 +88,7 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     pub(crate) fn new(seed: u64, options: Options, with_trace: bool) -> Self {
-        let mut cluster = examples::cluster();
+        let mut cluster = if options.storage { cluster_with_storage(seed) } else { examples::cluster() };
         if options.waits {
             cluster.hooks.directories = waiting_policies();
         }
@@ -93,9 +98,10 @@ impl Simulation {
         }
         let mut records = muster_master::store::Records::new();
         records.extend(records_of(Some(&cluster), [&ConfigPart::All]).puts);
+        let storage = Rc::default();
         let node = |id: usize| {
             let name = NodeName::parse(&format!("node{}", id + 1)).expect("this name is good");
-            let holdings = Holdings::of(&cluster, &name);
+            let holdings = Holdings::new(&cluster, &name, &storage);
             SimNode::new(id, name, seed, options.ordered_calls, holdings)
         };
         let mut nodes: Vec<SimNode> = (0..HOSTS).map(node).collect();
@@ -106,6 +112,8 @@ impl Simulation {
         Simulation {
             context: Context::new(seed, options.mutation, with_trace),
             nodes,
+            storage,
+            promises: Promises::default(),
             boots_seen: vec![1; HOSTS],
             disk: Rc::new(RefCell::new(Disk::new(records, seed ^ 0x5eed, options.mutation))),
             ids: SimIds::new(seed ^ 0x1d5, few_ids),
@@ -126,8 +134,12 @@ impl Simulation {
 
     /// Both phases, to the first broken promise or to the end.
     pub(crate) fn run(mut self, seed: u64) -> Report {
+        self.context.witness.calls = self.options.storage.then(BTreeMap::new);
         self.context.after(0, Event::MasterStarts);
         self.context.after(10, Event::Act);
+        for node in self.seen.clone().nodes.values().filter(|node| node.offline) {
+            self.take_power(node_id(&node.name));
+        }
         while self.events < self.options.events && self.step() {}
         if self.context.violation.is_none() {
             self.heal_all();
@@ -136,6 +148,7 @@ impl Simulation {
         if self.options.waits {
             self.tracks.outcomes.insert("redelivered".to_owned(), self.context.witness.redelivered);
         }
+        self.tracks.outcomes.extend(self.context.witness.calls.take().into_iter().flatten());
         Report {
             seed,
             events: self.events,
@@ -156,6 +169,9 @@ impl Simulation {
         self.events += 1;
         self.happen(event);
         self.check_all();
+        if self.options.storage {
+            self.run_guests();
+        }
         self.context.violation.is_none()
     }
 

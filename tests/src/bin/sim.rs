@@ -43,6 +43,9 @@ struct Args {
     /// Nodes are small, and most requests leave their choice to placement.
     #[arg(long)]
     placement: bool,
+    /// Guests write, and the workload adds pools, snapshots, generations, migrations, maintenance and rolls.
+    #[arg(long, conflicts_with = "one_lies")]
+    storage: bool,
     /// Runs the simulation of automatic recovery instead: random faults and one failure schedule for each seed.
     #[arg(long)]
     recovery: bool,
@@ -67,6 +70,7 @@ fn main() -> io::Result<ExitCode> {
         one_lies: args.one_lies,
         waits: args.waits,
         placement: args.placement,
+        storage: args.storage,
         mutation: None,
     };
     let mut out = io::stdout().lock();

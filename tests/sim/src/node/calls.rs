@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use muster_core::{
-    calls::{CallAnswer, NodeCall},
+    calls::{BackupCall, CallAnswer, MigrationCall, NodeCall, VolumeCall},
     engine::HooksCall,
     hooks::{Class, EXIT_DEFER, HookPhase, HookResult, NodeAnswer, ScriptOutcome},
     ops::GLOBAL_PREFIX,
@@ -154,9 +154,16 @@ impl SimNode {
                 self.reply(caller, Answer::Refused("the call is withdrawn".to_owned()), context);
             }
             Ok(BeginOutcome::New) => {
+                // Long copies fail more often.
+                let is_copy = matches!(
+                    asked,
+                    NodeCall::Volume(VolumeCall::MoveStart(_))
+                        | NodeCall::Migration(MigrationCall::Send { .. })
+                );
                 let fate = match context.random.below(1000) {
                     0..15 if context.faults_on => Fate::FailsBefore,
                     15..30 if context.faults_on => Fate::FailsAfter,
+                    30..300 if context.faults_on && is_copy => Fate::FailsAfter,
                     _ => Fate::Works,
                 };
                 let takes_ms = match context.random.below(1000) {
@@ -251,6 +258,7 @@ impl SimNode {
                 if matches!(answer, CallAnswer::Done(_)) {
                     let step = wire.split('/').nth(1).unwrap_or_default().to_owned();
                     context.witness.done.insert((run.job, step));
+                    context.witness.count(call);
                 }
                 (Answer::Call(answer), journaled)
             }
@@ -293,6 +301,15 @@ impl SimNode {
             NodeCall::GuestStop { .. } => context.mutated(Mutation::StopsNoGuest),
             NodeCall::DiskRemove { .. } => context.mutated(Mutation::RemovesNoFile),
             NodeCall::DiskOpen { .. } => context.mutated(Mutation::OpensNoDisk),
+            NodeCall::Volume(VolumeCall::MoveStart(_)) => context.mutated(Mutation::MovesNoData),
+            NodeCall::Backup(BackupCall::Release { .. }) => context.mutated(Mutation::ReleasesNoCapture),
+            NodeCall::Backup(BackupCall::Snapshot { .. }) => context.mutated(Mutation::TakesNoSnapshot),
+            NodeCall::Backup(BackupCall::Prune { names, .. })
+                if context.mutated(Mutation::PrunesWithoutMerging) =>
+            {
+                self.holdings.generations.retain(|name, _| !names.contains(name));
+                true
+            }
             NodeCall::DiskCreate { .. }
             | NodeCall::DiskClose { .. }
             | NodeCall::Hotplug { .. }

@@ -1,6 +1,7 @@
 //! What clients ask for: operations on few names and addresses, so that they meet.
 
 mod modifications;
+mod storage;
 
 use std::net::IpAddr;
 
@@ -20,7 +21,7 @@ use muster_core::{
     tags::Tags,
 };
 
-pub(crate) use self::modifications::change;
+pub(crate) use self::{modifications::change, storage::cluster_with_storage};
 use super::{process::node_id, random::Random, world::Simulation};
 
 /// Names that new instances have.
@@ -49,6 +50,12 @@ impl Simulation {
     /// An operation, with the pending host that it names.
     pub(crate) fn any_operation(&mut self) -> (Op, Option<PendingNode>) {
         let cluster = self.seen.clone();
+        if self.options.storage
+            && self.context.random.permille(650)
+            && let Some(op) = self.storage_operation(&cluster)
+        {
+            return (op, None);
+        }
         let draw = self.context.random.below(115);
         let draw = if self.options.placement && self.context.random.permille(250) { 0 } else { draw };
         match draw {
