@@ -105,6 +105,7 @@ fn the_secondary_dies_during_a_backup(cluster: &Cluster) {
     assert!(!servers.is_empty());
     servers.into_iter().for_each(|server| kill_process(server, Signal::KILL).unwrap());
     keeps_writing(cluster, 1);
+    assert_eq!(pid(cluster, 1, "web1"), guest, "the guest was restarted");
     assert_eq!(cluster.job(job).status(), JobStatus::Running);
     assert_eq!(cluster.job_end(job).status(), JobStatus::Success);
     cluster.faults(1, "");
