@@ -1,0 +1,108 @@
+"""Runs concurrent jobs and faults against guests that write throughout, and checks that no data is lost."""
+
+import argparse
+import asyncio
+import itertools
+import os
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+import repair
+from actions import ACTIONS
+from cluster import Cluster
+from context import Soak
+from deck import Decks
+from faults import FAULTS
+from obstacles import OBSTACLES
+from report import Finding, Report
+from rounds import ROUNDS
+
+TABLES = [ROUNDS, ACTIONS, FAULTS, OBSTACLES]
+# Then a new cluster starts with the next seed, so that a finding has a short history.
+CLUSTER_S = 600
+
+
+def parse_options():
+    def names(text):
+        if unknown := set(text.split(",")).difference(*TABLES):
+            raise argparse.ArgumentTypeError(f"unknown: {', '.join(sorted(unknown))}; see --help")
+        return set(text.split(","))
+
+    epilog = " ".join(f"{table.title.capitalize()}: {', '.join(table)}." for table in TABLES)
+    parser = argparse.ArgumentParser(prog="tests/soak", description=__doc__, epilog=epilog)
+    add = parser.add_argument
+    add("--programs", type=Path, default=os.environ.get("MUSTER_BIN", "target/debug"), help="directory of the programs")
+    add("--seconds", type=int, default=120, help="start no round after this time")
+    add("--seed", type=int, default=1, help="the first seed; even ones have three masters and automatic recovery")
+    add("--only", type=names, default=set(), metavar="NAMES", help="use no others from the tables of these names")
+    add("--skip", type=names, default=set(), metavar="NAMES", help="do not use these")
+    add("--keep-going", action="store_true", help="after a finding, continue with a new cluster and the next seed")
+    add("--verbose", action="store_true", help="print the event log")
+    options = parser.parse_args()
+    for table in TABLES:
+        table.restrict(options.only, options.skip)
+    if not ROUNDS:
+        parser.error("all rounds are skipped")
+    return options
+
+
+async def play(soak, deadline):
+    rounds = Decks(soak.stream("rounds"), soak.report)
+    await soak.cluster.up()
+    async with asyncio.TaskGroup() as tasks:
+        watcher = tasks.create_task(soak.processes.watch())
+        await repair.settle(soak)
+        for number in itertools.count(1):
+            play_round, soak.random = rounds.draw(ROUNDS), soak.stream(f"round {number}")
+            soak.report.log(f"--- round {number}: {play_round.__name__}")
+            await play_round(soak)
+            soak.report.log("--- settling")
+            await repair.settle(soak)
+            if time.monotonic() > deadline:
+                break
+        watcher.cancel()
+
+
+def describe(error):
+    while isinstance(error, ExceptionGroup):
+        error = error.exceptions[0]
+    return str(error) if isinstance(error, Finding) else "".join(traceback.format_exception(error))
+
+
+async def run_seed(seed, programs, deadline, report):
+    """Returns whether the seed has passed. If not, the cluster's files are kept with the event log."""
+    cluster, finding = Cluster(programs, 1 if seed % 2 else 3, report), None
+    print(f"seed {seed}: running in {cluster.dir}", flush=True)
+    report.events.clear()
+    try:
+        await play(Soak(cluster, seed, report), deadline)
+    except (Finding, ExceptionGroup) as error:
+        finding = describe(error)
+        report.log(f"finding: {finding}")
+    finally:
+        await cluster.down()
+    report.count("seeds", "failed" if finding else "passed")
+    if not finding:
+        cluster.delete()
+        return True
+    kept = cluster.dir.rename(tempfile.mkdtemp(prefix=f"soak-failed-{seed}-"))
+    (kept / "events.log").write_text("\n".join(report.events) + "\n")
+    print(f"seed {seed}: FAILED: {finding}\nseed {seed}: events.log and the cluster's files are in {kept}", flush=True)
+    return False
+
+
+async def main(options):
+    report, began = Report(options.verbose), time.monotonic()
+    end = began + options.seconds
+    for seed in itertools.count(options.seed):
+        passed = await run_seed(seed, options.programs.resolve(), min(end, time.monotonic() + CLUSTER_S), report)
+        if time.monotonic() > end or not (passed or options.keep_going):
+            break
+    report.print_counts()
+    print(f"seconds: {time.monotonic() - began:.0f}")
+    return 1 if report.counts["seeds"]["failed"] else 0
+
+
+raise SystemExit(asyncio.run(main(parse_options())))

@@ -1,0 +1,220 @@
+"""What users do to an instance. Any job may be refused or fail, so the model changes only after a commit.
+
+To add an action, write a function with `@ACTIONS.entry`. It gets the instance, on which no other action runs, and the
+master's description of it. Set `may_boot` before a job that may stop the guest.
+"""
+
+import writer
+from cluster import FALLIBLE
+from context import other_node
+from deck import Table
+from model import Backup, Content, Instance
+from report import Finding
+
+ACTIONS = Table("actions")
+# It copies a running guest's disks.
+COPIES = "copies"
+# It deletes one copy of a disk, or switches to the other.
+TRUSTS_A_COPY = "trusts a copy"
+# The nodes can tell a restored configuration what it has done.
+ADOPTABLE = "adoptable"
+
+BACKUP_NODES = ["node1", "node1", "node2"]
+SNAPSHOTS_MAX = 2
+DISK_MIB_MAX = 6
+
+
+def placement(random, template=None):
+    template, primary = template or random.choice(["mirror", "mirror", "file", "sharedfile"]), random.choice(FALLIBLE)
+    return f"-t {template} -n {primary}" + (f":{other_node(random, primary)}" if template == "mirror" else "")
+
+
+async def register(soak, name, content):
+    """Adds a new instance to the model, and starts it."""
+    uuid = (await soak.cluster.query(f"instance info {name}"))["uuid"]
+    instance = soak.model.instances[uuid] = Instance(name, uuid, content, soak.stream(next(soak.numbers)))
+    soak.report.log(f"{name} is {uuid}, with {content}")
+    await soak.jobs.run(f"instance start {name}")
+    return instance
+
+
+async def create(soak, name=None, template=None):
+    tag = next(soak.tags)
+    name, random = name or f"vm{tag}", soak.stream(f"tag {tag}")
+    # The BIOS needs ten times the CPU time for a write to a virtio disk.
+    machine, disks = ("q35", 1) if tag % 4 == 1 else ("pc,disk_type=ide", random.choice([1, 1, 2]))
+    soak.cluster.define_os(f"writer{tag}", writer.installation(tag, disks))
+    options = f"{placement(random, template)} -H machine_version={machine} -m 16 --no-nics -o writer{tag}"
+    options += "".join(f" --disk {index}:size={writer.DISK_MIB}M" for index in range(disks))
+    if "mirror" in options and len(soak.cluster.masters) > 1 and random.random() < 0.7:
+        options += " -B on_failure=recover"
+    if await soak.jobs.run(f"instance add {options} --no-start {name}"):
+        return await register(soak, name, Content(tag, disks, (writer.DISK_MIB,) * disks))
+    return None
+
+
+async def remove(soak, instance):
+    instance.may_boot = True
+    if is_removed := await soak.jobs.run(f"instance remove -f --shutdown-timeout 0 {instance.name}"):
+        del soak.model.instances[instance.uuid]
+    return is_removed
+
+
+async def stop(soak, instance):
+    instance.may_boot = True
+    return await soak.jobs.run(f"instance shutdown --timeout 0 {instance.name}")
+
+
+async def start(soak, instance):
+    return await soak.jobs.run(f"instance start {instance.name}")
+
+
+async def back_up(soak, instance, node, flags, keep=None):
+    """Makes a generation or, without `keep`, a plain export, and returns its UUID."""
+    new = Backup(instance.name, node, keep is not None, instance.content)
+    before = await soak.cluster.backups()
+    if not await soak.jobs.run(f"backup export -n {node} {flags}{f' --keep {keep}' if keep else ''} {new.name}"):
+        return None
+    listed = await soak.cluster.backups()
+    added = [
+        uuid for uuid in listed.keys() - before.keys() - soak.model.backups.keys() if listed[uuid]["export"] == new.name
+    ]
+    if not added:
+        raise Finding(f"the backup of {new.name} has succeeded, but is not listed")
+    uuid = max(added, key=lambda uuid: listed[uuid]["prefix"] or "")
+    soak.model.add_backup(uuid, new, keep)
+    return uuid
+
+
+@ACTIONS.entry(2, ADOPTABLE, TRUSTS_A_COPY)
+async def power(soak, instance, info):
+    await (stop if info["status"] == "running" else start)(soak, instance)
+
+
+@ACTIONS.entry(1, ADOPTABLE)
+async def reboot(soak, instance, _info):
+    instance.may_boot = True
+    await soak.jobs.run(f"instance reboot -t full --shutdown-timeout 0 {instance.name}")
+
+
+def target(instance, info):
+    return "" if info["snodes"] else f"-n {other_node(instance.random, info['pnode'])}"
+
+
+@ACTIONS.entry(3, ADOPTABLE, COPIES)
+async def migrate(soak, instance, info):
+    verb = "move --live" if info["disk_template"] == "file" else "migrate"
+    await soak.jobs.run(f"instance {verb} -f {target(instance, info)} {instance.name}")
+
+
+@ACTIONS.entry(2, ADOPTABLE, TRUSTS_A_COPY)
+async def failover(soak, instance, info):
+    instance.may_boot = True
+    verb = "move" if info["disk_template"] == "file" else "failover"
+    await soak.jobs.run(f"instance {verb} -f --shutdown-timeout 0 {target(instance, info)} {instance.name}")
+
+
+@ACTIONS.entry(3, COPIES, TRUSTS_A_COPY)
+async def convert(soak, instance, info):
+    mirror = f"mirror -n {other_node(instance.random, info['pnode'])}"
+    template = instance.random.choice(["file", "file", "sharedfile"]) if info["snodes"] else mirror
+    await soak.jobs.run(f"instance modify -t {template} {instance.name}")
+
+
+@ACTIONS.entry(2, COPIES, TRUSTS_A_COPY)
+async def replace_disks(soak, instance, info):
+    if not info["snodes"]:
+        return await convert(soak, instance, info)
+    side = instance.random.choice(["-s", "-p", f"-n {other_node(instance.random, info['pnode'], *info['snodes'])}"])
+    if side == "-p":
+        await stop(soak, instance)
+    await soak.jobs.run(f"instance replace-disks {side} {instance.name}")
+
+
+@ACTIONS.entry(1, ADOPTABLE)
+async def grow(soak, instance, _info):
+    sizes = list(instance.content.sizes_mib)
+    index = instance.random.randrange(len(sizes))
+    sizes[index] += 1
+    line = f"instance grow-disk --absolute {instance.name} {index} {sizes[index]}M"
+    if sizes[index] <= DISK_MIB_MAX and await soak.jobs.run(line):
+        instance.resize(sizes)
+
+
+@ACTIONS.entry(1)
+async def spare_disk(soak, instance, _info):
+    """Adds a disk that the guest does not write, or removes it. No OS releases it, so that needs a shutdown."""
+    sizes = instance.content.sizes_mib
+    if len(sizes) == instance.content.written_disks:
+        if await soak.jobs.run(f"instance modify --disk add:size=1M {instance.name}"):
+            instance.resize([*sizes, 1])
+    elif await stop(soak, instance) and await soak.jobs.run(f"instance modify --disk remove {instance.name}"):
+        instance.resize(sizes[:-1])
+
+
+@ACTIONS.entry(2, COPIES)
+async def snapshot(soak, instance, _info):
+    name, content = f"snap{next(soak.numbers)}", instance.content
+    if await soak.jobs.run(f"instance snapshot create {instance.name} {name}"):
+        instance.snapshots[name] = content
+    if len(instance.snapshots) > SNAPSHOTS_MAX:
+        await remove_snapshot(soak, instance, instance.random.choice(list(instance.snapshots)))
+
+
+async def remove_snapshot(soak, instance, name):
+    if await soak.jobs.run(f"instance snapshot remove {instance.name} {name}"):
+        del instance.snapshots[name]
+
+
+@ACTIONS.entry(1)
+async def rollback(soak, instance, info):
+    if not instance.snapshots:
+        await snapshot(soak, instance, info)
+    if instance.snapshots and await stop(soak, instance):
+        name = instance.random.choice(list(instance.snapshots))
+        if await soak.jobs.run(f"instance snapshot rollback -f {instance.name} {name}"):
+            soak.processes.poll()
+            instance.rewind(instance.snapshots[name])
+
+
+@ACTIONS.entry(4, ADOPTABLE, COPIES)
+async def backup(soak, instance, _info):
+    flags = instance.random.choice(["--incremental"] * 3 + ["--noshutdown"])
+    await back_up(soak, instance, instance.random.choice(BACKUP_NODES), flags, instance.random.randint(1, 3))
+
+
+@ACTIONS.entry(1, COPIES)
+async def export(soak, instance, _info):
+    flags = instance.random.choice(["--noshutdown", "--shutdown-timeout 0"])
+    instance.may_boot |= flags != "--noshutdown"
+    await back_up(soak, instance, instance.random.choice(BACKUP_NODES), flags)
+
+
+@ACTIONS.entry(1)
+async def reimport(soak, instance, _info):
+    """Replaces an instance with one that is restored from its backup."""
+    uuid = await back_up(soak, instance, "node1", "--incremental", keep=3)
+    if uuid and await remove(soak, instance):
+        source = f"--src-node node1 --src-dir {uuid}"
+        if await soak.jobs.run(f"backup import {placement(instance.random)} {source} --no-start {instance.name}"):
+            await register(soak, instance.name, soak.model.backups[uuid].content)
+
+
+@ACTIONS.entry(1)
+async def reuse_name(soak, instance, _info):
+    """Gives the name of an instance with a backup to a new one, whose retention must spare that backup."""
+    name, new_name = instance.name, f"old{next(soak.numbers)}"
+    await back_up(soak, instance, "node1", "--incremental", keep=2)
+    if instance.random.random() < 0.5:
+        is_free = await remove(soak, instance)
+    elif is_free := await stop(soak, instance) and await soak.jobs.run(f"instance rename {name} {new_name}"):
+        instance.name = new_name
+    if is_free and (namesake := await create(soak, name)):
+        await back_up(soak, namesake, "node1", "--incremental", keep=1)
+
+
+@ACTIONS.entry(1)
+async def evacuate(soak, instance, info):
+    """Starts jobs for all instances of a node, which race with the actions on them."""
+    side = instance.random.choice(["-p --copy-disks", "-s"])
+    await soak.jobs.run(f"node evacuate -f {side} --ignore-unmovable {info['pnode']}")

@@ -1,0 +1,44 @@
+"""The parts of one run, as actions, faults and checks receive them."""
+
+import asyncio
+import collections
+import itertools
+import random
+
+from cluster import NODES
+from deck import Decks
+from jobs import Jobs
+from model import Model
+from processes import Processes
+
+
+class Soak:
+    def __init__(self, cluster, seed, report):
+        self.cluster, self.seed, self.report = cluster, seed, report
+        self.model = Model()
+        self.jobs = Jobs(cluster, report)
+        self.processes = Processes(cluster, self.model, report)
+        self.random = self.stream("faults")
+        self.decks = Decks(self.stream("decks"), report)
+        self.action_decks = Decks(self.stream("actions"), report)
+        self.tags, self.numbers = itertools.count(1), itertools.count(1)
+        # Held by the fault that has stopped a host's daemons, and will start them again.
+        self.host_locks = collections.defaultdict(asyncio.Lock)
+        # Held during a host's outage: a second one could take the masters' majority.
+        self.outage = asyncio.Lock()
+        # Messages of `verify` about files that a restored configuration does not know.
+        self.known_orphans = set()
+
+    def stream(self, purpose):
+        """Returns random numbers that do not depend on how many are drawn for other purposes."""
+        return random.Random(f"{self.seed} {purpose}")
+
+    async def info(self, instance):
+        return await self.cluster.query(f"instance info {instance.name}")
+
+    async def pause(self, shortest_s, longest_s):
+        await asyncio.sleep(self.random.uniform(shortest_s, longest_s))
+
+
+def other_node(random, *excluded):
+    return random.choice([node for node in NODES if node not in excluded])

@@ -1,0 +1,165 @@
+"""Rounds combine actions, obstacles and faults. Each starts with a healthy cluster whose guests all write."""
+
+import asyncio
+import contextlib
+
+import actions
+import checks
+import faults
+import obstacles
+import reinstall
+import repair
+from cluster import FALLIBLE
+from deck import Table
+from report import eventually
+
+ROUNDS = Table("rounds")
+
+
+@contextlib.asynccontextmanager
+async def workload(soak, trait=None, spare=None, at_least=1):
+    """Runs actions on all instances at once until the block ends, and waits for the last ones."""
+    is_over = False
+
+    async def work(instance):
+        done = 0
+        while instance.uuid in soak.model.instances:
+            await asyncio.sleep(instance.random.uniform(0, 1 if is_over or not done else 6))
+            if is_over and done >= at_least:
+                return
+            info, done = await soak.info(instance), done + 1
+            if trait != actions.TRUSTS_A_COPY and not info["admin_up"] and instance.random.random() < 0.6:
+                await actions.start(soak, instance)
+            elif action := soak.action_decks.draw(actions.ACTIONS, trait):
+                await action(soak, instance, info)
+
+    async with asyncio.TaskGroup() as tasks:
+        for instance in soak.model.instances.values():
+            if instance is not spare:
+                tasks.create_task(work(instance))
+        yield
+        is_over = True
+        # An action may wait behind a job that is blocked on an offline node.
+        await repair.complete(soak, repair.repair_nodes)
+
+
+async def strike(soak, count):
+    """Causes faults that overlap."""
+
+    async def cause(fault):
+        await soak.pause(0, 4)
+        if listed := list((await soak.cluster.instances()).values()):
+            info = soak.random.choice(listed)
+            soak.report.log(f"fault {fault.__name__}, near {info['name']}")
+            await fault(soak, info)
+
+    async with asyncio.TaskGroup() as tasks:
+        for _ in range(count):
+            if fault := soak.decks.draw(faults.FAULTS):
+                tasks.create_task(cause(fault))
+
+
+def obstacle(soak, trait, instance):
+    drawn = soak.decks.draw(obstacles.OBSTACLES, trait)
+    return drawn(soak, instance) if drawn else contextlib.nullcontext()
+
+
+async def choose_mirrored(soak):
+    info = soak.random.choice([info for info in (await soak.cluster.instances()).values() if info["snodes"]])
+    return soak.model.instances[info["uuid"]], info
+
+
+@ROUNDS.entry(2)
+async def storm(soak):
+    """Faults hit any jobs, first with a free queue and then with an obstacle."""
+    instance, _ = await choose_mirrored(soak)
+    async with workload(soak, at_least=2):
+        await strike(soak, 2)
+        async with obstacle(soak, obstacles.CASUAL, instance):
+            await strike(soak, 1)
+
+
+@ROUNDS.entry(1)
+async def namesake(soak):
+    """A name is reused among other jobs. That takes five jobs in a row, which faults rarely allow."""
+    instance = soak.random.choice(list(soak.model.instances.values()))
+    async with workload(soak, spare=instance):
+        await actions.reuse_name(soak, instance, await soak.info(instance))
+
+
+@ROUNDS.entry(1)
+async def long_copies(soak):
+    """Faults hit copies in progress."""
+    async with workload(soak, actions.COPIES), obstacles.slow_copies(soak):
+        await strike(soak, 3)
+
+
+@ROUNDS.entry(1)
+async def stale_replica(soak):
+    """A replica misses writes while no job can run on its instance. Then the primary dies."""
+    instance, info = await choose_mirrored(soak)
+    node = faults.fallible(soak, info["pnode"])
+
+    async def stalled():
+        if instance.content.last < last + 5:
+            yield f"{instance.name} still waits for a replica that hangs"
+
+    async def unrecorded(soak):
+        for defect in checks.replica_defects(soak, instance.content, await soak.info(instance)):
+            yield defect
+
+    async with contextlib.AsyncExitStack() as blocked:
+        await blocked.enter_async_context(obstacle(soak, obstacles.BLOCKS, instance))
+        async with workload(soak, spare=instance):
+            with faults.hung(soak, faults.replica_servers(soak, info)):
+                last = instance.content.last
+                await eventually(stalled)
+            await checks.check(soak, unrecorded)
+            await faults.power_off(soak, node)
+            await blocked.aclose()
+            await faults.fail_over_from(soak, node)
+            await faults.power_on(soak, node)
+
+
+@ROUNDS.entry(1)
+async def wipe(soak):
+    """A host is reinstalled, and users act on mirrored instances that have only one copy left."""
+    _, info = await choose_mirrored(soak)
+    node = soak.random.choice([node for node in [info["pnode"], *info["snodes"]] if node in FALLIBLE])
+    await repair.complete(soak, lambda soak: reinstall.vacate(soak, node))
+    await faults.power_off(soak, node)
+    if await reinstall.holds_last_copy(soak, node):
+        soak.report.count("wipes not done", "a mirror had just broken")
+        return await faults.power_on(soak, node)
+    await reinstall.wipe(soak, node)
+    async with workload(soak, actions.TRUSTS_A_COPY, at_least=3):
+        pass
+    await repair.complete(soak, reinstall.rebuild)
+
+
+@ROUNDS.entry(1)
+async def restore(soak):
+    """The configuration goes back to before some jobs and a fault, and users act before the operator has adopted."""
+    cluster, file = soak.cluster, soak.cluster.dir / "configuration"
+    await cluster.insist(f"cluster backup -f {file}")
+    async with workload(soak, actions.ADOPTABLE, at_least=2):
+        await strike(soak, 1)
+    await repair.complete(soak, repair.active_jobs)
+    for master in cluster.masters.values():
+        await cluster.control(f"kill {master}")
+    await cluster.daemon_command("masterd", "node1", f"--restore {file}")
+    await cluster.daemon_command("masterd", "node1", "--accept-loss")
+    for master in cluster.masters.values():
+        await cluster.control(f"start {master}")
+    async with workload(soak, actions.ADOPTABLE):
+        await soak.pause(1, 5)
+    await repair.complete(soak, adopt)
+    await cluster.insist("cluster watcher continue")
+    soak.known_orphans |= {finding["text"] for finding in (await cluster.query("cluster verify"))["findings"]}
+
+
+async def adopt(soak):
+    differences = await soak.cluster.gnt("cluster reconcile")
+    if differences.returncode:
+        result = await soak.cluster.gnt("cluster reconcile --adopt")
+        yield f"reconcile lists {differences.stdout!r}; adopting says {result.stdout + result.stderr!r}"
