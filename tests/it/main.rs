@@ -74,6 +74,7 @@ mod shared_disks;
 mod simulation;
 mod small_disk;
 mod snapshot;
+mod soak;
 mod sparse_disks;
 #[path = "../storage/lab.rs"]
 mod storage_lab;
