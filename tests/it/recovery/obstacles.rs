@@ -54,8 +54,9 @@ fn jobs_that_wait_behind_a_backup_delay_no_other_instance_and_get_their_turn() {
     cluster.ok("instance add -t file -n node2 -s 8M -m 32M -o none other");
     stall_reads(&cluster, 1);
     let backup = start_copy(&cluster, "backup export -n node2 --incremental big");
-    let waiters = ["os remove old", "storage modify spare timeout=120", "node modify --drained no node2"]
-        .map(|line| cluster.submit(line));
+    let waiters =
+        ["os remove old", "storage modify --groups default spare", "node modify --drained no node2"]
+            .map(|line| cluster.submit(line));
 
     end_guest(&cluster, "other", "crashed");
     is_back(&cluster, "other");
