@@ -128,6 +128,12 @@ pub enum Edit {
         /// By the name of the replica's volume; filled in from the step's output, empty where it was left out.
         mirrors: BTreeMap<Uuid, MirrorStatus>,
     },
+    /// A replica gets this state, unless it has a worse one.
+    ReplicaLost {
+        instance: InstanceName,
+        replica: Uuid,
+        state: CopyState,
+    },
     /// A replica's write guard is recorded or released, unless a later record exists.
     GuardSet {
         instance: InstanceName,
@@ -288,6 +294,7 @@ impl Edit {
             | Edit::InstanceRemove { .. }
             | Edit::CopySet { .. }
             | Edit::GuardSet { .. }
+            | Edit::ReplicaLost { .. }
             | Edit::NodeModeSet { .. }
             | Edit::RollSet { .. }
             | Edit::PoolsSet { .. }
@@ -336,6 +343,7 @@ impl Edit {
             Edit::InstanceRemove { instance }
             | Edit::CopySet { instance, .. }
             | Edit::GuardSet { instance, .. }
+            | Edit::ReplicaLost { instance, .. }
             | Edit::CopiesSettle { instance, .. } => ConfigPart::Instance(instance.clone()),
             Edit::ExportPut { export } => ConfigPart::Export(export.uuid),
             Edit::ExportChange { export, .. } | Edit::ExportRemove { export } => ConfigPart::Export(*export),
@@ -392,11 +400,8 @@ impl Edit {
             Edit::NodeRemove { node } => drop(cluster.nodes.remove(&node)),
             Edit::InstancePut { instance } => cluster.instances.insert(instance.name.clone(), *instance),
             Edit::InstanceRemove { instance } => drop(cluster.instances.remove(&instance)),
-            Edit::CopySet { instance, mirror, state } => {
-                replicas(cluster, &instance)
-                    .filter(|copy| copy.id == mirror)
-                    .for_each(|copy| copy.state = state);
-            }
+            Edit::CopySet { instance, mirror, state } => set_state(cluster, &instance, mirror, state),
+            Edit::ReplicaLost { instance, replica, state } => lower_state(cluster, &instance, replica, state),
             Edit::CopiesSettle { instance, mirrors } => settle(cluster, &instance, &mirrors),
             Edit::GuardSet { instance, replica, record } => {
                 cluster.instances.get_mut(&instance).map_or((), |it| it.record_guard(replica, record))
@@ -444,6 +449,16 @@ fn track(cluster: &mut Cluster, tracked: Tracked) {
     if let Some(transition) = &mut cluster.transition {
         Arc::make_mut(transition).instances.insert(tracked.record.uuid, tracked);
     }
+}
+
+fn set_state(cluster: &mut Cluster, instance: &InstanceName, id: u32, state: CopyState) {
+    replicas(cluster, instance).filter(|it| it.id == id).for_each(|it| it.state = state);
+}
+
+fn lower_state(cluster: &mut Cluster, instance: &InstanceName, volume: Uuid, state: CopyState) {
+    replicas(cluster, instance)
+        .filter(|it| it.volume.name == volume)
+        .for_each(|it| it.state = it.state.max(state));
 }
 
 fn settle(cluster: &mut Cluster, instance: &InstanceName, mirrors: &BTreeMap<Uuid, MirrorStatus>) {

@@ -1,6 +1,6 @@
 //! Records write guards and grants degrade permits.
 //!
-//! This is the one change of an instance that is not a job: a guest's writes wait for it, so it takes no lock and runs no
+//! This change of an instance is not a job: a guest's writes wait for it, so it takes no lock and runs no
 //! hook. A job that holds the instance's lock repeats the edit after its own, which would otherwise overwrite it.
 
 use std::collections::BTreeMap;

@@ -41,6 +41,7 @@ mod hooks_phase;
 mod job;
 mod job_filter;
 mod kill;
+mod lost_replicas;
 mod new_master;
 mod operation_file;
 mod outcome;
@@ -71,6 +72,7 @@ pub use job::{
     FailedUndo, Job, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Stage, Status, Submission, Timings,
 };
 pub use job_filter::{FilterAction, FilterRule, JOB_FILTERS_MAX, JobFilter, deciding_filter};
+pub use lost_replicas::ReplicaLoss;
 pub use new_master::ROUND_ATTEMPTS;
 pub use outcome::{ErrorKind, JobError, Outcome};
 pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
@@ -145,6 +147,8 @@ pub enum Input {
     AllocatorAnswered(CallId, Result<Vec<NodeName>, String>),
     /// Write guards that a node has reported.
     Guards(NodeName, Vec<GuardReport>),
+    /// Replicas that the nodes have reported as out of sync or missing.
+    ReplicasLost(Vec<ReplicaLoss>),
     /// The store may lack commits, after `master-failover --no-voting` or a restore.
     CommitsLost,
     /// The master has compared exports with the files on their node.
@@ -433,6 +437,7 @@ impl Engine {
             Input::RetryJob { job, user } => self.retry_job(job, user, now),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
+            Input::ReplicasLost(losses) => self.replicas_lost(losses),
             Input::CommitsLost => self.discard_proofs(),
             Input::ExportsChecked(changes) => self.exports_checked(changes),
             Input::JobFilters(filters) => self.change_filters(filters, now),

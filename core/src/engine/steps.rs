@@ -102,6 +102,9 @@ impl Engine {
     fn step_answered(&mut self, id: u64, index: usize, answer: CallAnswer, now: Now) {
         let job = &self.jobs[&id];
         if job.killed {
+            if let Some(call) = job.present_call().filter(|_| !matches!(answer, CallAnswer::Done(_))) {
+                self.copy_failed(&call.clone());
+            }
             return self.killed_step_answered(id, index, answer, now);
         }
         let plan = &job.work().0.plan;
@@ -141,7 +144,10 @@ impl Engine {
             }
             StepKind::Kept { advice } => self.job_mut(id).left_out.push(format!("{why}; {advice}")),
             StepKind::Attempted { advice } => self.leave_out(id, &[], format!("{why}; {advice}"), now),
-            StepKind::Optional { edits } => self.leave_out(id, &edits, why, now),
+            StepKind::Optional { edits } => {
+                self.copy_failed(&call);
+                self.leave_out(id, &edits, why, now);
+            }
         }
         self.step_done(id, calls::Output::default(), now);
     }

@@ -23,16 +23,16 @@ fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Res
     Ok(items)
 }
 
-/// The sync state of a disk replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The sync state of a disk replica, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CopyState {
     /// Holds what the primary's file holds.
     Consistent,
-    /// Never was complete.
-    Inconsistent,
     /// Was complete once and missed writes since.
     Stale,
+    /// Never was complete, or is missing.
+    Inconsistent,
 }
 
 impl CopyState {

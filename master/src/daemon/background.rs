@@ -48,6 +48,7 @@ pub(crate) fn start(master: &Master) {
         recovery::keep(term.recovery.clone(), term.watcher.clone(), handle.clone(), term.candidate.clone()),
     );
     until_stopped(handle, recovery::keep_guards(handle.clone()));
+    until_stopped(handle, mirrors::keep_losses(handle.clone()));
     let restarts = term.watcher.clone();
     until_stopped(handle, mirrors::keep(handle.clone(), Box::new(move |name| restarts.holds_resync(name))));
     until_stopped(handle, hookset::keep(hook_sets.clone()));

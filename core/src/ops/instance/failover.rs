@@ -93,15 +93,6 @@ fn with_permits(cluster: &Cluster, instance: &Instance) -> Instance {
     marked
 }
 
-/// Best first.
-fn rank(copy: &Mirror) -> u8 {
-    match copy.state {
-        CopyState::Consistent => 0,
-        CopyState::Stale => 1,
-        CopyState::Inconsistent => 2,
-    }
-}
-
 /// The disk after the change of places, and the copies that are left over.
 fn check_disk(
     op: &InstanceFailover,
@@ -111,7 +102,7 @@ fn check_disk(
     let disk = &instance.disks[index];
     let name = disk.label(index);
     let mut copies = disk.mirrors.clone();
-    copies.sort_by_key(rank);
+    copies.sort_by_key(|copy| copy.state);
     let mut copies = copies.into_iter();
     let Some(taken) = copies.next() else {
         return Err(Refusal(format!("disk {name} of {} has no replica: add a mirror first", instance.name)));

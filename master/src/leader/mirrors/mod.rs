@@ -5,17 +5,20 @@
 //! configuration, and OP_INSTANCE_MIRRORS_SYNC re-copies replicas that are out of sync.
 //!
 //! - [`observed`]: the mirror states that nodes report.
+//! - [`losses`]: replicas that are out of sync, which are recorded without a job.
 //! - [`decide`]: what an instance needs, as a pure function of those states and the configuration.
 //! - [`backoff`]: what was tried, and when it may be retried.
 //! - [`reconciler`]: the loop.
 
 mod backoff;
 mod decide;
+mod losses;
 mod observed;
 mod reconciler;
 
 pub(crate) use self::{
     decide::settle_reason,
+    losses::keep_losses,
     observed::{ObservedMirror, ObservedMirrors, degraded, disk_words, mirror_of, mirrors_of},
     reconciler::keep,
 };
