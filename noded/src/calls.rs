@@ -116,7 +116,9 @@ fn dispatch(
         NodeCall::ImagePublish { upload, image } => done(on.oses.images.publish(*upload, image, cancel)),
         NodeCall::ImageRemove { image } => done(on.oses.images.remove(*image)),
         NodeCall::DiskAbsent { disk } => done(on.disks.of_volume(disk).and_then(|it| it.check_absent())),
-        NodeCall::DiskPresent { disk } => done(on.disks.of_volume(disk).and_then(|it| it.check_present())),
+        NodeCall::DiskPresent { disk, expected } => {
+            done(on.disks.of_volume(disk).and_then(|it| it.check_holds(expected.map_or(0, |it| it.size_mib))))
+        }
         NodeCall::DiskResize { disk, size_mib } => {
             done(on.serving.release(&[disk.name]))?;
             done(on.disks.resize(disk, *size_mib, task))

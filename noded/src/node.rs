@@ -17,6 +17,7 @@ use crate::{
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
     images::{ImageStore, Sandbox},
     job_locks::JobLocks,
+    labels::Labels,
     network::configure_site_script,
     os::{OsError, Oses},
     os_sources::OsSources,
@@ -56,6 +57,7 @@ pub(crate) struct Node {
     pub(crate) hypervisors: Hypervisors,
     pub(crate) oses: OsSources,
     pub(crate) disks: DiskStores,
+    pub(crate) labels: Labels,
     /// `None` without a `shared_storage_dir`.
     pub(crate) share: Option<Arc<ShareProbe>>,
     pub(crate) heartbeats: Option<Heartbeats>,
@@ -107,6 +109,7 @@ impl Node {
             hypervisors: Hypervisors::open(&hypervisor_paths(config, users), &disks, changed).await?,
             oses,
             disks,
+            labels: Labels::open(folder.join("labels"))?,
             share,
             heartbeats: config.shared_storage_dir.as_deref().map(Heartbeats::new),
             serving,

@@ -134,7 +134,7 @@ fn io_error(IoError { volume, no_space, reason }: IoError) -> v1::GuestIoError {
     }
 }
 
-fn mirror_state(mirror: MirrorReport) -> v1::MirrorState {
+pub(crate) fn mirror_state(mirror: MirrorReport) -> v1::MirrorState {
     v1::MirrorState {
         copy_uuid: mirror.copy.to_string(),
         status: v1::MirrorStatus::from(mirror.status).into(),

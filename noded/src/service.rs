@@ -3,6 +3,7 @@
 mod guest_queries;
 mod host_shutdown;
 mod image_ref;
+mod labels;
 mod manifests;
 mod pools;
 mod recovery;
@@ -39,6 +40,7 @@ use crate::{
     console_sessions::Device,
     faults,
     job_locks::JobLock,
+    labels::with_labels,
     node::Node,
     os::OsReport,
     progress::Progress,
@@ -135,7 +137,9 @@ async fn carry_out(
                 context.progress(NodeProgress(v1::Progress { text, percent, copy }));
             };
             node.guest_calls.run(&call, &cancel, || {
-                calls::perform(&call, &node, job, &pools, Task { tell: &tell, cancel: &cancel })
+                with_labels(&call, &context.id().to_string(), &node, || {
+                    calls::perform(&call, &node, job, &pools, Task { tell: &tell, cancel: &cancel })
+                })
             })
         }
     });
@@ -339,6 +343,15 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.get_ref().context.clone())?;
         let _turn = self.agent.admit(Peer::of(&request)?, context, Access::Write).await?;
         recovery::grant(Arc::clone(&self.node), &request.get_ref().permits).await.map(Response::new)
+    }
+
+    async fn list_labels(
+        &self,
+        request: Request<v1::ListLabelsRequest>,
+    ) -> Result<Response<v1::ListLabelsResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        labels::list(Arc::clone(&self.node)).await.map(Response::new)
     }
 
     async fn query_pool(

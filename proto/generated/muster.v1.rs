@@ -4749,6 +4749,56 @@ pub mod volume_call {
         MoveAbort(super::DiskMove),
     }
 }
+/// The last use of a volume; empty if it is not known. core/src/storage/label.rs describes each.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeUse {
+    #[prost(oneof = "volume_use::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<volume_use::Kind>,
+}
+/// Nested message and enum types in `VolumeUse`.
+pub mod volume_use {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(uint64, tag = "1")]
+        ReplicaGeneration(u64),
+        #[prost(uint64, tag = "2")]
+        PrimaryGeneration(u64),
+        #[prost(bool, tag = "3")]
+        Host(bool),
+    }
+}
+/// The disk that the master expects in a volume.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpectedDisk {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub disk_uuid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub size_mib: u64,
+    #[prost(uint64, tag = "4")]
+    pub generation: u64,
+    /// Replaces the volume's last use instead of checking it.
+    #[prost(message, optional, tag = "5")]
+    pub relabel: ::core::option::Option<VolumeUse>,
+}
+/// A node's record of a volume.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeLabel {
+    #[prost(string, tag = "1")]
+    pub volume_uuid: ::prost::alloc::string::String,
+    /// These three are unset if its owner is not known.
+    #[prost(message, optional, tag = "2")]
+    pub volume: ::core::option::Option<Volume>,
+    #[prost(string, tag = "3")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub disk_uuid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub size_mib: u64,
+    #[prost(message, optional, tag = "6")]
+    pub last_use: ::core::option::Option<VolumeUse>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Volumes {
     #[prost(message, repeated, tag = "1")]
@@ -9166,7 +9216,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -9322,6 +9372,8 @@ pub mod operation {
         GanetiGiveBack(super::GanetiGiveBack),
         #[prost(message, tag = "94")]
         GanetiFinish(super::GanetiFinish),
+        #[prost(message, tag = "95")]
+        ClusterReconcile(super::ClusterReconcile),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -10505,6 +10557,16 @@ pub struct GanetiFinish {
     /// Ends the move without asking Ganeti, and deletes nothing.
     #[prost(bool, tag = "2")]
     pub abandon: bool,
+}
+/// OP_CLUSTER_RECONCILE: adopts the differences that WatcherService.CompareWithNodes reports as adoptable.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterReconcile {
+    /// Empty for all instances, and the backups.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For one instance: the node, or the volumes, whose data it keeps.
+    #[prost(string, repeated, tag = "2")]
+    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -13481,6 +13543,8 @@ pub struct DiskPresent {
     /// The volume of disk_uuid; unset for a file in the pool "file".
     #[prost(message, optional, tag = "2")]
     pub volume: ::core::option::Option<Volume>,
+    #[prost(message, optional, tag = "3")]
+    pub expected: ::core::option::Option<ExpectedDisk>,
 }
 /// Opens a new disk's volume in a running guest, without a device; fine if the guest is down or has it open.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -13982,6 +14046,9 @@ pub struct CopiesServe {
     /// Those of the copies that are not files in the pool "file".
     #[prost(message, repeated, tag = "7")]
     pub volumes: ::prost::alloc::vec::Vec<Volume>,
+    /// The instance's generation on the peer. A copy that may be newer is refused.
+    #[prost(uint64, optional, tag = "8")]
+    pub generation: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServedCopy {
@@ -14525,6 +14592,19 @@ pub struct ProbeHostResponse {
     /// Unset if there is none.
     #[prost(string, optional, tag = "1")]
     pub sign_of_life: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLabelsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLabelsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub labels: ::prost::alloc::vec::Vec<VolumeLabel>,
+    /// The replicas of this node's disks, as they are or were when their guest ended.
+    #[prost(message, repeated, tag = "2")]
+    pub replicas: ::prost::alloc::vec::Vec<MirrorState>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QueryPoolRequest {
@@ -15102,6 +15182,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ProbeHost"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the node's records of volumes and replicas, without touching any storage.
+        pub async fn list_labels(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLabelsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLabelsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/ListLabels",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "ListLabels"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reports on a storage pool, without changing it.
         pub async fn query_pool(
             &mut self,
@@ -15302,6 +15407,14 @@ pub mod node_service_server {
             request: tonic::Request<super::ProbeHostRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ProbeHostResponse>,
+            tonic::Status,
+        >;
+        /// Lists the node's records of volumes and replicas, without touching any storage.
+        async fn list_labels(
+            &self,
+            request: tonic::Request<super::ListLabelsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLabelsResponse>,
             tonic::Status,
         >;
         /// Reports on a storage pool, without changing it.
@@ -15855,6 +15968,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProbeHostSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/ListLabels" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListLabelsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListLabelsRequest>
+                    for ListLabelsSvc<T> {
+                        type Response = super::ListLabelsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLabelsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::list_labels(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListLabelsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -16657,6 +16815,36 @@ pub mod placement_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareWithNodesRequest {
+    /// Empty for all instances, and the backups.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompareWithNodesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub differences: ::prost::alloc::vec::Vec<Difference>,
+    /// The instances that were not compared, because a job is working on them.
+    #[prost(string, repeated, tag = "2")]
+    pub busy_instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Difference {
+    /// instance, or node for its backups.
+    #[prost(string, tag = "1")]
+    pub object_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub object: ::prost::alloc::string::String,
+    /// adoptable; undecided if an admin must choose; waiting if a node has not answered.
+    #[prost(string, tag = "3")]
+    pub status: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The command that resolves it.
+    #[prost(string, tag = "5")]
+    pub remedy: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWatcherRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16870,6 +17058,31 @@ pub mod watcher_service_client {
                 .insert(GrpcMethod::new("muster.v1.WatcherService", "SetWatcher"));
             self.inner.unary(req, path, codec).await
         }
+        /// Compares the configuration with the guests, disks and backups that the nodes have now.
+        pub async fn compare_with_nodes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompareWithNodesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareWithNodesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.WatcherService/CompareWithNodes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.WatcherService", "CompareWithNodes"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -16893,6 +17106,14 @@ pub mod watcher_service_server {
             &self,
             request: tonic::Request<super::SetWatcherRequest>,
         ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>;
+        /// Compares the configuration with the guests, disks and backups that the nodes have now.
+        async fn compare_with_nodes(
+            &self,
+            request: tonic::Request<super::CompareWithNodesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareWithNodesResponse>,
+            tonic::Status,
+        >;
     }
     /// Not jobs: they work while the queue is drained.
     #[derive(Debug)]
@@ -17046,6 +17267,52 @@ pub mod watcher_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetWatcherSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.WatcherService/CompareWithNodes" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompareWithNodesSvc<T: WatcherService>(pub Arc<T>);
+                    impl<
+                        T: WatcherService,
+                    > tonic::server::UnaryService<super::CompareWithNodesRequest>
+                    for CompareWithNodesSvc<T> {
+                        type Response = super::CompareWithNodesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompareWithNodesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WatcherService>::compare_with_nodes(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompareWithNodesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

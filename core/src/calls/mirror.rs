@@ -83,6 +83,9 @@ pub enum MirrorCall {
         /// Offers the replicas' checksums to the peer.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         resync: bool,
+        /// The instance's generation on the peer. The node refuses to have a newer copy overwritten.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        generation: Option<u64>,
     },
     /// Ends serving.
     Release { copies: Vec<Uuid> },

@@ -13,7 +13,7 @@ use crate::{
     os_image::OsImage,
     params::{OsParams, Overrides},
     spec::{DiskSpec, GuestSpec},
-    storage::{VolumeInfo, VolumeRef, compact},
+    storage::{ExpectedDisk, VolumeInfo, VolumeRef, compact},
     text::size,
 };
 
@@ -41,10 +41,13 @@ pub enum NodeCall {
         #[serde(with = "compact")]
         disk: VolumeRef,
     },
-    /// Makes sure that a disk is there, before a guest that uses it elsewhere is stopped.
+    /// Fails unless a volume exists, before a plan relies on it.
     DiskPresent {
         #[serde(with = "compact")]
         disk: VolumeRef,
+        /// Also checks its size and its label. Nodes before protocol 4 ignore this.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expected: Option<ExpectedDisk>,
     },
     /// Opens a new disk's volume in a running guest, without a device: see [`DiskSpec::slot`]. Does nothing if the guest is
     /// down or has it open already.
@@ -178,7 +181,7 @@ impl NodeCall {
             }
             NodeCall::DiskRemove { disk } => format!("remove disk {}", disk.name),
             NodeCall::DiskAbsent { disk } => format!("verify that disk {} is absent", disk.name),
-            NodeCall::DiskPresent { disk } => format!("verify that disk {} exists", disk.name),
+            NodeCall::DiskPresent { disk, .. } => format!("verify that disk {} exists", disk.name),
             NodeCall::DiskOpen { disk, .. } => format!("open disk {}", disk.volume.name),
             NodeCall::DiskClose { disk, .. } => format!("close disk {disk}"),
             NodeCall::Hotplug { name, change, .. } => change.text(name),
@@ -223,7 +226,7 @@ impl NodeCall {
             NodeCall::DiskCreate { disk, .. } | NodeCall::DiskClose { disk, .. } => Some(*disk),
             NodeCall::DiskRemove { disk }
             | NodeCall::DiskAbsent { disk }
-            | NodeCall::DiskPresent { disk }
+            | NodeCall::DiskPresent { disk, .. }
             | NodeCall::DiskResize { disk, .. } => Some(disk.name),
             NodeCall::Volume(call) => call.volumes().first().map(|volume| volume.name),
             NodeCall::DiskOpen { disk, .. } => Some(disk.volume.name),
@@ -257,7 +260,7 @@ impl NodeCall {
             }
             NodeCall::DiskRemove { disk }
             | NodeCall::DiskAbsent { disk }
-            | NodeCall::DiskPresent { disk }
+            | NodeCall::DiskPresent { disk, .. }
             | NodeCall::DiskResize { disk, .. } => vec![disk.clone()],
             NodeCall::DiskOpen { disk, .. } => vec![disk.volume.clone()],
             NodeCall::GuestStart { guest, .. }

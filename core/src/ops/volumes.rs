@@ -179,7 +179,7 @@ pub(super) fn kept(before: &Instance, after: &Instance) -> Vec<VolumeRef> {
 
 /// Checks that the new primary sees those volumes, so that no guest is stopped in vain.
 pub(super) fn plan_sees(plan: Plan, before: &Instance, after: &Instance) -> Plan {
-    let present = |disk| Call::Node(after.primary.clone(), NodeCall::DiskPresent { disk });
+    let present = |disk| Call::Node(after.primary.clone(), NodeCall::DiskPresent { disk, expected: None });
     kept(before, after).into_iter().map(present).fold(plan, Plan::harmless)
 }
 

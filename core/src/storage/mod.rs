@@ -1,6 +1,7 @@
 //! Storage pools: their kinds, their configuration, and references to their volumes.
 
 mod kind;
+mod label;
 mod params;
 mod pools;
 mod request;
@@ -9,6 +10,7 @@ mod tests;
 mod volume;
 
 pub use kind::{KINDS, Kind, PoolKind};
+pub use label::{ExpectedDisk, VolumeLabel, VolumeOwner, VolumeUse};
 pub use params::{PoolParam, PoolParams};
 pub use pools::{Pool, PoolName, Pools};
 pub use request::VolumeRequest;

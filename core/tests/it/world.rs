@@ -220,7 +220,7 @@ impl World {
             NodeCall::OsVerify { .. } | NodeCall::Hotplug { .. } => {}
             NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
-            NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. } } => {
+            NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. }, .. } => {
                 self.disks.get(&self.at(node, *disk)).ok_or("no such disk")?;
             }
             NodeCall::DiskResize { disk: VolumeRef { name: disk, .. }, size_mib } => {

@@ -83,6 +83,11 @@ impl Hypervisors {
         self.all().find_map(Hypervisor::mirrors).ok_or(HypervisorError::NoMirrors)
     }
 
+    /// Lists the recorded states of the replicas of all disks, including those of stopped guests.
+    pub(crate) fn recorded_replicas(&self) -> Vec<super::MirrorReport> {
+        self.qemu.recorded_replicas()
+    }
+
     /// Kills and forgets the guests of the past: those of a lower generation than an instance has now.
     ///
     /// # Errors

@@ -52,6 +52,12 @@ impl Serving {
         })
     }
 
+    /// Lists the volumes that have a lineage.
+    pub(crate) fn with_lineage(&self) -> io::Result<Vec<Uuid>> {
+        let names = super::names(&self.state.with_file_name(LINEAGES))?;
+        Ok(names.iter().filter_map(|name| super::file_uuid(name)).collect())
+    }
+
     /// Ends a volume's lineage, before anything but a mirror writes to it.
     pub(super) fn end_lineage(&self, copy: Uuid) -> Result<(), ServingError> {
         let path = self.lineage_file(copy);

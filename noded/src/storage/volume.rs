@@ -138,7 +138,13 @@ impl Volume {
 
     /// Fails unless it exists and holds its disk.
     pub(crate) fn check_present(&self) -> Result<(), StorageError> {
-        self.check_size(self.inspect()?.ok_or_else(|| StorageError::missing(&self.reference))?)
+        self.check_holds(0)
+    }
+
+    /// Also fails if it is smaller than this. The reference to a file of a built-in pool has no size.
+    pub(crate) fn check_holds(&self, size_mib: u64) -> Result<(), StorageError> {
+        let bytes = self.inspect()?.ok_or_else(|| StorageError::missing(&self.reference))?;
+        self.check_size(bytes, size_mib.saturating_mul(MIB))
     }
 
     /// Fails unless it is known to be absent.
@@ -155,8 +161,8 @@ impl Volume {
         })
     }
 
-    fn check_size(&self, bytes: u64) -> Result<(), StorageError> {
-        match self.configured_bytes().filter(|needed| bytes < *needed) {
+    fn check_size(&self, bytes: u64, bytes_min: u64) -> Result<(), StorageError> {
+        match self.configured_bytes().max(Some(bytes_min)).filter(|needed| bytes < *needed) {
             Some(needed) => Err(StorageError::Refused(format!(
                 "volume {} has {bytes} bytes, but its disk needs {needed}",
                 self.reference.id()
@@ -196,7 +202,7 @@ impl Volume {
             Some(attached) => attached,
             None => self.record(&mut state).and_then(|()| self.driver.attach(&self.reference))?,
         };
-        self.check_size(bytes)?;
+        self.check_size(bytes, 0)?;
         let access =
             access.unwrap_or(if state.access == Access::Closed { Access::Exclusive } else { state.access });
         if access != state.access {

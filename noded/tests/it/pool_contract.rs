@@ -201,7 +201,7 @@ async fn life_cycle(bench: &mut Bench) {
     assert!(read(&path, large) == expected, "data is lost, or the new space shows old data");
     bench.call(&NodeCall::DiskAbsent { disk: volume.clone() }).await.unwrap_err();
     bench.step(&NodeCall::DiskRemove { disk: volume.clone() }).await;
-    bench.call(&NodeCall::DiskPresent { disk: volume.clone() }).await.unwrap_err();
+    bench.call(&NodeCall::DiskPresent { disk: volume.clone(), expected: None }).await.unwrap_err();
     let absent = bench.call(&NodeCall::DiskAbsent { disk: volume }).await;
     assert_eq!(
         absent.is_ok(),

@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::{
     WireError, fields, guest, hotplug,
+    label::{read_present, write_present},
     message::Field,
     mirror, os,
     storage::{read_disk, write_disk},
@@ -88,9 +89,7 @@ impl From<NodeCall> for v1::NodeCall {
             NodeCall::DiskAbsent { disk } => {
                 Wire::DiskAbsent(with_disk(disk, |disk_uuid, volume| v1::DiskAbsent { disk_uuid, volume }))
             }
-            NodeCall::DiskPresent { disk } => {
-                Wire::DiskPresent(with_disk(disk, |disk_uuid, volume| v1::DiskPresent { disk_uuid, volume }))
-            }
+            NodeCall::DiskPresent { disk, expected } => Wire::DiskPresent(write_present(disk, expected)),
             NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(write_open(instance, name, disk)),
             NodeCall::DiskClose { instance, name, disk } => Wire::DiskClose(v1::DiskClose {
                 instance_uuid: instance.to_string(),
@@ -168,7 +167,7 @@ impl TryFrom<v1::NodeCall> for NodeCall {
             Wire::DiskCreate(w) => read_create(w)?,
             Wire::DiskRemove(w) => NodeCall::DiskRemove { disk: read_disk(&w.disk_uuid, w.volume)? },
             Wire::DiskAbsent(w) => NodeCall::DiskAbsent { disk: read_disk(&w.disk_uuid, w.volume)? },
-            Wire::DiskPresent(w) => NodeCall::DiskPresent { disk: read_disk(&w.disk_uuid, w.volume)? },
+            Wire::DiskPresent(w) => read_present(w)?,
             Wire::DiskOpen(w) => NodeCall::DiskOpen {
                 instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
                 name: fields::instance("name", &w.name)?,

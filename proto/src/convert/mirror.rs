@@ -141,7 +141,7 @@ impl From<MirrorCall> for v1::MirrorCall {
     fn from(call: MirrorCall) -> Self {
         use v1::mirror_call::Call as Wire;
         let call = match call {
-            MirrorCall::Serve { copies, volumes, peer, listen, write_back, guard, resync } => {
+            MirrorCall::Serve { copies, volumes, peer, listen, write_back, guard, resync, generation } => {
                 let copy =
                     |(copy, size_mib): (Uuid, u64)| v1::ServedCopy { copy_uuid: copy.to_string(), size_mib };
                 let copies = copies.into_iter().map(copy).collect();
@@ -153,6 +153,7 @@ impl From<MirrorCall> for v1::MirrorCall {
                     volumes: write_volumes(volumes),
                     guard: guard.map(Into::into),
                     resync,
+                    generation,
                 })
             }
             MirrorCall::Release { copies } => Wire::Release(v1::CopiesRelease { copy_uuids: texts(&copies) }),
@@ -216,6 +217,7 @@ impl TryFrom<v1::MirrorCall> for MirrorCall {
                     volumes: read_volumes(w.volumes)?,
                     guard: w.guard.map(Into::into),
                     resync: w.resync,
+                    generation: w.generation,
                 }
             }
             Wire::Release(w) => MirrorCall::Release { copies: copies(&w.copy_uuids)? },

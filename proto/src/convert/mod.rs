@@ -16,6 +16,7 @@ pub mod host;
 mod hotplug;
 pub mod job;
 mod job_filter;
+mod label;
 pub mod message;
 pub mod mirror;
 pub mod operation;

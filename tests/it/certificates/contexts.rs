@@ -82,6 +82,7 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     let backups = v1::ListBackupsRequest { context: context.clone(), ..Default::default() };
     ask!("NodeService/ListBackups", backups);
     ask!("NodeService/ReadGaneti", v1::ReadGanetiRequest { context: context.clone(), part: None });
+    ask!("NodeService/ListLabels", v1::ListLabelsRequest { context: context.clone() });
     ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
     let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };

@@ -118,6 +118,7 @@ const TABLE: [(&str, Callers); 103] = [
     ("/muster.v1.NodeService/AskAgents", MASTERS),
     ("/muster.v1.NodeService/GrantPermits", MASTERS),
     ("/muster.v1.NodeService/ProbeHost", MASTERS),
+    ("/muster.v1.NodeService/ListLabels", MASTERS),
     ("/muster.v1.NodeService/QueryPool", MASTERS),
     ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),

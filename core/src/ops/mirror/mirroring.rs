@@ -83,6 +83,7 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) 
         write_back: uuids(copies).into_iter().filter(is_of_store).collect(),
         guard: Guard::next(cluster, instance),
         resync: false,
+        generation: Some(instance.generation),
     };
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
 }

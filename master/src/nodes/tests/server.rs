@@ -561,6 +561,13 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("no manifests"))
     }
 
+    async fn list_labels(
+        &self,
+        _: Request<v1::ListLabelsRequest>,
+    ) -> Result<Response<v1::ListLabelsResponse>, Status> {
+        Ok(Response::new(v1::ListLabelsResponse::default()))
+    }
+
     async fn query_pool(&self, _: Request<v1::QueryPoolRequest>) -> Result<Response<v1::PoolReport>, Status> {
         Err(Status::unimplemented("query_pool"))
     }

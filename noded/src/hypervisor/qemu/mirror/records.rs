@@ -281,6 +281,14 @@ impl Records {
     }
 }
 
+impl super::Qemu {
+    pub(in crate::hypervisor) fn recorded_replicas(&self) -> Vec<MirrorReport> {
+        let instances =
+            std::collections::BTreeSet::from_iter(self.records.lock().values().map(|it| it.instance));
+        instances.into_iter().flat_map(|instance| self.records.report(instance, false)).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
