@@ -131,7 +131,7 @@ impl Engine {
                 }
                 return self.step_done(id, output, now);
             }
-            CallAnswer::Failed(why) => self.named(id, &why),
+            CallAnswer::Failed(why) => self.named(id, &why) + &self.remedy(&call, &why).unwrap_or_default(),
             CallAnswer::NotReached(why) => format!("node unreachable: {why}"),
         };
         let why = format!("could not {what}: {why}");
@@ -193,6 +193,23 @@ impl Engine {
             .or_else(|| self.cluster.as_ref().and_then(|cluster| cluster.instances.get(name)))?;
         let copy = instance.disks.iter().flat_map(|disk| &disk.mirrors).find(|known| known.id == *mirror)?;
         Some(format!("the replica of {name} on {} is stale and will be rebuilt", copy.node))
+    }
+
+    /// Names the way to rebuild a volume that a call did not find.
+    fn remedy(&self, call: &calls::Call, why: &str) -> Option<String> {
+        let (
+            calls::Call::Node(_, NodeCall::DiskPresent { .. } | NodeCall::Mirror(MirrorCall::Serve { .. })),
+            true,
+        ) = (call, why.contains("is not on this node") || why.contains("has no volume"))
+        else {
+            return None;
+        };
+        let volume = call.file()?;
+        self.cluster
+            .as_ref()?
+            .instances
+            .values()
+            .find_map(|it| Some(format!("; {}", it.rebuild_advice(volume)?)))
     }
 
     /// A job's call and where it goes.

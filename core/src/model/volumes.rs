@@ -39,6 +39,19 @@ impl Instance {
         self.disks.iter().flat_map(|disk| disk.volumes(&self.primary))
     }
 
+    /// Says how to rebuild a missing volume of a mirrored disk from its other copy.
+    pub fn rebuild_advice(&self, volume: uuid::Uuid) -> Option<String> {
+        let (name, disk) =
+            (&self.name, self.disks.iter().find(|it| it.has_volume(volume) && !it.mirrors.is_empty())?);
+        Some(if disk.volume.name == volume {
+            format!(
+                "to rebuild it from its replica, shut the instance down and run gnt-instance replace-disks -p {name}"
+            )
+        } else {
+            format!("to rebuild the replica, run gnt-instance replace-disks -s {name}")
+        })
+    }
+
     pub fn shared_volumes(&self) -> impl Iterator<Item = &VolumeRef> {
         self.disks.iter().map(|disk| &disk.volume).filter(|volume| volume.is_shared())
     }

@@ -69,6 +69,7 @@ mod redact;
 mod schedule;
 mod snapshot;
 mod storage;
+mod survivors;
 mod tags;
 pub use schedule::settings::ScheduleSettings;
 

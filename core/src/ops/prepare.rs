@@ -8,7 +8,7 @@ use crate::{
     edit::Edit,
     facts::facts_env,
     hooks::{Env, HookPhase, HooksVersion},
-    model::Cluster,
+    model::{Cluster, Instance},
     names::{InstanceName, NodeName},
     ops::{BackupRemove, BackupVerify, SnapshotRemove},
 };
@@ -51,11 +51,18 @@ pub(super) fn prepare<O: Operation>(
     job: &JobFacts<'_>,
 ) -> Result<Prepared, Refusal> {
     let checked = op.check(given)?;
-    let prepared = prepare_checked(op, given, &checked, job);
+    let mut prepared = prepare_checked(op, given, &checked, job);
     check_plan(given.cluster, &O::ROW, &op.target(), &prepared.plan)?;
+    if let Some(before) = target_instance(given.cluster, &O::ROW, &op.target()) {
+        super::survivors::add_checks(&mut prepared.plan, given.cluster, before)?;
+    }
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;
     Ok(prepared)
+}
+
+fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {
+    cluster.instances.get(&InstanceName::parse(target).ok().filter(|_| row.object == ObjectKind::Instance)?)
 }
 
 /// Applies the rules that hold for every operation: an instance stays within the reach of its pools, and no node works on
@@ -64,7 +71,7 @@ pub(super) fn check_plan(cluster: &Cluster, row: &Row, target: &str, plan: &Plan
     if row.object != ObjectKind::Instance {
         return Ok(());
     }
-    let before = InstanceName::parse(target).ok().and_then(|name| cluster.instances.get(&name));
+    let before = target_instance(cluster, row, target);
     super::ganeti::guards::check(cluster, row, before, plan)?;
     let allowed = [
         DisksActivate::ROW,

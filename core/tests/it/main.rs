@@ -15,5 +15,6 @@ mod queue;
 mod rehearse;
 mod restart;
 mod stored;
+mod survivors;
 mod undone;
 mod world;

@@ -122,6 +122,11 @@ impl World {
         self.disks.retain(|(_, disk), _| !self.lost.contains(disk));
     }
 
+    pub(crate) fn content(&self, volume: Uuid) -> Option<&str> {
+        let own = self.disks.iter().find_map(|((_, name), file)| (*name == volume).then_some(file));
+        own.or(self.returned.get(&volume)).map(|file| file.content.as_str())
+    }
+
     /// Where a disk's file is: what all nodes see is nobody's own.
     fn at(&self, node: &NodeName, disk: Uuid) -> (NodeName, Uuid) {
         let everywhere = || NodeName::parse("everywhere").expect("it is a name");

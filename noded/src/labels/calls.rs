@@ -41,12 +41,8 @@ impl JobLabels<'_> {
         match call {
             NodeCall::GuestStart { guest, paused: false, .. }
             | NodeCall::OsCreate { guest, .. }
-            | NodeCall::OsRename { guest, .. } => {
-                self.promote(guest, guest.generation, |it| !it.volume.is_shared())
-            }
-            NodeCall::GuestResume { instance, .. } => {
-                self.promote_open(*instance, |it| !it.volume.is_shared())
-            }
+            | NodeCall::OsRename { guest, .. } => self.promote(guest, guest.generation),
+            NodeCall::GuestResume { instance, .. } => self.promote_open(*instance),
             NodeCall::Volume(VolumeCall::Activate { volumes }) => {
                 let mut local = volumes.iter().filter(|it| !it.is_shared());
                 local.try_for_each(|it| self.change(it.name, |label| label.last_use = VolumeUse::Host))
@@ -63,7 +59,7 @@ impl JobLabels<'_> {
 
     fn after(&self, call: &NodeCall) -> Done {
         match call {
-            NodeCall::DiskCreate { disk, .. } if !call.volumes()[0].is_shared() => {
+            NodeCall::DiskCreate { disk, .. } => {
                 self.change(*disk, |label| label.last_use = VolumeUse::Replica { generation: 0 })
             }
             // The peer learns the ports from the answer, so it has written nothing yet.
@@ -75,12 +71,8 @@ impl JobLabels<'_> {
             NodeCall::DiskResize { disk, size_mib } => {
                 self.change(disk.name, |label| label.size_mib = *size_mib)
             }
-            NodeCall::DiskOpen { instance, disk, .. } if !disk.volume.is_shared() => {
-                self.promote_open(*instance, |it| it.id == disk.id)
-            }
-            NodeCall::Volume(VolumeCall::MoveCommit(moved)) => {
-                self.promote_open(moved.instance, |it| moved.volumes.iter().any(|(_, new)| *new == it.volume))
-            }
+            NodeCall::DiskOpen { instance, .. } => self.promote_open(*instance),
+            NodeCall::Volume(VolumeCall::MoveCommit(moved)) => self.promote_open(moved.instance),
             NodeCall::GuestStop { .. } => Ok(self.on.labels.revert(self.job)?),
             NodeCall::DiskRemove { .. }
             | NodeCall::Volume(VolumeCall::Disown { .. })
@@ -104,8 +96,12 @@ impl JobLabels<'_> {
         self.change(volume.name, |label| *label = VolumeLabel { owner, size_mib, last_use })
     }
 
-    fn promote(&self, guest: &GuestSpec, generation: u64, is_meant: impl Fn(&DiskSpec) -> bool) -> Done {
-        guest.disks.iter().filter(|disk| is_meant(disk)).try_for_each(|disk| {
+    fn promote(&self, guest: &GuestSpec, generation: u64) -> Done {
+        // A shared volume has a label only on the node that created it, not on each that its guest visits.
+        let is_meant = |it: &&DiskSpec| {
+            !it.volume.is_shared() || self.on.labels.get(it.volume.name).last_use != VolumeUse::Unknown
+        };
+        guest.disks.iter().filter(is_meant).try_for_each(|disk| {
             self.change(disk.volume.name, |label| {
                 label.owner =
                     Some(VolumeOwner { instance: guest.uuid, disk: disk.id, volume: disk.volume.clone() });
@@ -116,10 +112,10 @@ impl JobLabels<'_> {
     }
 
     /// Promotes volumes that a guest of this node has open.
-    fn promote_open(&self, instance: Uuid, is_meant: impl Fn(&DiskSpec) -> bool) -> Done {
+    fn promote_open(&self, instance: Uuid) -> Done {
         let guest =
             self.on.hypervisors.states().0.into_iter().find(|it| it.instance == instance && it.is_up());
         let found = guest.and_then(|it| Some((it.spec?, it.generation)));
-        found.map_or(Ok(()), |(spec, generation)| self.promote(&spec, generation, is_meant))
+        found.map_or(Ok(()), |(spec, generation)| self.promote(&spec, generation))
     }
 }

@@ -53,6 +53,13 @@ pub(super) fn file_findings(
     let there: BTreeSet<&str> = state.disks.iter().map(|disk| disk.uuid.as_str()).collect();
     let missing = wanted.iter().filter(|(uuid, _)| !there.contains(uuid.as_str()) && !busy.has_file(uuid));
     if let Some(text) = listed("missing disk files", missing.map(|(_, what)| what)) {
+        let volumes = instances.iter().flat_map(|it| it.volumes().map(move |(on, volume)| (it, on, volume)));
+        let lost = volumes.filter(|(_, on, it)| {
+            **on == node.name && is_listed(it) && !there.contains(&*it.name.to_string())
+        });
+        let remedies =
+            BTreeSet::from_iter(lost.filter_map(|(instance, _, it)| instance.rebuild_advice(it.name)));
+        let text = remedies.iter().fold(text, |text, remedy| format!("{text}; {remedy}"));
         findings.error("node", &node.name, "ENODEDISK", text);
     }
     // What nobody knows has no other name than its file's.
