@@ -13,7 +13,7 @@ use crate::{
     master_address::MasterAddress,
     model::{
         CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
-        NodeMode, Roll, Tracked, Transition,
+        NodeMode, Roll, Tracked, Transition, Unconfirmed,
         backup::{BackupSchedules, ExportChange},
     },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
@@ -102,6 +102,10 @@ pub enum Edit {
     /// An instance passes between Ganeti and Muster.
     TrackedPut {
         tracked: Tracked,
+    },
+    /// Parts of a restored configuration are trusted again.
+    Confirm {
+        parts: Unconfirmed,
     },
     /// A node is gone.
     NodeRemove {
@@ -228,6 +232,7 @@ pub enum ConfigPart {
     Pools,
     BackupSchedules,
     Transition,
+    Unconfirmed,
     /// Everything: the cluster came to be.
     All,
     Destroyed,
@@ -251,6 +256,7 @@ impl ConfigPart {
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
             | ConfigPart::Transition
+            | ConfigPart::Unconfirmed
             | ConfigPart::All
             | ConfigPart::Destroyed => None,
         }
@@ -297,6 +303,7 @@ impl Edit {
             | Edit::ReplicaLost { .. }
             | Edit::NodeModeSet { .. }
             | Edit::RollSet { .. }
+            | Edit::Confirm { .. }
             | Edit::PoolsSet { .. }
             | Edit::BackupSchedulesSet { .. }
             | Edit::TransitionSet { .. }
@@ -332,6 +339,7 @@ impl Edit {
             | Edit::MasterAddressSet { .. }
             | Edit::MasterSet { .. } => ConfigPart::Globals,
             Edit::NodePut { node } => ConfigPart::Node(node.name.clone()),
+            Edit::Confirm { .. } => ConfigPart::Unconfirmed,
             Edit::RollSet { .. } => ConfigPart::Roll,
             Edit::PoolsSet { .. } => ConfigPart::Pools,
             Edit::BackupSchedulesSet { .. } => ConfigPart::BackupSchedules,
@@ -409,6 +417,7 @@ impl Edit {
             Edit::NodeModeSet { node, mode } => {
                 cluster.nodes.get_mut(&node).map_or((), |it| it.set_mode(mode))
             }
+            Edit::Confirm { parts } => Arc::make_mut(&mut cluster.unconfirmed).remove(&parts),
             Edit::RollSet { roll } => cluster.roll = roll,
             Edit::PoolsSet { pools } => cluster.pools = pools,
             Edit::BackupSchedulesSet { schedules } => cluster.backup_schedules = schedules,

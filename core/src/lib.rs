@@ -7,6 +7,7 @@ pub mod calls;
 pub mod certificates;
 pub mod change;
 pub mod cloud_init;
+pub mod comparison;
 pub mod devices;
 pub mod disk_template;
 pub mod duration;

@@ -13,6 +13,7 @@ mod policy;
 mod roll;
 mod snapshot;
 mod transition;
+mod unconfirmed;
 mod volumes;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
@@ -46,6 +47,7 @@ pub use self::{
     roll::{Roll, RollStage},
     snapshot::{Consistency, Snapshot},
     transition::{Custody, Leftover, Origin, Tracked, Transition},
+    unconfirmed::Unconfirmed,
 };
 pub use by_node::InstancesByNode;
 
@@ -96,6 +98,8 @@ pub struct Cluster {
     /// Set during a move from Ganeti.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transition: Option<Arc<Transition>>,
+    #[serde(default, skip_serializing_if = "Unconfirmed::is_empty")]
+    pub unconfirmed: Arc<Unconfirmed>,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.

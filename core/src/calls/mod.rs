@@ -273,6 +273,25 @@ impl Call {
         }
     }
 
+    /// Whether it deletes this volume.
+    pub fn deletes(&self, volume: Uuid) -> bool {
+        matches!(self, Call::Node(_, NodeCall::DiskRemove { disk }) if disk.name == volume)
+    }
+
+    /// Whether, as a cleanup, it deletes or overwrites a volume or a backup.
+    pub fn destroys_data(&self) -> bool {
+        matches!(
+            self,
+            Call::Node(
+                _,
+                NodeCall::DiskRemove { .. }
+                    | NodeCall::ExportRemove { .. }
+                    | NodeCall::Backup(BackupCall::Prune { .. })
+                    | NodeCall::Mirror(MirrorCall::Start { .. })
+            )
+        )
+    }
+
     pub fn uses_pool(&self, pool: &PoolName) -> bool {
         matches!(self, Call::Node(_, call) if call.pools().contains(pool))
     }

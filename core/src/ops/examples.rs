@@ -310,6 +310,7 @@ pub fn new_cluster() -> Cluster {
         pools: Default::default(),
         backup_schedules: Default::default(),
         transition: None,
+        unconfirmed: Default::default(),
     }
 }
 

@@ -61,6 +61,7 @@ impl Ledger {
             | ConfigPart::Roll
             | ConfigPart::BackupSchedules
             | ConfigPart::Transition
+            | ConfigPart::Unconfirmed
             | ConfigPart::Pools
             | ConfigPart::All
             | ConfigPart::Destroyed => {

@@ -46,6 +46,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Network(key) => store_entry!(networks, key),
         ConfigPart::Pools => stored.pools = cluster.pools.clone(),
         ConfigPart::BackupSchedules => stored.backup_schedules = cluster.backup_schedules.clone(),
+        ConfigPart::Unconfirmed => stored.unconfirmed = cluster.unconfirmed.clone(),
         ConfigPart::Transition => stored.transition = cluster.transition.clone(),
         ConfigPart::Roll => stored.roll = cluster.roll.clone(),
         ConfigPart::ClusterTags => stored.tags = cluster.tags.clone(),

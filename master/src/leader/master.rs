@@ -116,6 +116,7 @@ impl Master {
             pools: Default::default(),
             backup_schedules: Default::default(),
             transition: None,
+            unconfirmed: Default::default(),
         })))
     }
 }

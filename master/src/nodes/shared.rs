@@ -150,6 +150,7 @@ impl Shared {
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
             | ConfigPart::Transition
+            | ConfigPart::Unconfirmed
             | ConfigPart::Destroyed => false,
         }
     }

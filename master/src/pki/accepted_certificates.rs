@@ -160,6 +160,7 @@ impl AcceptedCertificates {
                 | ConfigPart::Pools
                 | ConfigPart::BackupSchedules
                 | ConfigPart::Transition
+                | ConfigPart::Unconfirmed
                 | ConfigPart::Destroyed => {}
             }
         }
@@ -187,6 +188,7 @@ impl AcceptedCertificates {
                     | ConfigPart::Pools
                     | ConfigPart::BackupSchedules
                     | ConfigPart::Transition
+                    | ConfigPart::Unconfirmed
                     | ConfigPart::Destroyed => {}
                 }
             }

@@ -113,6 +113,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::Transition => {
             drop(changes.insert(keys::TRANSITION.to_owned(), cluster.transition.as_ref().map(encode)))
         }
+        ConfigPart::Unconfirmed => {
+            drop(changes.insert(keys::UNCONFIRMED.to_owned(), encode_unconfirmed(cluster)))
+        }
         ConfigPart::Roll => drop(changes.insert(keys::ROLL.to_owned(), cluster.roll.as_ref().map(encode))),
         ConfigPart::Pools => drop(changes.insert(keys::POOLS.to_owned(), encode_pools(cluster))),
         ConfigPart::BackupSchedules => {
@@ -132,6 +135,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
     changes.extend(cluster.transition.iter().map(|it| (keys::TRANSITION.to_owned(), Some(encode(it)))));
+    changes.extend(encode_unconfirmed(cluster).map(|it| (keys::UNCONFIRMED.to_owned(), Some(it))));
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
     changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
     changes.extend(encode_schedules(cluster).map(|all| (keys::BACKUP_SCHEDULES.to_owned(), Some(all))));
@@ -141,6 +145,10 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
 /// In a record of their own: the cluster-wide one is written with each commit, and tags may be many.
 fn encode_tags(cluster: &Cluster) -> Option<String> {
     (!cluster.tags.is_empty()).then(|| encode(&cluster.tags))
+}
+
+fn encode_unconfirmed(cluster: &Cluster) -> Option<String> {
+    (!cluster.unconfirmed.is_empty()).then(|| encode(&cluster.unconfirmed))
 }
 
 fn encode_pools(cluster: &Cluster) -> Option<String> {
@@ -233,6 +241,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         cleanups: cleanups(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         transition: optional(records, keys::TRANSITION)?,
+        unconfirmed: optional(records, keys::UNCONFIRMED)?.unwrap_or_default(),
         roll: optional(records, keys::ROLL)?,
         backup_schedules: optional(records, keys::BACKUP_SCHEDULES)?.unwrap_or_default(),
         pools: optional(records, keys::POOLS)?.unwrap_or_default(),

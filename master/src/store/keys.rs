@@ -21,6 +21,8 @@ pub const WATCHER_PAUSE: &str = "watcher_pause";
 pub const COMMITS_LOST: &str = "commits_lost";
 /// Exists from then until an operator lets recovery continue.
 pub const RECOVERY_SUSPENDED: &str = "recovery_suspended";
+/// The parts of the configuration that have not been compared with the nodes since then.
+pub const UNCONFIRMED: &str = "unconfirmed";
 /// The nodes that have a known reason to be silent.
 pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
 /// The progress of an unfinished roll.

@@ -393,6 +393,7 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Network(uuid) => Some(keys::network(uuid)),
         ConfigPart::Pools => Some(keys::POOLS.to_owned()),
         ConfigPart::BackupSchedules => Some(keys::BACKUP_SCHEDULES.to_owned()),
+        ConfigPart::Unconfirmed => Some(keys::UNCONFIRMED.to_owned()),
         ConfigPart::Transition => Some(keys::TRANSITION.to_owned()),
         ConfigPart::Roll => Some(keys::ROLL.to_owned()),
         ConfigPart::ClusterTags => Some(keys::CLUSTER_TAGS.to_owned()),

@@ -63,6 +63,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         pools: Default::default(),
         backup_schedules: Default::default(),
         transition: None,
+        unconfirmed: Default::default(),
     }
 }
 
