@@ -20,6 +20,7 @@ use super::{
     maintenance::RollFlags,
     params::{DefaultsFlags, PolicyFlags},
     placement::{BalanceFlags, CapacityFlags},
+    reconcile::ReconcileFlags,
     site::{AllowedParameters, CommandFlags, CopyfileFlags},
     tags::ClusterTagsVerb,
     values,
@@ -72,6 +73,9 @@ Examples:
     Roll(RollFlags),
     /// Back up configuration and jobs to a file while the master runs; keys are not included
     Backup(BackupStoreFlags),
+    /// Show where the nodes' guests, disks and backups differ from the configuration, as after a restore, and adopt them
+    #[command(after_help = "The exit code is 1 if differences remain.")]
+    Reconcile(ReconcileFlags),
     /// Save the cluster's private keys to a file (run on the master); required to restore on another host
     ExportKeys(BackupStoreFlags),
     /// Manage certificates of remote clients

@@ -32,6 +32,7 @@ mod params;
 mod placement;
 mod policy_setting;
 mod program;
+pub(crate) mod reconcile;
 mod redact;
 pub(crate) mod schedule;
 mod selection;

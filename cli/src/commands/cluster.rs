@@ -23,7 +23,7 @@ use tonic::Response;
 use super::{
     backup_store, client_cert, cloud_init, maintenance, master_failover, node_command,
     operation::{self, OperationBatch},
-    placement, tags, verify, warn_if_given, watcher,
+    placement, reconcile, tags, verify, warn_if_given, watcher,
 };
 use crate::{
     args::{
@@ -67,6 +67,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         }
         ClusterVerb::Queue(verb) => queue(&Master::connect(connection).await?, verb).await,
         ClusterVerb::Roll(flags) => maintenance::roll(connection, flags).await,
+        ClusterVerb::Reconcile(flags) => reconcile::run(&Master::connect(connection).await?, flags).await,
         ClusterVerb::Watcher(verb) => watcher::run(&Master::connect(connection).await?, verb).await,
         ClusterVerb::Backup(flags) => backup_store::run(&Master::connect(connection).await?, &flags).await,
         ClusterVerb::ExportKeys(flags) => {
@@ -144,6 +145,7 @@ pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure
         | ClusterVerb::MasterPing
         | ClusterVerb::Queue(_)
         | ClusterVerb::Watcher(_)
+        | ClusterVerb::Reconcile(_)
         | ClusterVerb::Roll(_)
         | ClusterVerb::Backup(_)
         | ClusterVerb::ExportKeys(_)

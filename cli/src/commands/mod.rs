@@ -34,6 +34,7 @@ mod old_master;
 mod operation;
 mod os;
 mod placement;
+mod reconcile;
 mod rehearse;
 mod schedule;
 mod show;

@@ -71,7 +71,7 @@ impl Engine {
         let working = self.jobs.values().filter(|job| job.stage().is_some() && !job.committed);
         let writers = working.filter_map(|job| {
             let claim =
-                job.prepared()?.plan.claim().filter(|it| it.uuid == instance && it.primary == *primary)?;
+                job.prepared()?.plan.claims().find(|it| it.uuid == instance && it.primary == *primary)?;
             let has_replica = claim.replicas().any(|it| it.volume.name == replica);
             let edit = edit(&claim.name, replica, record);
             (has_replica && !job.extra_edits.contains(&edit)).then(|| (job.id(), edit))

@@ -508,6 +508,7 @@ operations! {
     ganeti::import::GanetiInstanceImport,
     ganeti::give_back::GanetiGiveBack,
     ganeti::finish::GanetiFinish,
+    cluster::reconcile::ClusterReconcile,
 }
 
 pub use backup::export::ExportContext;
@@ -515,6 +516,7 @@ pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
+pub use cluster::reconcile::Reconciliation;
 pub use cluster::roll::RollAction;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;

@@ -111,9 +111,14 @@ impl Plan {
 
     /// Returns the instance that it commits.
     pub fn claim(&self) -> Option<&Instance> {
-        self.edits
-            .iter()
-            .find_map(|edit| if let Edit::InstancePut { instance } = edit { Some(&**instance) } else { None })
+        self.claims().next()
+    }
+
+    /// Iterates over all instances that it commits. Only a reconciliation has several.
+    pub fn claims(&self) -> impl Iterator<Item = &Instance> {
+        self.edits.iter().filter_map(|edit| {
+            if let Edit::InstancePut { instance } = edit { Some(&**instance) } else { None }
+        })
     }
 
     /// The nodes without which it can't be carried out.

@@ -37,6 +37,8 @@ impl Op {
             op.os_params_private = op.os_params_private.redacted();
         } else if let Op::GanetiClusterImport(op) = &mut shown {
             op.found = None;
+        } else if let Op::ClusterReconcile(op) = &mut shown {
+            op.found = None;
         } else if let Op::GanetiFinish(op) = &mut shown {
             op.found = None;
         } else if let Op::GanetiInstanceImport(op) = &mut shown {

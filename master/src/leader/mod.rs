@@ -7,6 +7,7 @@
 //! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
 //! | `watcher`, `backups` | automatic restarts of guests, and scheduled backups |
+//! | `comparison` | the comparison of the configuration with the nodes, after a restore and on request |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
@@ -17,6 +18,7 @@ pub(crate) mod backups;
 pub(crate) mod candidate_calls;
 pub mod cluster_handle;
 pub(crate) mod commits;
+pub(crate) mod comparison;
 pub mod driver_thread;
 pub(crate) mod effects;
 pub(crate) mod election_job;

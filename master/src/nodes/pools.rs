@@ -39,6 +39,20 @@ impl NodeClient {
         self.ask_storage(protocol2::POOLS, query).await
     }
 
+    /// Lists the node's volume labels. A node before protocol 4 has none.
+    ///
+    /// # Errors
+    /// When the node is not reached or refuses.
+    pub async fn list_labels(&self) -> Result<v1::ListLabelsResponse, CallError> {
+        if self.link().await?.info.protocol < 4 {
+            return Ok(v1::ListLabelsResponse::default());
+        }
+        let list = |link: Arc<Link>, context| async move {
+            link.node().list_labels(v1::ListLabelsRequest { context }).await
+        };
+        self.ask_storage(protocol2::POOLS, list).await
+    }
+
     /// Reads the manifest of an export in a directory.
     ///
     /// # Errors

@@ -3,14 +3,24 @@
 use std::{sync::Arc, time::Duration};
 
 use muster_core::{
+    ops::{ClusterReconcile, Op},
     params::{BeParams, OnFailure, resolve},
     text::duration,
 };
 use muster_host::wall_clock_ms;
-use muster_proto::v1::{self, watcher_service_server::WatcherService};
+use muster_proto::{
+    convert::fields,
+    v1::{self, watcher_service_server::WatcherService},
+};
 use tonic::{Request, Response, Status};
 
-use crate::leader::{cluster_handle::ClusterHandle, reconcile::millis, recovery::Recovery, watcher::Watcher};
+use crate::leader::{
+    cluster_handle::ClusterHandle,
+    comparison::{Scope, Survey},
+    reconcile::millis,
+    recovery::Recovery,
+    watcher::Watcher,
+};
 
 /// A longer pause is a mistake: `on_failure=none` turns restarts off.
 const PAUSE_MS_MAX: u64 = 366 * 24 * 3_600_000;
@@ -30,6 +40,20 @@ impl WatcherService for WatcherGrpc {
         _: Request<v1::GetWatcherRequest>,
     ) -> Result<Response<v1::WatcherInfo>, Status> {
         self.info().map(Response::new)
+    }
+
+    async fn compare_with_nodes(
+        &self,
+        request: Request<v1::CompareWithNodesRequest>,
+    ) -> Result<Response<v1::CompareWithNodesResponse>, Status> {
+        let names = request.get_ref().instances.iter().map(|it| fields::instance("instances", it));
+        // Short names mean the same as in the operation.
+        let mut op =
+            Op::from(ClusterReconcile { instances: names.collect::<Result<_, _>>()?, ..Default::default() });
+        op.write_out_names(&*self.handle.cluster()?);
+        let Op::ClusterReconcile(op) = op else { unreachable!("only its names have changed") };
+        let survey = Survey::take(&self.handle, Scope::Named(&op.instances)).await?;
+        Ok(Response::new(survey.response()))
     }
 
     async fn set_watcher(

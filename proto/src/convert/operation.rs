@@ -208,7 +208,7 @@ operations! {
     TagsSet { object, tags };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
-        BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport
+        BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile
 }
 
 #[cfg(test)]

@@ -184,6 +184,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.JobFilterService/PutJobFilter", Roles::ADMIN),
     ("/muster.v1.JobFilterService/DeleteJobFilter", Roles::ADMIN),
     ("/muster.v1.WatcherService/GetWatcher", Roles::READER),
+    ("/muster.v1.WatcherService/CompareWithNodes", Roles::READER),
     ("/muster.v1.WatcherService/SetWatcher", Roles::ADMIN),
     ("/muster.v1.PlacementService/PlanBalance", Roles::READER),
     ("/muster.v1.PlacementService/GetCapacity", Roles::READER),

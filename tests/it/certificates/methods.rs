@@ -50,6 +50,7 @@ const TABLE: [(&str, Callers); 103] = [
     ("/muster.v1.PlacementService/PlanBalance", READERS),
     ("/muster.v1.PlacementService/GetCapacity", READERS),
     ("/muster.v1.PlacementService/ExportState", READERS),
+    ("/muster.v1.WatcherService/CompareWithNodes", READERS),
     ("/muster.v1.WatcherService/GetWatcher", READERS),
     ("/muster.v1.WatcherService/SetWatcher", ADMINS),
     ("/muster.v1.QueryService/GetCluster", READERS),

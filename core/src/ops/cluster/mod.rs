@@ -6,6 +6,7 @@ pub(super) mod hook_limits;
 pub(super) mod init;
 pub(super) mod master_failover;
 pub(super) mod modify;
+pub(super) mod reconcile;
 pub(super) mod rename;
 pub(super) mod roll;
 pub(super) mod verify;

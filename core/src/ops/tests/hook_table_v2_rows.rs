@@ -45,6 +45,7 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_BACKUP_SCHEDULE_REMOVE",
         "OP_GANETI_CLUSTER_IMPORT",
         "OP_GANETI_FINISH",
+        "OP_CLUSTER_RECONCILE",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

@@ -1,6 +1,7 @@
 //! Checks that the nodes have what an operation needs before it becomes a job, so that no guard runs and no disk is
 //! created for an operation that cannot succeed. It does not wait for an unresponsive node: the job will report that.
 
+mod comparison;
 mod ganeti;
 mod import;
 mod os;
@@ -93,6 +94,7 @@ async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, St
     backups::records::prepare(handle, &cluster, op).await;
     import::read_source(handle, &cluster, op).await?;
     ganeti::read(handle, &cluster, op).await?;
+    comparison::read(handle, op).await?;
     let op = &*op;
     let children = follow_ups(term, &cluster, op);
     // Nodes that are still to be chosen cannot be checked: placement avoids those that would fail here.

@@ -54,6 +54,23 @@ fn master_ip(text: &str) -> Result<MasterIp, WireError> {
     text.parse().map_err(|_| WireError::wrong("master_ip", text, right))
 }
 
+impl Message for muster_core::ops::ClusterReconcile {
+    type Wire = v1::ClusterReconcile;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        let instances: Vec<_> = Field::read("instances", wire.instances)?;
+        let keep: Vec<String> = Field::read("keep", wire.keep)?;
+        if let Some(first) = keep.first().filter(|_| instances.len() != 1) {
+            return Err(WireError::wrong("keep", first, "it needs exactly one instance"));
+        }
+        Ok(Self { instances, keep, found: None })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::ClusterReconcile { instances: self.instances.write(), keep: self.keep }
+    }
+}
+
 impl Message for ClusterInit {
     type Wire = v1::ClusterInit;
     fn read(wire: v1::ClusterInit) -> Result<Self, WireError> {

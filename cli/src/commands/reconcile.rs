@@ -1,0 +1,72 @@
+//! Implementation of `gnt-cluster reconcile`.
+
+use muster_client::{Master, answer};
+use muster_core::{ops::ClusterReconcile, text::visible_line};
+use muster_proto::v1::{CompareWithNodesRequest, CompareWithNodesResponse, Difference};
+use serde_json::{Value, json};
+use tonic::Code;
+
+use super::{operation, texts};
+use crate::{
+    args::reconcile::ReconcileFlags,
+    exit::Failure,
+    output::{note, print, print_json},
+};
+
+pub(super) async fn run(master: &Master, flags: ReconcileFlags) -> Result<(), Failure> {
+    let ReconcileFlags { adopt, keep, instances, operation } = flags;
+    let request = CompareWithNodesRequest { instances: texts(instances.clone()) };
+    let mut found = compare(master, request.clone()).await?;
+    if adopt {
+        let is_choice = !keep.is_empty();
+        let adoptable = found.differences.iter().filter(|it| it.status == "adoptable" && !is_choice);
+        adoptable.flat_map(lines).for_each(|line| note(&line));
+        operation::run(master, ClusterReconcile { instances, keep, found: None }, &operation).await?;
+        // A choice settles its instance, even if a node stays away.
+        if operation.submit || operation.dry_run || is_choice {
+            return Ok(());
+        }
+        found = compare(master, request).await?;
+    }
+    if !found.busy_instances.is_empty() {
+        note(&format!(
+            "note: not compared, because jobs are working on them: {}",
+            found.busy_instances.join(", ")
+        ));
+    }
+    if !operation.json {
+        print(&text(&found.differences))?;
+    } else if !adopt {
+        print_json(&found.differences.iter().map(as_json).collect())?;
+    }
+    if found.differences.is_empty() { Ok(()) } else { Err(Failure::Told) }
+}
+
+async fn compare(
+    master: &Master,
+    request: CompareWithNodesRequest,
+) -> Result<CompareWithNodesResponse, Failure> {
+    match answer(master.watcher().compare_with_nodes(request)).await {
+        Err(status) if status.code() == Code::Unimplemented => Err(Failure::Refused(
+            "the master cannot compare its configuration with the nodes: upgrade it".to_owned(),
+        )),
+        answered => Ok(answered?),
+    }
+}
+
+fn lines(it: &Difference) -> impl Iterator<Item = String> {
+    let details = it.details.iter().map(|line| format!("  {}", visible_line(line)));
+    std::iter::once(format!("{} {}: {}", it.object_type, it.object, it.status)).chain(details)
+}
+
+fn text(differences: &[Difference]) -> String {
+    if differences.is_empty() {
+        return "The configuration matches the nodes.".to_owned();
+    }
+    Vec::from_iter(differences.iter().flat_map(|it| lines(it).chain([format!("  next: {}", it.remedy)])))
+        .join("\n")
+}
+
+fn as_json(Difference { object_type, object, status, details, remedy }: &Difference) -> Value {
+    json!({ "object_type": object_type, "object": object, "status": status, "details": details, "remedy": remedy })
+}
