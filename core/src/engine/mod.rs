@@ -41,6 +41,7 @@ mod hooks_phase;
 mod job;
 mod job_filter;
 mod kill;
+mod lost_commits;
 mod lost_replicas;
 mod new_master;
 mod operation_file;
@@ -87,7 +88,7 @@ use crate::{
     edit::ConfigPart,
     hooks::{Env, HookPhase, HookPolicy, NodeReport},
     locks::LockTable,
-    model::{CleanupId, Cluster, backup::ExportChange},
+    model::{CleanupId, Cluster, Unconfirmed, backup::ExportChange},
     names::NodeName,
     ops::GLOBAL_PREFIX,
     placement::{Hosts, Ledger},
@@ -153,6 +154,8 @@ pub enum Input {
     CommitsLost,
     /// The master has compared exports with the files on their node.
     ExportsChecked(Vec<(Uuid, ExportChange)>),
+    /// The nodes agree with these parts of such a store.
+    Confirmed(Unconfirmed),
     /// The job filters are replaced.
     JobFilters(Vec<JobFilter>),
 }
@@ -440,6 +443,7 @@ impl Engine {
             Input::ReplicasLost(losses) => self.replicas_lost(losses),
             Input::CommitsLost => self.discard_proofs(),
             Input::ExportsChecked(changes) => self.exports_checked(changes),
+            Input::Confirmed(parts) => self.confirmed(parts),
             Input::JobFilters(filters) => self.change_filters(filters, now),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),

@@ -89,6 +89,9 @@ impl Engine {
         engine.load_filters(filters);
         let alive: Vec<u64> = engine.jobs.values().filter(|job| !job.done()).map(Job::id).collect();
         for id in alive {
+            if engine.end_if_outdated(id, now) {
+                continue;
+            }
             let job = &engine.jobs[&id];
             if matches!(job.phase, JobPhase::Waiting) && job.stale_after_ms.is_some() {
                 engine.finish(id, job.interrupted(), now);
@@ -100,6 +103,7 @@ impl Engine {
                 engine.resume(id, now);
             }
         }
+        engine.outdated_jobs_ended();
         engine.start_ready(now);
         let output = std::mem::take(&mut engine.output);
         (engine, output)

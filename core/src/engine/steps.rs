@@ -314,7 +314,9 @@ impl Engine {
 
     fn next_cleanup(&self, id: u64, from: usize, is_meant: impl Fn(&calls::Call) -> bool) -> Option<usize> {
         let mut cleanups = self.jobs[&id].work().0.plan.cleanups.iter().enumerate().skip(from);
-        cleanups.find(|(_, (call, _))| is_meant(call)).map(|(index, _)| index)
+        cleanups
+            .find(|(index, (call, _))| is_meant(call) && !self.is_held(CleanupId::new(id, *index)))
+            .map(|(index, _)| index)
     }
 
     fn execute_cleanup(&mut self, id: u64, index: usize, now: Now) {
@@ -379,7 +381,7 @@ impl Engine {
         let Some(cluster) = &self.cluster else { return };
         for (id, cleanup) in &cluster.cleanups {
             let in_job = self.jobs.get(&id.job).is_some_and(|job| !job.done());
-            if !in_job && !self.offline(&cleanup.call) && self.retrying.insert(*id) {
+            if !in_job && !self.is_held(*id) && !self.offline(&cleanup.call) && self.retrying.insert(*id) {
                 let attempt = cleanup.attempts.saturating_add(1);
                 let step = CallStep::Cleanup(usize::try_from(id.index).unwrap_or(usize::MAX));
                 let id = CallId { job: id.job, step, attempt };

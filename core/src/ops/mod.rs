@@ -71,6 +71,7 @@ mod snapshot;
 mod storage;
 mod survivors;
 mod tags;
+mod unconfirmed;
 pub use schedule::settings::ScheduleSettings;
 
 #[cfg(test)]

@@ -55,6 +55,7 @@ pub(super) fn prepare<O: Operation>(
     check_plan(given.cluster, &O::ROW, &op.target(), &prepared.plan)?;
     if let Some(before) = target_instance(given.cluster, &O::ROW, &op.target()) {
         super::survivors::add_checks(&mut prepared.plan, given.cluster, before)?;
+        super::unconfirmed::check(&mut prepared.plan, given.cluster, before)?;
     }
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;

@@ -15,8 +15,8 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        backups, cluster_handle::ClusterHandle, events, hookset, host_facts, master::Master, mirrors, pools,
-        recovery, state::LeaderState, watcher,
+        backups, cluster_handle::ClusterHandle, comparison, events, hookset, host_facts, master::Master,
+        mirrors, pools, recovery, state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -55,6 +55,7 @@ pub(crate) fn start(master: &Master) {
     until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
     let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
     until_stopped(handle, facts);
+    until_stopped(handle, comparison::keep(handle.clone()));
     until_stopped(handle, pools::keep(term.clone()));
     until_stopped(handle, backups::keep(term.backups.clone(), term.watcher.clone(), handle.clone()));
     until_stopped(handle, events::keep(events.clone(), handle.clone()));

@@ -6,7 +6,10 @@ use std::{
     thread,
 };
 
-use muster_core::{engine::Input, model::Cluster};
+use muster_core::{
+    engine::Input,
+    model::{Cluster, Unconfirmed},
+};
 use muster_host::{Config, wall_clock_ms};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{
@@ -72,9 +75,9 @@ impl Promotion<'_> {
         let mut records = block_in_place(|| store.load())?;
         let (cluster, jobs) =
             block_in_place(|| side_by_side(|| cluster_from(&records), || jobs_from(&records)));
-        let (cluster, (mut jobs, finished)) = (cluster?, jobs?);
+        let (mut cluster, (mut jobs, finished)) = (cluster?, jobs?);
         let next_job = optional_record(&records, keys::NEXT_JOB)?;
-        if let Some(cluster) = &cluster {
+        if let Some(cluster) = &mut cluster {
             self.note_lost_commits(&mut store, &mut records, cluster)?;
             let local = &self.config.name;
             jobs.extend(election_job::job(cluster, local, &jobs, &finished, next_job, wall_clock_ms()));
@@ -142,17 +145,18 @@ impl Promotion<'_> {
         Ok(master)
     }
 
-    /// Suspends recovery if this store was forced into service.
+    /// Holds the instances and suspends recovery if this store was forced into service.
     fn note_lost_commits(
         &self,
         store: &mut MasterStore,
         records: &mut Records,
-        cluster: &Cluster,
+        cluster: &mut Cluster,
     ) -> Result<(), StoreError> {
         let puts = if self.candidate.continues_alone() { lost_commit_records(cluster) } else { Vec::new() };
         if !puts.is_empty() {
             block_in_place(|| store.commit(&Batch { puts: puts.clone(), ..Batch::default() }))?;
             records.extend(puts);
+            cluster.unconfirmed = Unconfirmed::all(cluster).into();
         }
         Ok(())
     }

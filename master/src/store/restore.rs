@@ -20,7 +20,7 @@ use std::{
 
 use muster_core::{
     engine::{Job, JobBrief},
-    model::Cluster,
+    model::{Cluster, Unconfirmed},
 };
 use muster_host::{FileError, error_chain, failed};
 use rusqlite::{Connection, OpenFlags};
@@ -122,11 +122,12 @@ pub fn restore(
     restored
 }
 
-/// Returns the records that suspend recovery for a store that may lack commits, such as degrade permits and moves.
+/// Returns the records that hold the instances and suspend recovery in a store that may lack commits.
 pub(crate) fn lost_commit_records(cluster: &Cluster) -> Vec<(String, String)> {
     let uses_recovery = cluster.instances.values().any(|instance| cluster.wants_recovery(instance));
     let keys = [keys::COMMITS_LOST, keys::RECOVERY_SUSPENDED].into_iter().filter(|_| uses_recovery);
-    keys.map(|key| (key.to_owned(), encode(&true))).collect()
+    let unconfirmed = (keys::UNCONFIRMED.to_owned(), encode(&Unconfirmed::all(cluster)));
+    keys.map(|key| (key.to_owned(), encode(&true))).chain([unconfirmed]).collect()
 }
 
 type Found = (Cluster, (Vec<Job>, Vec<Arc<JobBrief>>));

@@ -193,7 +193,9 @@ impl Operation for JobRepair {
         let nothing = || Refusal(format!("job {} has nothing to repair", self.job));
         let repair =
             given.context.repair.as_ref().filter(|repair| repair.gave_up || !repair.calls.is_empty());
-        let calls = repair.ok_or_else(nothing)?.calls.iter().cloned();
+        let repair = repair.ok_or_else(nothing)?;
+        crate::ops::unconfirmed::check_repair(given.cluster, &repair.locks)?;
+        let calls = repair.calls.iter().cloned();
         let (mut wanted, mut settled): (Vec<Call>, Vec<Call>) =
             calls.partition(|call| is_wanted(given.cluster, call));
         for call in &mut wanted {

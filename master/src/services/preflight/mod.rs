@@ -92,6 +92,8 @@ async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, St
         return Err(Status::failed_precondition(text));
     }
     backups::records::prepare(handle, &cluster, op).await;
+    comparison::confirm_first(handle, &cluster, op).await?;
+    let cluster = handle.cluster()?;
     import::read_source(handle, &cluster, op).await?;
     ganeti::read(handle, &cluster, op).await?;
     comparison::read(handle, op).await?;

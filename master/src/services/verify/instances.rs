@@ -24,6 +24,14 @@ pub(super) fn instance_findings(
     findings: &mut Findings,
 ) {
     for instance in cluster.instances.values() {
+        if cluster.is_unconfirmed(instance) {
+            findings.error(
+                "instance",
+                &instance.name,
+                "EINSTANCEUNCONFIRMED",
+                muster_core::model::Unconfirmed::REASON.to_owned(),
+            );
+        }
         copy_findings(cluster, instance, running, findings);
         if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
             findings.warning("instance", &instance.name, "EINSTANCEPOLICY", text);

@@ -37,6 +37,7 @@ use crate::{
 /// # Errors
 /// When there is no cluster here, or it is destroyed meanwhile.
 pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Status> {
+    crate::leader::comparison::confirm_now(&term.handle).await?;
     let before = term.handle.cluster()?;
     let busy = Busy::begin(&term.handle.view);
     let online: Vec<_> = before.nodes.values().filter(|node| !node.offline).collect();

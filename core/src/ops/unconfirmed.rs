@@ -1,0 +1,37 @@
+//! The rule that no plan acts on an instance of a restored configuration before the nodes have confirmed it.
+
+use super::{Plan, Refusal, lookup};
+use crate::{
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::{Cluster, Instance, Unconfirmed},
+};
+
+/// Refuses a plan that would call a node for an unconfirmed instance.
+///
+/// An offline primary cannot be compared, so the ways to leave it stay open. They have checks and overrides of their own.
+pub(super) fn check(plan: &mut Plan, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
+    if !cluster.is_unconfirmed(instance) {
+        return Ok(());
+    }
+    if lookup::node_online(cluster, &instance.primary).is_ok() {
+        let calls_nodes = !plan.steps.is_empty() || !plan.cleanups.is_empty();
+        return if calls_nodes { Err(Refusal(Unconfirmed::REASON.to_owned())) } else { Ok(()) };
+    }
+    if plan.claim().is_some_and(|after| after.primary != instance.primary) {
+        plan.warnings.push(format!(
+            "the restored configuration of {} could not be compared with {}, and may be outdated",
+            instance.name, instance.primary
+        ));
+        plan.edits.push(Edit::Confirm { parts: Unconfirmed::instance(instance.uuid) });
+    }
+    Ok(())
+}
+
+/// Refuses to repeat a failed undo on an unconfirmed instance: only its configuration says whether that is still wanted.
+pub(super) fn check_repair(cluster: &Cluster, locks: &Locks) -> Result<(), Refusal> {
+    let is_locked =
+        |it: &Instance| locks.iter().any(|(name, _)| name == LockName::Instance(&it.name).to_string());
+    let mut unconfirmed = cluster.instances.values().filter(|it| cluster.is_unconfirmed(it));
+    if unconfirmed.any(is_locked) { Err(Refusal(Unconfirmed::REASON.to_owned())) } else { Ok(()) }
+}
