@@ -320,6 +320,9 @@ async fn execute_on(
     call: &NodeCall,
     progress: &OnProgress,
 ) -> CallAnswer {
+    if let Err(why) = super::stray_guests::check_start(handle, node, call).await {
+        return CallAnswer::Failed(why);
+    }
     let wire = wire_id(handle, id);
     let patience = if id.is_undo() { UNDO_PATIENCE } else { Duration::ZERO };
     let began = Instant::now();

@@ -7,7 +7,7 @@
 //! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
 //! | `watcher`, `backups` | automatic restarts of guests, and scheduled backups |
-//! | `comparison` | the comparison of the configuration with the nodes, after a restore and on request |
+//! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
@@ -37,4 +37,5 @@ pub(crate) mod reconcile;
 pub mod recovery;
 pub(crate) mod roll;
 pub(crate) mod state;
+pub(crate) mod stray_guests;
 pub(crate) mod watcher;

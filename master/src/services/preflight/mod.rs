@@ -8,6 +8,7 @@ mod os;
 mod placement;
 mod protocol;
 mod storage;
+mod stray_guest;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -103,6 +104,7 @@ async fn check_new(term: &LeaderState, op: &mut Op) -> Result<PlacementInput, St
     let named = Some(op).filter(|op| op.open_roles(&cluster).is_none());
     let ops: Vec<&Op> = named.into_iter().chain(&children).collect();
     check_silent(handle, &cluster, &ops).await?;
+    stray_guest::check(handle, &cluster, op).await?;
     check_disks(handle, &cluster, &ops).await?;
     protocol::check(handle, &cluster, &ops).await?;
     os::check(handle, &cluster, op).await?;

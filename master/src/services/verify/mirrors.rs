@@ -104,7 +104,7 @@ fn owner<'a>(mut instances: impl Iterator<Item = &'a Instance>, file: &str) -> O
 pub(super) fn place_findings(instance: &Instance, guests: &RunningGuests, findings: &mut Findings) {
     for (node, generation) in guests.elsewhere(instance) {
         let text = format!(
-            "runs on {node} (generation {generation}), but its primary is {} (generation {})",
+            "runs on {node} (generation {generation}), but its primary is {} (generation {}): see gnt-cluster reconcile",
             instance.primary, instance.generation
         );
         findings.error("instance", &instance.name, "EINSTANCEWRONGNODE", text);

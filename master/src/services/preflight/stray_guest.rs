@@ -1,0 +1,55 @@
+//! Refuses to work on an instance whose guest runs on another node than its primary. A shutdown would leave that guest
+//! running, and a backup would read the wrong disks.
+
+use muster_core::{
+    calls::{Call, NodeCall},
+    model::Cluster,
+    names::InstanceName,
+    ops::{ObjectKind, Op},
+};
+use muster_proto::v1::RunState;
+use tonic::Status;
+
+use crate::{
+    leader::{cluster_handle::ClusterHandle, reconcile::BusyInstances, stray_guests},
+    services::explain,
+};
+
+pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
+    let name = InstanceName::parse(&op.target()).ok().filter(|_| op.row().object == ObjectKind::Instance);
+    let Some(instance) = name.and_then(|name| cluster.instances.get(&name)) else { return Ok(()) };
+    let found = stray_guests::find(
+        handle,
+        (instance.uuid, instance.generation),
+        &instance.primary,
+        &[RunState::Running],
+    );
+    let Some(node) = found.await else { return Ok(()) };
+    // A job may be moving it there, or have left it there for the next start or repair to stop.
+    let is_stop = |call: &Call| matches!(call, Call::Node(on, NodeCall::GuestStop { instance: of, .. }) if *on == node && *of == instance.uuid);
+    let is_left = handle
+        .view
+        .jobs()
+        .iter()
+        .flat_map(|it| &it.job.failed_undos)
+        .any(|it| !it.repaired && is_stop(&it.call));
+    let is_moving = BusyInstances::observe(&handle.view, |job| job.stage().is_some())
+        .contains(&instance.name)
+        || handle.cluster()?.instances.get(&instance.name).is_none_or(|now| now.serial != instance.serial);
+    let Some(prepared) = explain::prepared_now(handle, cluster, op).ok().filter(|_| !is_moving) else {
+        return Ok(());
+    };
+    let plan = &prepared.plan;
+    let mut calls = plan.steps.iter().map(|it| &it.call).chain(plan.cleanups.iter().map(|(call, _)| call));
+    let settles = |call: &Call| {
+        is_stop(call) || matches!(call, Call::Node(on, NodeCall::GuestStart { .. }) if *on == node || is_left)
+    };
+    if plan.steps.is_empty() || calls.any(settles) {
+        return Ok(());
+    }
+    let why = stray_guests::refusal(&node);
+    Err(Status::failed_precondition(format!(
+        "the primary node of {} is {}, but {why}",
+        instance.name, instance.primary
+    )))
+}
