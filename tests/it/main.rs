@@ -69,6 +69,7 @@ mod reload;
 mod restarts;
 mod retry;
 mod rules;
+mod safe_copies;
 mod setup;
 mod shared_disks;
 mod simulation;

@@ -8,6 +8,7 @@ mod ending;
 mod follow_up;
 mod kill;
 mod laws;
+mod lost_commits;
 mod lost_replicas;
 mod new_master;
 mod pairs;

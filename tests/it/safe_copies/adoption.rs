@@ -1,0 +1,107 @@
+//! The comparison of a restored configuration with the nodes, with simulated guests.
+
+use super::{add, all_answer, back_up, power_off, restore, shows};
+use crate::{
+    cluster::{Cluster, wait_for},
+    guests::disk_file,
+};
+
+#[test]
+fn places_sizes_and_generations_are_adopted() {
+    let cluster = Cluster::up(3);
+    let pool = cluster.dir().join("pool");
+    std::fs::create_dir(&pool).unwrap();
+    cluster.ok(&format!("storage add pool sharedfile dir={}", pool.display()));
+    add(&cluster, "-t file -n node2 --no-start moved");
+    add(&cluster, "-t file -n node2 pooled");
+    add(&cluster, "-t mirror -n node2:node3 turned");
+    add(&cluster, "-t sharedfile -n node2 shared");
+    add(&cluster, "-t file -n node2 saved");
+    let export = "backup export -n node1 --incremental --keep 1 saved";
+    cluster.ok(export);
+    back_up(&cluster);
+    for command in [
+        "move -f -n node3 moved",
+        "modify --pool pool pooled",
+        "grow-disk pooled 0 1M",
+        "failover -f turned",
+        "shutdown turned",
+        "failover -f -n node1 shared",
+        "grow-disk --absolute shared 0 8M",
+    ] {
+        cluster.ok(&format!("instance {command}"));
+    }
+    cluster.ok(export);
+    let listing = || cluster.ok("instance list -o name,pnode,snodes,status,disk_template,disk.sizes").stdout;
+    let numbers =
+        || cluster.ok("backup list --no-headers -o generation").stdout.split_whitespace().collect::<String>();
+    let before = listing();
+    restore(&cluster, || ());
+    all_answer(&cluster);
+
+    let found = cluster.gnt("cluster reconcile").exits(1).does_not_say("instance saved");
+    found.says(&["it is on node3", "it runs on node1", "has been shut down", "not on disk", "not listed"]);
+    cluster.ok(export).says(&["nothing is pruned"]);
+    cluster.ok("cluster reconcile --adopt --dry-run");
+    cluster.gnt("cluster verify --error-codes").exits(1).says(&["EINSTANCEUNCONFIRMED"]);
+    cluster.ok("cluster reconcile --adopt");
+    assert_eq!((listing(), numbers()), (before, "23".to_owned()));
+    cluster.ok(export);
+    assert_eq!(numbers(), "4");
+    cluster.ok("backup verify saved");
+    cluster.ok("cluster verify");
+}
+
+#[test]
+fn an_unreachable_node_holds_only_its_own_instances() {
+    let cluster = Cluster::up(3);
+    add(&cluster, "-t file -n node2 free");
+    add(&cluster, "-t mirror -n node2:node3 held");
+    back_up(&cluster);
+    restore(&cluster, || power_off(&cluster, 3));
+    cluster.ok("instance reboot free");
+    // The hold outlasts a master.
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    cluster.devcluster(&["start", "master"]).exits(0);
+    cluster.gnt("instance reboot held").exits(1).says(&["gnt-cluster reconcile"]);
+    cluster.devcluster(&["start", "node3"]).exits(0);
+    all_answer(&cluster);
+    cluster.ok("instance reboot held");
+}
+
+#[test]
+fn a_job_of_the_backup_does_not_undo_its_own_success() {
+    let cluster = Cluster::up(3);
+    add(&cluster, "-t file -n node2 --no-start web1");
+    cluster.ok("cluster queue pause");
+    let job = cluster.submit("instance move -f -n node3 web1");
+    back_up(&cluster);
+    cluster.ok("cluster queue resume");
+    cluster.ok(&format!("job watch {job}"));
+    let only_copy = disk_file(&cluster, "node3", &cluster.instance("web1").disks[0].uuid);
+    restore(&cluster, || ());
+    cluster.ok("cluster queue resume");
+    cluster.gnt(&format!("job watch {job}")).exits(1).says(&["may already have run"]);
+    all_answer(&cluster);
+    cluster.ok("cluster reconcile --adopt web1");
+    assert!(only_copy.exists());
+    cluster.ok("instance start web1");
+}
+
+#[test]
+fn a_pending_deletion_waits_until_its_instance_is_confirmed() {
+    let cluster = Cluster::up(3);
+    add(&cluster, "-t file -n node2 web1");
+    let old = disk_file(&cluster, "node2", &cluster.instance("web1").disks[0].uuid);
+    cluster.faults(2, "[disk_remove]\nfail = \"busy\"\n");
+    cluster.ok("instance move -f -n node3 web1");
+    back_up(&cluster);
+    restore(&cluster, || {
+        power_off(&cluster, 3);
+        cluster.faults(2, "");
+    });
+    shows(&cluster, "cluster verify", "gnt-cluster reconcile");
+    assert!(old.exists());
+    cluster.devcluster(&["start", "node3"]).exits(0);
+    wait_for("the old disk is deleted", || !old.exists());
+}
