@@ -62,7 +62,7 @@ pub(super) fn prepare<O: Operation>(
     Ok(prepared)
 }
 
-fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {
+pub(super) fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {
     cluster.instances.get(&InstanceName::parse(target).ok().filter(|_| row.object == ObjectKind::Instance)?)
 }
 

@@ -1,11 +1,21 @@
 //! The rule that no plan acts on an instance of a restored configuration before the nodes have confirmed it.
 
-use super::{Plan, Refusal, lookup};
+use super::{Op, Plan, Refusal, lookup, prepare::target_instance};
 use crate::{
     edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, Instance, Unconfirmed},
 };
+
+impl Op {
+    /// Returns why the master must not submit it yet. A recovery runs only once the primary is offline.
+    pub fn awaits_confirmation(&self, cluster: &Cluster) -> Option<&'static str> {
+        let instance = target_instance(cluster, self.row(), &self.target())?;
+        let waits =
+            cluster.is_unconfirmed(instance) && lookup::node_online(cluster, &instance.primary).is_ok();
+        waits.then_some(Unconfirmed::REASON)
+    }
+}
 
 /// Refuses a plan that would call a node for an unconfirmed instance.
 ///

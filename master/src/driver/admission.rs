@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use muster_core::{
     engine::{FilterAction, FilterRule, Job, JobFilter, Submission, deciding_filter},
+    model::Cluster,
     ops::SubmitContext,
 };
 use uuid::Uuid;
@@ -17,6 +18,7 @@ pub struct Admission {
     pub(super) filters: Arc<[JobFilter]>,
     pub(super) next_job: u64,
     pub(super) now_ms: u64,
+    pub(super) cluster: Option<Arc<Cluster>>,
 }
 
 impl Admission {
@@ -24,6 +26,9 @@ impl Admission {
     pub(crate) fn obstacle(&self, request: Request) -> Option<String> {
         if self.queue.drained {
             return Some(SubmitRefusal::Drained.to_string());
+        }
+        if let Some(why) = self.cluster.as_ref().and_then(|cluster| request.op.awaits_confirmation(cluster)) {
+            return Some(why.to_owned());
         }
         let Request { op, user, reason, dry_run, request_id, depends, priority, parent, .. } = request;
         let context = SubmitContext { now_ms: self.now_ms, ..SubmitContext::default() };

@@ -287,6 +287,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         released.backlog = (!backlog.is_empty()).then(|| self.engine.backlog().clone());
         released.jobs = jobs;
         released.admission = Admission {
+            cluster: None,
             queue: self.queue,
             filters: self.engine.job_filters().clone(),
             next_job: self.next_job,

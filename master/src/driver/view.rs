@@ -177,7 +177,7 @@ impl View {
     }
 
     pub fn admission(&self) -> Admission {
-        lock_read(&self.admission).clone()
+        Admission { cluster: self.cluster(), ..lock_read(&self.admission).clone() }
     }
 
     /// Shows the queue's settings and filters as they were just made durable.

@@ -11,7 +11,9 @@ use crate::{
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
-    model::{Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, backup::manifest},
+    model::{
+        Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, Unconfirmed, backup::manifest,
+    },
     names::{InstanceName, NodeName, ScheduleName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
@@ -277,7 +279,15 @@ impl Operation for BackupExport {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { instance, export, older } = checked;
         if let Some(name) = export.generation_name() {
-            return generation::plan(self, given, checked, &name);
+            let mut plan = generation::plan(self, given, checked, &name);
+            if given.cluster.unconfirmed.backups.contains(&self.node) {
+                plan.warnings.push(format!(
+                    "nothing is pruned on {}, because {}",
+                    self.node,
+                    Unconfirmed::REASON
+                ));
+            }
+            return plan;
         }
         let on_target = |call: NodeCall| Call::Node(self.node.clone(), call);
         let discard = on_target(NodeCall::ExportRemove { export: export.uuid });

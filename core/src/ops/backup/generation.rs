@@ -101,6 +101,9 @@ pub(super) fn check(
         own.zip(1..).filter(|(_, index)| !kept.contains(index)).map(|(export, _)| Export::clone(export)),
     );
     pruned.reverse();
+    if given.cluster.unconfirmed.backups.contains(&op.node) {
+        pruned.clear();
+    }
     if all.len() - pruned.len() >= GENERATIONS_MAX {
         return Err(Refusal(format!(
             "{} has {GENERATIONS_MAX} generations of it already: prune with --keep N or gnt-backup remove",
