@@ -393,8 +393,8 @@ mod tests {
         };
         let cluster = examples::fenced("mail1");
         let ask = "check that replicas are still served to node2";
-        assert_eq!(steps(&cluster, false), [ask, "fence node2", ask, "start mail1"]);
-        assert_eq!(steps(&cluster, true), [ask, "start mail1"]);
+        assert_eq!(steps(&cluster, false), [ask, "fence node2", ask, "start mail1", "resume mail1"]);
+        assert_eq!(steps(&cluster, true), [ask, "start mail1", "resume mail1"]);
         let mut down = cluster;
         down.instances.get_mut(&examples::instance_name("mail1")).unwrap().up = false;
         assert_eq!(

@@ -245,8 +245,10 @@ pub(crate) fn plan_start(
         ));
     }
     let lock_wait_ms = before.map_or(0, |before| plan_parts::lock_wait_ms(cluster, before));
+    let switches = switches_volumes(cluster, after);
     // A guest that can be fenced may write only once its node has confirmed that the storage knows its address.
-    let paused = !followers.is_empty() || after.shared_volumes().any(|volume| volume.kind().fences);
+    let paused =
+        switches || !followers.is_empty() || after.shared_volumes().any(|volume| volume.kind().fences);
     let call = NodeCall::GuestStart { guest, force: how.force, paused, lock_wait_ms };
     let start_guest = Call::Node(after.primary.clone(), call);
     let stale = set_all(after, &followers, CopyState::Stale);
@@ -272,9 +274,24 @@ pub(crate) fn plan_start(
     }
     if paused {
         let resume = NodeCall::GuestResume { instance: after.uuid, name: after.name.clone() };
-        plan = plan.harmless(Call::Node(after.primary.clone(), resume));
+        let (resume, Instance { name, primary, .. }) = (Call::Node(after.primary.clone(), resume), after);
+        plan = match switches {
+            true => plan.kept(
+                resume,
+                format!("{name} is on {primary} now: gnt-instance start {name} resumes or starts it"),
+            ),
+            false => plan.harmless(resume),
+        };
     }
     plan
+}
+
+/// Whether a guest would write to other volumes than the configured ones. From its first write on, the job must commit: an
+/// undo would return to volumes that lack it.
+fn switches_volumes(cluster: &Cluster, after: &Instance) -> bool {
+    let names = |instance: &Instance| Vec::from_iter(instance.disks.iter().map(|disk| disk.volume.name));
+    cluster.hypervisor.writes_to_disks()
+        && cluster.instances.get(&after.name).is_some_and(|it| names(it) != names(after))
 }
 
 /// The instance once its guest was started by [`plan_start`].

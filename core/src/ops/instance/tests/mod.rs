@@ -8,6 +8,7 @@ mod import;
 mod install;
 mod nics;
 mod params;
+mod switch;
 
 use crate::{
     calls::Call,
