@@ -65,7 +65,7 @@ impl Simulation {
         }
     }
 
-    /// Excuses a guest whose migration has failed at or after the switchover. If the source did not confirm it,
+    /// Excuses a guest whose job has failed at or after its switchover. If a migration's source did not confirm that,
     /// the undo stops the guest; if the target could not resume it, it stays paused. Its writes are still checked.
     pub(crate) fn see_failed_switchover(&mut self, job: &Job) {
         let has_failed = job.phase.outcome().is_some_and(|outcome| *outcome != Outcome::Success);
@@ -74,6 +74,10 @@ impl Simulation {
         for (index, step) in steps.enumerate() {
             if let Call::Node(_, NodeCall::Migration(MigrationCall::Finish { instance, .. })) = &step.call
                 && self.context.witness.done.contains(&(job.id(), (index - 1).to_string()))
+            {
+                self.guests_lost.insert(*instance);
+            } else if let Call::Node(_, NodeCall::GuestResume { instance, .. }) = &step.call
+                && job.committed
             {
                 self.guests_lost.insert(*instance);
             }

@@ -47,6 +47,7 @@ impl SimIds {
 
 impl Ids for SimIds {
     fn uuid(&mut self) -> Uuid {
-        Uuid::from_u128((0xa5 << 120) | (u128::from(self.number()) << 16))
+        // The first digits must vary, because a generation's name has only those.
+        Uuid::from_u128((0xa5 << 120) | (u128::from(self.number()) << 56))
     }
 }

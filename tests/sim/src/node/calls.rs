@@ -154,16 +154,10 @@ impl SimNode {
                 self.reply(caller, Answer::Refused("the call is withdrawn".to_owned()), context);
             }
             Ok(BeginOutcome::New) => {
-                // Long copies fail more often.
-                let is_copy = matches!(
-                    asked,
-                    NodeCall::Volume(VolumeCall::MoveStart(_))
-                        | NodeCall::Migration(MigrationCall::Send { .. })
-                );
                 let fate = match context.random.below(1000) {
                     0..15 if context.faults_on => Fate::FailsBefore,
                     15..30 if context.faults_on => Fate::FailsAfter,
-                    30..300 if context.faults_on && is_copy => Fate::FailsAfter,
+                    30..300 if context.faults_on && fails_often(&asked) => Fate::FailsAfter,
                     _ => Fate::Works,
                 };
                 let takes_ms = match context.random.below(1000) {
@@ -344,6 +338,14 @@ impl SimNode {
             if context.fault(20) { context.random.range(500, 3_000) } else { context.random.range(1, 20) };
         context.after(delay_ms, Event::Reply(self.id, caller, answer));
     }
+}
+
+/// Whether a call gets more faults, because undoing it puts a writing guest's data at risk.
+fn fails_often(call: &NodeCall) -> bool {
+    matches!(
+        call,
+        NodeCall::Volume(VolumeCall::MoveStart(_)) | NodeCall::Migration(MigrationCall::Send { .. })
+    ) || matches!(call, NodeCall::GuestStart { guest, .. } if guest.hypervisor.writes_to_disks())
 }
 
 /// Makes the answer of a run that was told to end durable, as the registry of a node does.
