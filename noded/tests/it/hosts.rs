@@ -80,6 +80,7 @@ impl Host {
     /// Serves a copy to a node; its port.
     pub(crate) async fn serve(&self, copy: u128, peer: &str) -> Result<u32, String> {
         let serve = CopiesServe {
+            generation: None,
             copies: vec![ServedCopy { copy_uuid: uuid(copy), size_mib: SIZE_MIB }],
             peer: peer.to_owned(),
             listen_ip: self.address.to_string(),
