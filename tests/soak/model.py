@@ -79,7 +79,7 @@ class Model:
         if new.is_generation:
             expired = [old for old in [*own, new] if old.node == new.node][:-keep]
         else:
-            expired = own + [old for old in kept if old.name == new.name]
+            expired = own
         for old in expired:
             old.is_expired = True
         self.backups[uuid] = new

@@ -62,5 +62,8 @@ async def rebuild(soak):
         for side in sorted(sides):
             if side == "-p":
                 await actions.stop(soak, instance)
-            await soak.jobs.run(f"instance replace-disks {side} {instance.name}")
+            if not await soak.jobs.run(f"instance replace-disks {side} {instance.name}") and side == "-p":
+                # Nobody saw how the mirror of a running guest ended, so the operator has to vouch for the replica.
+                result = await soak.cluster.gnt(f"cluster reconcile --adopt --keep {info['snodes'][0]} {instance.name}")
+                soak.report.log(f"keeping the replicas of {instance.name}: {result.stdout + result.stderr!r}")
             yield f"{instance.name} needs replace-disks {side}"

@@ -4,12 +4,13 @@ import re
 
 import actions
 import checks
+import writer
 from report import Finding, eventually
 
 INSTANCES = 4
 MIRRORED_MIN = 2
-# The test kills guests often enough to look like a crash loop.
-EXPECTED_ERRORS = {"EINSTANCERESTART"}
+# The test kills guests often enough to look like a crash loop, and its restores do lose commits.
+EXPECTED_ERRORS = {"EINSTANCERESTART", "ENODESERIAL"}
 
 
 async def active_jobs(soak):
@@ -34,6 +35,21 @@ async def repair_jobs(soak):
         if found := re.search(r"gnt-job repair (\d+)", finding["text"]):
             await soak.jobs.run(f"job repair {found[1]}")
             yield finding["text"]
+
+
+async def adopt(soak):
+    """Adopts what the nodes have. Where Muster asks for a choice, keeps the node with the highest record."""
+    for difference in await soak.cluster.query("cluster reconcile"):
+        soak.report.count("differences from the nodes", difference["status"])
+        line = "cluster reconcile --adopt"
+        copies = re.findall(r"(node\d) has (\S+\.raw)", str(difference["details"]))
+        if difference["status"] == "undecided" and copies:
+            node, _ = max(copies, key=lambda copy: writer.Image(soak.cluster.dir / copy[0] / "storage" / copy[1]).head)
+            line += f" --keep {node}"
+        if difference["object_type"] == "instance":
+            line += f" {difference['object']}"
+        result = await soak.cluster.gnt(line)
+        yield f"{difference}; `{line}` exits with {result.returncode}: {result.stderr!r}"
 
 
 async def repair_instances(soak):

@@ -153,13 +153,6 @@ async def restore(soak):
         await cluster.control(f"start {master}")
     async with workload(soak, actions.ADOPTABLE):
         await soak.pause(1, 5)
-    await repair.complete(soak, adopt)
+    await repair.complete(soak, repair.adopt)
     await cluster.insist("cluster watcher continue")
     soak.known_orphans |= {finding["text"] for finding in (await cluster.query("cluster verify"))["findings"]}
-
-
-async def adopt(soak):
-    differences = await soak.cluster.gnt("cluster reconcile")
-    if differences.returncode:
-        result = await soak.cluster.gnt("cluster reconcile --adopt")
-        yield f"reconcile lists {differences.stdout!r}; adopting says {result.stdout + result.stderr!r}"
