@@ -10,7 +10,8 @@ use crate::tools::not_run;
 const FIRST_SEED: &str = "47";
 
 fn can_create_hosts() -> bool {
-    let bridge = Command::new("unshare").args(["--net", "ip", "link", "add", "br0", "type", "bridge"]).output();
+    let bridge =
+        Command::new("unshare").args(["--net", "ip", "link", "add", "br0", "type", "bridge"]).output();
     bridge.is_ok_and(|output| output.status.success())
 }
 

@@ -23,7 +23,7 @@ fn restore_configuration(cluster: &Cluster, file: &str) {
     cluster.program("masterd", 1, &["--restore", file]).exits(0);
     cluster.accept_loss(1);
     cluster.devcluster(&["start", "master"]).exits(0);
-    wait_for("the nodes are back", || list(cluster, "node list --live", "state") == "online online");
+    wait_for("all nodes answer", || !cluster.gnt("cluster reconcile").stdout.contains("waiting"));
 }
 
 #[test]
@@ -81,14 +81,16 @@ fn generations_that_a_restored_configuration_lacks_are_reported_and_left_intact(
     ]);
     let newest = write(&cluster, 1, 3);
     export(1);
-    assert!(restored(&cluster, 2, 4) == newest);
-    let path = cluster.exports().remove(0).path;
-    cluster.ok("backup remove --all web1");
-    cluster.ok(&format!("cluster modify --allow-path {path}"));
-    cluster.ok(&format!(
-        "backup import -t file -n node1 --src-node node2 --src-dir {path} --generation 3 --no-start copy"
-    ));
-    assert!(super::disks(&cluster, "copy") == unlisted);
+    cluster.ok("cluster reconcile --adopt");
+    assert_eq!(
+        list(&cluster, "backup list", "generation,type,owner"),
+        "2:incremental:web1 3:incremental:web1 4:incremental:web1"
+    );
+    // Both build on generation 2, which this prunes.
+    export(3);
+    assert_eq!(generations(&cluster), "3:N 4:N 5:N");
+    assert!([3, 4].map(|number| restored(&cluster, 2, number)) == [unlisted, newest]);
+    cluster.ok("cluster verify");
 }
 
 #[test]

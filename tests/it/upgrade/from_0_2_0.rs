@@ -34,6 +34,7 @@ fn a_cluster_of_f737f81d_opens_whole_and_works() {
 
     waiting_jobs_continue(cluster);
     generations_are_restored_and_continued(cluster);
+    generations_have_the_owners_of_their_manifests(cluster);
     snapshots_are_rolled_back(cluster);
     cluster.ok("instance add -t sharedfile --pool nas -n node1 -s 1M -o cloud fresh1");
     assert!(disk_in_pool(cluster, "fresh1").starts_with(b"cloud image"));
@@ -74,6 +75,19 @@ fn restores(cluster: &Cluster, instance: &str, generation: u32, content: &str) {
     cluster.ok(&format!("backup import -t sharedfile --pool nas -n node1 {source} --no-start copy"));
     assert!(disk_in_pool(cluster, "copy").starts_with(content.as_bytes()), "{source}");
     cluster.ok("instance remove -f copy");
+}
+
+fn generations_have_the_owners_of_their_manifests(cluster: &Cluster) {
+    for name in ["former1", "gone1"] {
+        cluster.ok(&format!("instance add -t file -n node2 -s 1M -o none --no-start {name}"));
+        cluster.ok(&format!("backup export -n node1 --incremental --keep 1 {name}")).says(&["full backup"]);
+        cluster.ok(&format!("backup remove --all {name}"));
+        cluster.ok(&format!("instance remove -f {name}"));
+        restores(cluster, name, 1, &format!("disk of {name}"));
+    }
+    cluster.ok("backup export -n node1 --incremental --keep 1 renamed1").does_not_say("full backup");
+    assert!(cluster.exports().iter().all(|export| export.instance != "former1"));
+    restores(cluster, "renamed1", 2, "disk of former1");
 }
 
 fn generations_are_restored_and_continued(cluster: &Cluster) {
