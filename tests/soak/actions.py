@@ -114,14 +114,14 @@ async def failover(soak, instance, info):
     await soak.jobs.run(f"instance {verb} -f --shutdown-timeout 0 {target(instance, info)} {instance.name}")
 
 
-@ACTIONS.entry(3, COPIES, TRUSTS_A_COPY)
+@ACTIONS.entry(3, ADOPTABLE, COPIES, TRUSTS_A_COPY)
 async def convert(soak, instance, info):
     mirror = f"mirror -n {other_node(instance.random, info['pnode'])}"
     template = instance.random.choice(["file", "file", "sharedfile"]) if info["snodes"] else mirror
     await soak.jobs.run(f"instance modify -t {template} {instance.name}")
 
 
-@ACTIONS.entry(2, COPIES, TRUSTS_A_COPY)
+@ACTIONS.entry(2, ADOPTABLE, COPIES, TRUSTS_A_COPY)
 async def replace_disks(soak, instance, info):
     if not info["snodes"]:
         return await convert(soak, instance, info)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -17,6 +18,7 @@ NODES = ["node1", "node2", "node3", "node4"]
 FALLIBLE = NODES[1:]
 USAGE_ERROR = 2
 NO_MASTER = 3
+UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}")
 
 
 async def execute(*command, env=None):
@@ -120,6 +122,10 @@ class Cluster:
 
     def volume(self, node, pool, uuid):
         return self.dir / (f"{node}/storage" if pool == "file" else "shared") / f"{uuid}.raw"
+
+    def stored_uuids(self):
+        patterns = ["node*/storage/*", "node*/export/*", "shared/*"]
+        return {uuid for pattern in patterns for path in self.dir.glob(pattern) for uuid in UUID.findall(path.name)}
 
     def define_os(self, name, image):
         for node in NODES:

@@ -26,8 +26,8 @@ class Soak:
         self.host_locks = collections.defaultdict(asyncio.Lock)
         # Held during a host's outage: a second one could take the masters' majority.
         self.outage = asyncio.Lock()
-        # Messages of `verify` about files that a restored configuration does not know.
-        self.known_orphans = set()
+        # The UUIDs of the files that existed at a restore. Nothing may delete those that the configuration forgot.
+        self.possible_orphans = set()
 
     def stream(self, purpose):
         """Returns random numbers that do not depend on how many are drawn for other purposes."""

@@ -5,6 +5,7 @@ import re
 import actions
 import checks
 import writer
+from cluster import UUID
 from report import Finding, eventually
 
 INSTANCES = 4
@@ -85,8 +86,12 @@ async def repopulate(soak):
 
 async def verify(soak):
     for finding in (await soak.cluster.query("cluster verify"))["findings"]:
-        is_leak = finding["code"] == "ENODEORPHAN" and finding["text"] not in soak.known_orphans
-        if is_leak or (finding["error"] and finding["code"] not in EXPECTED_ERRORS):
+        named = set(UUID.findall(finding["text"]))
+        if finding["code"] == "ENODEORPHAN":
+            is_expected = named and named <= soak.possible_orphans
+        else:
+            is_expected = not finding["error"] or finding["code"] in EXPECTED_ERRORS
+        if not is_expected:
             yield f"verify reports {finding}"
 
 

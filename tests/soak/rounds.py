@@ -147,6 +147,7 @@ async def restore(soak):
     await repair.complete(soak, repair.active_jobs)
     for master in cluster.masters.values():
         await cluster.control(f"kill {master}")
+    soak.possible_orphans |= cluster.stored_uuids()
     await cluster.daemon_command("masterd", "node1", f"--restore {file}")
     await cluster.daemon_command("masterd", "node1", "--accept-loss")
     for master in cluster.masters.values():
@@ -154,5 +155,5 @@ async def restore(soak):
     async with workload(soak, actions.ADOPTABLE):
         await soak.pause(1, 5)
     await repair.complete(soak, repair.adopt)
+    await repair.complete(soak, reinstall.rebuild)
     await cluster.insist("cluster watcher continue")
-    soak.known_orphans |= {finding["text"] for finding in (await cluster.query("cluster verify"))["findings"]}
