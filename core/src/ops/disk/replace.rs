@@ -94,7 +94,8 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
     for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
         let from = disk.mirrors.iter().find(|mirror| mirror.state == CopyState::Consistent);
         let from = from.ok_or_else(|| {
-            Refusal(format!("disk {} of {} has no consistent replica", disk.label(index), op.instance))
+            Refusal(format!("disk {} of {} has no consistent replica; to continue from one that may lack writes, use gnt-instance \
+                 failover --ignore-consistency", disk.label(index), op.instance))
         })?;
         lookup::node_with_disks(given.cluster, &from.node)?;
         let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
