@@ -49,7 +49,7 @@ fn places_sizes_and_generations_are_adopted() {
     cluster.ok(export);
     assert_eq!(numbers(), "4");
     cluster.ok("backup verify saved");
-    cluster.ok("cluster verify");
+    cluster.ok("cluster verify-disks");
 }
 
 #[test]

@@ -88,5 +88,5 @@ fn a_migrated_guest_is_adopted_and_never_runs_twice() {
     cluster.ok("instance migrate -f web1");
     write(&cluster, 1, 3);
     assert_eq!(byte(&pairs(&cluster, "web1")[0].1), 3);
-    cluster.ok("cluster verify");
+    cluster.ok("cluster verify-disks");
 }
