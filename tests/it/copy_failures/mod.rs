@@ -9,6 +9,7 @@ mod overlaps;
 mod rekey;
 mod sample;
 mod site;
+mod switchover;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {

@@ -1,10 +1,10 @@
 //! The end of a migration on its source: the guest is handed over, or the migration is canceled and it continues here.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
+use muster_host::error_chain;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
-use uuid::Uuid;
 
 use super::{
     super::{
@@ -24,7 +24,7 @@ const FINISH_LIMIT: Duration = Duration::from_secs(60);
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 
 impl Qemu {
-    pub(super) async fn finish_here(&self, guest: &Arc<Guest>) -> Result<(), HypervisorError> {
+    pub(super) async fn finish_here(&self, guest: &Guest) -> Result<(), HypervisorError> {
         let known = Sending::read(&guest.files)?;
         let is_gone = known.as_ref().is_some_and(|known| known.gone);
         let Some(sending) = known.filter(|known| known.ended.is_some() && (known.gone || !guest.has_ended()))
@@ -37,24 +37,29 @@ impl Qemu {
         if !is_gone {
             let client = Self::control(guest).await?;
             complete(guest, &client, sending.ran).await?;
-            Sending { gone: true, ..sending.clone() }.write(&guest.files)?;
         }
-        // Unlisted first, because the exit of a listed guest's QEMU is reported as a crash.
-        self.lock().remove(&guest.instance);
-        let removed = self.remove_source(guest, &sending.ended.unwrap_or_default()).await;
-        if removed.is_err() {
-            // A repeated call must find it.
-            self.lock().entry(guest.instance).or_insert_with(|| Arc::clone(guest));
-            (self.changed)();
-        }
-        removed
+        self.remove_source(guest, sending).await;
+        Ok(())
     }
 
-    /// Ends the QEMU of a guest that has left, and records the replicas that are identical to its disks.
-    async fn remove_source(&self, guest: &Guest, replicas: &[Uuid]) -> Result<(), HypervisorError> {
-        Self::force(guest).await?;
-        self.trust_copies(guest.instance, replicas, &[])?;
-        self.forget(guest.instance)
+    /// Ends the QEMU of a guest that has left, and records the replicas that are identical to its disks. It only logs its
+    /// errors: the master would undo a failed call by stopping the receiver, which now has the only state of the guest.
+    async fn remove_source(&self, guest: &Guest, sending: Sending) {
+        let log = |result: Result<(), HypervisorError>| {
+            if let Err(error) = result {
+                let error = error_chain(&error);
+                tracing::error!(guest = %guest.instance, error, "cannot clean up after a completed migration");
+            }
+        };
+        log(Sending { gone: true, ..sending.clone() }.write(&guest.files));
+        // Unlisted first, because the exit of a listed guest's QEMU is reported as a crash.
+        self.lock().remove(&guest.instance);
+        let ended = Self::force(guest).await;
+        if ended.is_ok() {
+            // Without this record the replicas are resynced.
+            log(self.trust_copies(guest.instance, &sending.ended.unwrap_or_default(), &[]));
+        }
+        log(ended.and_then(|()| self.forget(guest.instance)));
     }
 }
 
@@ -66,8 +71,13 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
     let mut deadline = Instant::now() + limit;
     let (mut is_told, mut is_cut) = (false, false);
     loop {
-        let now = Migration::look(guest, client).await?;
-        match now.stage {
+        let (stage, words) = match Migration::look(guest, client).await {
+            Ok(now) => (now.stage, now.words),
+            // QEMU answers nothing while it sends the last of the state, and may yet complete the migration.
+            Err(_) if !guest.has_ended() => (Stage::Leaving, String::new()),
+            Err(error) => return Err(error),
+        };
+        match stage {
             Stage::Completed => return Ok(()),
             Stage::Ready if !is_told => {
                 is_told = true;
@@ -90,7 +100,7 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
                 go_on(guest, client, ran).await?;
                 return Err(refused(
                     guest,
-                    format!("it continues to run on this node because the migration failed: {}", now.words),
+                    format!("it continues to run on this node because the migration failed: {words}"),
                 ));
             }
             Stage::None | Stage::Going => return Err(refused(guest, "its state was not sent")),
