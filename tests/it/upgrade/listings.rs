@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{BEFORE_RAFT, recorded::Recorded};
-use crate::tidy::files::nothing_found;
+use crate::{cluster::wait_for, tidy::files::nothing_found};
 
 /// Keys whose values are not stored data, and why they differ.
 const LIVE: &[&str] = &[
@@ -41,6 +41,9 @@ const GROWING: [&str; 2] = ["job list", "hooks history"];
 pub(super) fn compare(recorded: &Recorded, is_wanted: impl Fn(&str) -> bool, also_live: &[&str]) {
     let (old_dir, dir) =
         (recorded.recording["directory"].as_str().unwrap(), recorded.cluster.dir().to_str().unwrap());
+    wait_for("the master has read the owners of the scheduled generations", || {
+        !recorded.cluster.ok("backup schedule status --no-headers -o status").stdout.contains("new")
+    });
     let mut differences = Differences { live: [LIVE, also_live].concat(), found: Vec::new() };
     let listings = recorded.recording["listings"].as_object().unwrap();
     assert!(listings.len() > 90, "{} listings", listings.len());
