@@ -18,6 +18,7 @@ pub mod hypervisor;
 mod image;
 pub mod images;
 mod job_locks;
+mod label_calls;
 mod labels;
 pub mod nbd_client;
 mod nbd_handshake;

@@ -64,7 +64,7 @@ impl Node {
         for guest in guests {
             let frozen = mirrors.is_some_and(|mirrors| mirrors.is_frozen(guest.instance));
             // Read first: if they are ending, the guest is known to have halted.
-            let mirrors = reports(guest.instance).into_iter().map(mirror_state).collect();
+            let mirrors = reports(guest.instance).into_iter().map(Into::into).collect();
             let has_halted = guest.is_up() && self.hypervisors.has_halted(guest.instance);
             state.guests.push(v1::GuestState {
                 instance_uuid: guest.instance.to_string(),
@@ -134,12 +134,14 @@ fn io_error(IoError { volume, no_space, reason }: IoError) -> v1::GuestIoError {
     }
 }
 
-pub(crate) fn mirror_state(mirror: MirrorReport) -> v1::MirrorState {
-    v1::MirrorState {
-        copy_uuid: mirror.copy.to_string(),
-        status: v1::MirrorStatus::from(mirror.status).into(),
-        done_bytes: mirror.done_bytes,
-        total_bytes: mirror.total_bytes,
+impl From<MirrorReport> for v1::MirrorState {
+    fn from(mirror: MirrorReport) -> Self {
+        v1::MirrorState {
+            copy_uuid: mirror.copy.to_string(),
+            status: v1::MirrorStatus::from(mirror.status).into(),
+            done_bytes: mirror.done_bytes,
+            total_bytes: mirror.total_bytes,
+        }
     }
 }
 

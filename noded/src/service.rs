@@ -40,7 +40,7 @@ use crate::{
     console_sessions::Device,
     faults,
     job_locks::JobLock,
-    labels::with_labels,
+    label_calls::with_labels,
     node::Node,
     os::OsReport,
     progress::Progress,

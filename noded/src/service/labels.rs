@@ -8,7 +8,7 @@ use muster_proto::v1;
 use tokio::task::spawn_blocking;
 use tonic::Status;
 
-use crate::{node::Node, part::mirror_state};
+use crate::node::Node;
 
 pub(super) async fn list(node: Arc<Node>) -> Result<v1::ListLabelsResponse, Status> {
     let listed = spawn_blocking(move || {
@@ -20,7 +20,7 @@ pub(super) async fn list(node: Arc<Node>) -> Result<v1::ListLabelsResponse, Stat
                 label.last_use = VolumeUse::Replica { generation: 0 };
             }
         }
-        let replicas = node.hypervisors.recorded_replicas().into_iter().map(mirror_state).collect();
+        let replicas = node.hypervisors.recorded_replicas().into_iter().map(Into::into).collect();
         Ok(v1::ListLabelsResponse { labels: labels.into_iter().map(Into::into).collect(), replicas })
     });
     listed.await.map_err(|error| Status::internal(format!("cannot list the volume labels: {error}")))?

@@ -1,4 +1,4 @@
-//! Stores volume labels, in one file each.
+//! Stores the labels of this node's volumes, in one file each: whose disk it is, and whether a guest last wrote to it.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, sync::Mutex};
 
@@ -45,11 +45,11 @@ impl Labels {
         lock(&self.records).iter().map(|(volume, record)| (*volume, record.label.clone())).collect()
     }
 
-    pub(super) fn get(&self, volume: Uuid) -> VolumeLabel {
+    pub(crate) fn get(&self, volume: Uuid) -> VolumeLabel {
         self.record(volume).label
     }
 
-    pub(super) fn change(
+    pub(crate) fn change(
         &self,
         volume: Uuid,
         job: &str,
@@ -65,7 +65,7 @@ impl Labels {
     }
 
     /// Reverts the promotion of volumes by a job that is being undone, whose generation will never be committed.
-    pub(super) fn revert(&self, job: &str) -> Result<(), StorageError> {
+    pub(crate) fn revert(&self, job: &str) -> Result<(), StorageError> {
         let reverted = |(volume, Record { label, before }): (&Uuid, &Record)| {
             let (_, last_use) = before.as_ref().filter(|(by, _)| by == job)?;
             matches!(label.last_use, VolumeUse::Primary { .. })
@@ -75,7 +75,7 @@ impl Labels {
         labels.into_iter().try_for_each(|(volume, label)| self.write(volume, Record { label, before: None }))
     }
 
-    pub(super) fn remove(&self, volume: Uuid) -> Result<(), StorageError> {
+    pub(crate) fn remove(&self, volume: Uuid) -> Result<(), StorageError> {
         if self.path(volume).exists() {
             remove_file_durably(&self.path(volume))?;
         }
