@@ -2,9 +2,11 @@
 //! on all of them.
 
 mod backups;
+mod guest_setup;
 mod storage;
 
 pub use self::backups::{schedule_name, with_backups, with_snapshot};
+pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 
 use std::{collections::BTreeMap, net::IpAddr};
@@ -14,7 +16,6 @@ use uuid::Uuid;
 use super::{InstanceAdd, PendingNode, SubmitContext};
 use crate::{
     certificates::ClientRole,
-    cloud_init::{CloudInitChange, SshKey, UserData},
     devices::{
         BUS_SLOT_FIRST, DeviceChange, DeviceName, DeviceRef, DeviceSettings, DiskSettings, Mac, Slot,
         VolumeRef, parse_indexed,
@@ -32,8 +33,6 @@ use crate::{
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{Connection, LinkMode, MacPrefix, Network, Subnet},
     node_access::NodeAccess,
-    os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
-    params::PrivateOsParams,
     params::{Overrides, ParamChange, ParamSet},
     recovery::{Guard, GuardRecord},
     tags::{Tag, TagObject, Tagged, Tags},
@@ -563,40 +562,4 @@ pub(crate) fn prepared<O: super::Operation>(
     let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
     super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[], hosts: None }, &job)
         .expect("the example is good")
-}
-
-/// The text that all secrets in examples contain.
-pub const SECRET: &str = "hunter2";
-
-/// Returns the image `debian13`, which fits on a disk of 16 MiB.
-pub fn image() -> OsImage {
-    let sha256 = Sha256Hex::parse(&"5a".repeat(32)).expect("it has 64 digits");
-    OsImage {
-        uuid: Uuid::from_u128(0xdeb13),
-        name: OsName::parse("debian13").expect("it is a valid name"),
-        content: ImageContent {
-            sha256,
-            format: ImageFormat::Qcow2,
-            file_bytes: 4 << 20,
-            virtual_bytes: 16 << 20,
-        },
-        created_ms: 1,
-    }
-}
-
-/// Adds [`image`] to a cluster.
-pub fn with_image(mut cluster: Cluster) -> Cluster {
-    cluster.images.insert(image().name, image());
-    cluster
-}
-
-/// Returns a change that sets an SSH key, and user data with [`SECRET`].
-pub fn cloud_init() -> CloudInitChange {
-    let user_data = UserData::parse(&format!("#cloud-config\npassword: {SECRET}\n")).ok();
-    CloudInitChange { enabled: None, ssh_keys: Some(vec![SshKey::example(1)]), user_data }
-}
-
-/// Returns a change that sets a private OS parameter to [`SECRET`].
-pub fn private_params() -> ParamChange<PrivateOsParams> {
-    params(&format!("password={SECRET}"))
 }
