@@ -45,7 +45,7 @@ pub(super) fn node_findings(
         if let Some(seen) = info.newer_serial() {
             let text = format!(
                 "has seen the configuration with serial {seen}, but the master's store had {} when it connected: \
-                 commits may have been lost",
+                 commits may have been lost; run gnt-cluster reconcile, and then restart muster-masterd to clear this",
                 info.serial
             );
             findings.error("node", name, "ENODESERIAL", text);
