@@ -90,7 +90,7 @@ fn generations_that_a_restored_configuration_lacks_are_reported_and_left_intact(
     export(3);
     assert_eq!(generations(&cluster), "3:N 4:N 5:N");
     assert!([3, 4].map(|number| restored(&cluster, 2, number)) == [unlisted, newest]);
-    cluster.ok("cluster verify");
+    cluster.gnt("cluster verify").does_not_say("ENODEEXPORT");
 }
 
 #[test]

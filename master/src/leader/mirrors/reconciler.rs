@@ -455,8 +455,13 @@ mod tests {
     fn both_nodes_must_answer_before_a_resync() {
         let world = World::new(CopyState::Stale, v1::RunState::Running, v1::MirrorStatus::Broken);
         let connections = BTreeMap::new();
-        let picture =
-            Picture { cluster: &world.cluster, said: world.said, connections, holds_resync: &|_| false };
+        let picture = Picture {
+            cluster: &world.cluster,
+            said: world.said,
+            connections,
+            holds_resync: &|_| false,
+            is_obstructed: Box::new(|_| false),
+        };
         let need = needs(&picture, &mut History::default(), Instant::now()).remove(0);
         assert_eq!(need.nodes().map(NodeName::as_str).collect::<Vec<_>>(), ["node2", "node3"]);
     }
