@@ -49,6 +49,15 @@ async def wipe(soak, node):
     await cluster.insist(f"node add --readd {node}")
 
 
+async def trust_missing_copies(soak, node):
+    """Asks for the jobs that would give up each surviving copy for the one that the wiped node had."""
+    for info in (await soak.cluster.instances()).values():
+        if info["snodes"] and info["pnode"] == node:
+            await soak.jobs.run(f"instance modify -t file {info['name']}")
+        elif node in info["snodes"] and not info["admin_up"]:
+            await soak.jobs.run(f"instance {soak.random.choice(['failover -f', 'replace-disks -p'])} {info['name']}")
+
+
 async def rebuild(soak):
     """Replaces the missing side of each mirror."""
     for uuid, info in (await soak.cluster.instances()).items():

@@ -124,15 +124,16 @@ async def stale_replica(soak):
 @ROUNDS.entry(1)
 async def wipe(soak):
     """A host is reinstalled, and users act on mirrored instances that have only one copy left."""
-    _, info = await choose_mirrored(soak)
-    node = soak.random.choice([node for node in [info["pnode"], *info["snodes"]] if node in FALLIBLE])
+    primaries = [info["pnode"] for info in (await soak.cluster.instances()).values() if info["snodes"]]
+    node = soak.random.choice([node for node in primaries if node in FALLIBLE] or FALLIBLE)
     await repair.complete(soak, lambda soak: reinstall.vacate(soak, node))
     await faults.power_off(soak, node)
     if await reinstall.holds_last_copy(soak, node):
         soak.report.count("wipes not done", "a mirror had just broken")
         return await faults.power_on(soak, node)
     await reinstall.wipe(soak, node)
-    async with workload(soak, actions.TRUSTS_A_COPY, at_least=3):
+    await reinstall.trust_missing_copies(soak, node)
+    async with workload(soak, actions.TRUSTS_A_COPY, at_least=2):
         pass
     await repair.complete(soak, reinstall.rebuild)
 
