@@ -551,7 +551,7 @@ pub(crate) fn refused<O: super::Operation>(
     }
 }
 
-/// What an operation that is not refused is prepared to.
+/// Prepares an operation, without the confirmations that are derived from its plan: a law tests those.
 #[cfg(test)]
 pub(crate) fn prepared<O: super::Operation>(
     op: &O,
@@ -559,7 +559,14 @@ pub(crate) fn prepared<O: super::Operation>(
     context: &SubmitContext,
     local: &NodeName,
 ) -> super::Prepared {
+    use crate::calls::{Call, NodeCall};
+
     let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
-    super::prepare::prepare(op, super::CheckInput { cluster, context, local, undone: &[], hosts: None }, &job)
-        .expect("the example is good")
+    let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
+    let mut prepared = super::prepare::prepare(op, given, &job).expect("the example is good");
+    prepared
+        .plan
+        .steps
+        .retain(|it| !matches!(it.call, Call::Node(_, NodeCall::DiskPresent { expected: Some(_), .. })));
+    prepared
 }

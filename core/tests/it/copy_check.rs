@@ -51,6 +51,8 @@ fn a_failover_does_not_go_on_from_a_copy_whose_mirror_broke_off() {
         };
         let asked = Cell::new(0);
         let calls = run(&mut engine, 1, failover(false), |call| answer(call, &asked, breaks_before));
+        // The new primary first confirms its two volumes.
+        let calls = &calls[2..];
         let texts: Vec<String> = calls.iter().map(Call::text).collect();
         assert_eq!(texts, calls_expected);
         assert!(calls.iter().all(|call| call.node() == Some(&before.primary)), "{calls:?}");
@@ -105,6 +107,8 @@ fn a_failover_from_a_node_that_is_away_does_not_go_on_from_a_copy_that_nobody_se
         let before = cluster.instances[&name].clone();
         let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
         let calls = run(&mut engine, 1, failover(false, fenced), answer_of_server);
+        // The new primary first confirms its two volumes.
+        let calls = &calls[2..];
         let texts: Vec<String> = calls.iter().map(Call::text).collect();
         assert_eq!(texts, ["check that replicas are still served to node2"], "nobody is fenced in vain");
         assert_eq!(calls[0].node(), Some(&before.secondaries()[0]));

@@ -179,21 +179,7 @@ fn encode_globals(cluster: &Cluster) -> String {
 /// The configuration that the records hold; `None` where there is no cluster. Other records are passed over.
 pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordError> {
     let Some(globals) = records.get(keys::CLUSTER) else {
-        let parts = [
-            keys::NODE,
-            keys::INSTANCE,
-            keys::EXPORT,
-            keys::IMAGE,
-            keys::CLIENT,
-            keys::CLEANUP,
-            keys::GROUP,
-            keys::NETWORK,
-            keys::CLUSTER_TAGS,
-        ];
-        return match parts.iter().find_map(|prefix| with_prefix(records, prefix).next()) {
-            Some((key, _)) => Err(ClusterRecordError::NoCluster(key.clone())),
-            None => Ok(None),
-        };
+        return check_no_parts(records).map(|()| None);
     };
     let globals: Globals = decode(keys::CLUSTER, globals)?;
     let Globals {
@@ -249,6 +235,24 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,
     };
     Ok(Some(cluster))
+}
+
+fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
+    let parts = [
+        keys::NODE,
+        keys::INSTANCE,
+        keys::EXPORT,
+        keys::IMAGE,
+        keys::CLIENT,
+        keys::CLEANUP,
+        keys::GROUP,
+        keys::NETWORK,
+        keys::CLUSTER_TAGS,
+    ];
+    match parts.iter().find_map(|prefix| with_prefix(records, prefix).next()) {
+        Some((key, _)) => Err(ClusterRecordError::NoCluster(key.clone())),
+        None => Ok(()),
+    }
 }
 
 fn optional<T: Serialize + DeserializeOwned>(records: &Records, key: &str) -> Result<Option<T>, ValueError> {

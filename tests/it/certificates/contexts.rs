@@ -22,6 +22,7 @@ fn other_facts() -> v1::Facts {
 }
 
 /// Makes every call that a master makes to a node, each of which would do something.
+#[expect(clippy::too_many_lines, reason = "a line for each method")]
 async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'static str, Result<(), Status>)> {
     let context = Some(context.clone());
     let image =

@@ -168,9 +168,13 @@ fn check(cluster: &Cluster) -> Result<(), String> {
             disk.mirrors.iter().try_for_each(|copy| once("copy", copy.volume.name))?;
         }
     }
+    cluster.exports.keys().try_for_each(|uuid| once("export", *uuid))?;
+    check_exports(cluster)
+}
+
+fn check_exports(cluster: &Cluster) -> Result<(), String> {
     let mut exported = BTreeSet::new();
     for (uuid, export) in &cluster.exports {
-        once("export", *uuid)?;
         let is_alone = exported.insert((
             &export.instance,
             &export.node,

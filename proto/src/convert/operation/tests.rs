@@ -16,8 +16,12 @@ fn every_operation_survives_the_wire() {
         // The master adds what the locks need; it is not on the wire.
         op.write_out_names(&cluster);
         read.write_out_names(&cluster);
-        // Nor is what it reads from Ganeti.
-        let op = if op.row().op_id.starts_with("OP_GANETI") { op.redacted() } else { op };
+        // Nor is what it reads from Ganeti or the nodes.
+        let op = if op.row().op_id.starts_with("OP_GANETI") || op.row().op_id == "OP_CLUSTER_RECONCILE" {
+            op.redacted()
+        } else {
+            op
+        };
         assert_eq!(read, op);
     }
 }
