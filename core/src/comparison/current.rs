@@ -67,7 +67,12 @@ impl<'a> Case<'a> {
         if !written.filter(is_other).all(is_older) {
             return Err("several copies were written, and each may have writes that the others lack");
         }
-        if copies.iter().any(|it| it.generation() > newest.generation().max(generation)) {
+        let reached = if newest.is_written_since(generation) {
+            newest.generation().max(generation)
+        } else {
+            generation
+        };
+        if copies.iter().any(|it| it.generation() > reached) {
             return Err("a later primary has used it, and that copy was not found");
         }
         let is_in_doubt = self.cluster.is_unconfirmed(self.instance) || Some(newest) != configured;
