@@ -25,6 +25,8 @@ pub enum KnownName<'a> {
     /// The instance of a rollback, and the NICs of its snapshot.
     Rollback(&'a mut SnapshotRollback),
     Node(&'a mut NodeName),
+    /// A node, or something else whose name stays as it is.
+    MaybeNode(&'a mut String),
 }
 
 impl KnownName<'_> {
@@ -55,6 +57,13 @@ impl KnownName<'_> {
             KnownName::Rollback(op) => {
                 KnownName::Instance(&mut op.instance).write_out(cluster);
                 op.expect_nics(cluster);
+            }
+            KnownName::MaybeNode(text) => {
+                if let Some(node) =
+                    NodeName::parse(text).ok().and_then(|it| it.meant(&cluster.nodes).cloned())
+                {
+                    *text = node.to_string();
+                }
             }
             KnownName::Node(name) => *name = name.meant(&cluster.nodes).unwrap_or(name).clone(),
         }

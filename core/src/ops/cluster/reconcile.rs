@@ -60,7 +60,11 @@ impl Operation for ClusterReconcile {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        self.instances.iter_mut().map(KnownName::Instance).collect()
+        self.instances
+            .iter_mut()
+            .map(KnownName::Instance)
+            .chain(self.keep.iter_mut().map(KnownName::MaybeNode))
+            .collect()
     }
 
     fn locks(&self) -> Locks {
