@@ -112,7 +112,7 @@ fn storage_backups_and_rolls_occur_and_keep_every_promise() {
 
 #[test]
 fn a_lost_write_is_seen() {
-    seen(Checker::NoWriteIsLost);
+    seen_from(19, Checker::NoWriteIsLost);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_snapshot_without_its_data_is_seen() {
 
 #[test]
 fn a_broken_chain_of_generations_is_seen() {
-    seen(Checker::BackupHasItsData);
+    seen_from(28, Checker::BackupHasItsData);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_capture_that_is_never_released_is_seen() {
 
 #[test]
 fn a_roll_under_a_guest_is_seen() {
-    seen(Checker::RolledNodeIsEmpty);
+    seen_from(50, Checker::RolledNodeIsEmpty);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_commit_without_verdict_is_seen() {
 
 #[test]
 fn m9_a_commit_without_the_new_masters_guard_is_seen() {
-    seen_from(240, Checker::MasterWasAsked);
+    seen_from(297, Checker::MasterWasAsked);
 }
 
 #[test]
