@@ -177,7 +177,7 @@ impl Resync {
     /// Records the counts of a replica, and returns whether its copy has started again.
     fn count(&mut self, replica: &MirrorInfo) -> bool {
         let count = self.counts.entry(replica.uuid.clone()).or_default();
-        let done_before = count.0;
+        let (done_before, total_before) = *count;
         match replica.mirror() {
             // A restarted node daemon has no counts at first.
             MirrorStatus::Syncing if replica.total_bytes == 0 => {}
@@ -185,7 +185,8 @@ impl Resync {
             MirrorStatus::Ready => count.0 = count.1,
             MirrorStatus::Broken | MirrorStatus::Unspecified => {}
         }
-        count.0 < done_before
+        // After comparing checksums, the node counts the differing blocks from zero.
+        count.0 < done_before && count.1 == total_before && done_before < total_before
     }
 }
 
@@ -251,6 +252,13 @@ mod tests {
             let error = after(&[(0, copying(Syncing, 5)), (20, broken)]).unwrap_err();
             assert!(error.contains("the mirror of disk 0 to node2 broke"), "{error}");
         }
+    }
+
+    #[test]
+    fn the_copy_after_a_comparison_is_no_break() {
+        let mut sending = copying(Syncing, 1);
+        sending.disks[0].mirrors[0].total_bytes = 10 << 20;
+        assert_eq!(after(&[(0, copying(Syncing, 95)), (20, sending)]), Ok(Some(10)));
     }
 
     #[test]
