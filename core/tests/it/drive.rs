@@ -563,7 +563,11 @@ impl Drive {
     /// Asserts that nothing is changed: neither the configuration nor a file nor a guest.
     pub(crate) fn assert_unchanged(&self) {
         let name = &self.case.name;
-        assert_eq!(self.engine.cluster(), self.case.cluster.as_ref(), "{name}: the configuration changed");
+        assert_eq!(
+            crate::lost_replicas::without_losses(self),
+            self.case.cluster,
+            "{name}: the configuration changed"
+        );
         assert_eq!(self.world, world_of(&self.case), "{name}: the world changed");
         // Global scripts hear of every end.
         let own = self.hook_runs.iter().filter(|call| !call.prefix.is_empty());

@@ -1,8 +1,9 @@
 //! The loss of a replica is committed at once, and no running job's commit reverts it.
 
 use muster_core::{
+    calls::{Call, Image, MasterCall},
     engine::{Input, ReplicaLoss},
-    model::{CopyState, Instance},
+    model::{Cluster, CopyState, Instance},
 };
 use uuid::Uuid;
 
@@ -11,6 +12,27 @@ use crate::drive::{Drive, Faults, JOB, cases};
 fn state(drive: &Drive, volume: Uuid) -> Option<CopyState> {
     let mut replicas = drive.engine.cluster()?.instances.values().flat_map(Instance::replicas);
     replicas.find(|it| it.volume.name == volume).map(|it| it.state)
+}
+
+/// Returns the configuration without the losses of the replicas that the plan overwrites. An interrupted copy may have
+/// damaged those.
+pub(crate) fn without_losses(drive: &Drive) -> Option<Cluster> {
+    let mut cluster = drive.engine.cluster()?.clone();
+    for step in
+        drive.job().prepared().iter().flat_map(|it| it.plan.steps.iter().take(drive.job().steps_begun))
+    {
+        let Call::Master(MasterCall::CopyImage { to: Image::Disk { disk }, .. }) = &step.call else {
+            continue;
+        };
+        if state(drive, disk.name) == Some(CopyState::Stale) {
+            cluster.serial -= 1;
+            cluster.instances.update(|instance| {
+                let replicas = instance.disks.iter_mut().flat_map(|it| &mut it.mirrors);
+                replicas.filter(|it| it.volume == *disk).for_each(|it| it.state = CopyState::Consistent);
+            });
+        }
+    }
+    Some(cluster)
 }
 
 #[test]

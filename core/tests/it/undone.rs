@@ -66,7 +66,9 @@ fn a_start_first_stops_the_guest_where_an_undo_left_it() {
         placement: Default::default(),
         recover_generation: None,
     };
-    let new_is_silent = |call: &Call| if call.node() == Some(&new) { silent() } else { done() };
+    let is_check = |call: &Call| matches!(call, Call::Node(_, NodeCall::DiskPresent { .. }));
+    let new_is_silent =
+        |call: &Call| if call.node() == Some(&new) && !is_check(call) { silent() } else { done() };
     run(&mut engine, 1, Op::InstanceFailover(failover), new_is_silent);
     assert!(matches!(outcome(&engine, 1), Outcome::Error(_)));
     assert!(engine.job(1).unwrap().failed_undos.iter().all(|undo| !undo.repaired));
