@@ -126,7 +126,10 @@ fn the_readme_links_to_every_page() {
 
 #[test]
 fn pages_are_short() {
-    let pages = sources("md").into_iter().filter(|page| page.path != GENERATED_PAGE);
+    // The changelog gains a section with each version.
+    assert!(read("CHANGELOG.md").split("\n## ").all(|version| version.lines().count() <= PAGE_LINES_MAX));
+    let pages =
+        sources("md").into_iter().filter(|page| page.path != GENERATED_PAGE && page.path != "CHANGELOG.md");
     let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
     nothing_found(&long.map(|page| page.path).collect::<Vec<_>>());
     let text = read("ARCHITECTURE.md");
