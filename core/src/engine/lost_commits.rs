@@ -86,14 +86,23 @@ impl Engine {
     pub(super) fn outdated_jobs_ended(&mut self) {
         let Some(cluster) = self.cluster.as_ref().filter(|it| it.unconfirmed.jobs) else { return };
         let dropped = cluster.cleanups.iter().filter(|(id, it)| it.once && self.is_held(**id));
-        let mut edits = Vec::from_iter(dropped.map(|(id, _)| Edit::CleanupRemove { id: *id }));
-        edits.push(Edit::Confirm { parts: Unconfirmed { jobs: true, ..Unconfirmed::default() } });
-        self.apply(edits);
+        let edits = Vec::from_iter(dropped.map(|(id, _)| Edit::CleanupRemove { id: *id }));
+        if !edits.is_empty() {
+            self.apply(edits);
+        }
+        self.confirm(Unconfirmed { jobs: true, ..Unconfirmed::default() });
+    }
+
+    /// Leaves the serial number alone: it says how old the restored configuration is, and no object changes.
+    fn confirm(&mut self, parts: Unconfirmed) {
+        let edit = Edit::Confirm { parts };
+        self.output.changes.config.insert(edit.touched());
+        edit.apply(&mut self.cluster);
     }
 
     pub(super) fn confirmed(&mut self, parts: Unconfirmed) {
         if self.cluster.is_some() {
-            self.apply(vec![Edit::Confirm { parts }]);
+            self.confirm(parts);
             self.retry();
         }
     }
