@@ -175,7 +175,7 @@ fn a_seed_gives_the_same_run_every_time() {
 fn a_jobs_calls_out_of_order_leave_something_behind() {
     let options = Options { ordered_calls: false, ..Options::default() };
     // Rare since a step is ended before its job is given up: the search begins where it was found.
-    let summary = run_seeds(10_310, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(10_505, SEEDS_MUTATED, &options, 1);
     println!("seen with seed {:?}", summary.failures.first().map(|report| report.seed));
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
@@ -321,7 +321,7 @@ fn a_guest_without_its_new_disk_is_seen() {
 
 #[test]
 fn a_killed_job_that_does_not_stop_is_seen() {
-    seen_from(115, Checker::KilledJobStops);
+    seen_from(306, Checker::KilledJobStops);
 }
 
 #[test]

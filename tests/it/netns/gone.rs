@@ -137,6 +137,7 @@ fn clears_up(hosts: &Hosts, shell: &Shell<'_>, is_candidate: bool) {
     let told = shell.types("gnt-cluster verify").exits(1);
     told.says(&["web1", &format!("gnt-node modify --offline yes {lost}"), "gnt-node evacuate -p --fenced"]);
     shell.follows(LOST, 0);
+    shell.follows(LOST, 1);
     let place =
         || hosts.gnt(&[shell.here], "instance list --no-headers -o pnode,status web1").exits(0).stdout;
     let elsewhere = place();

@@ -98,6 +98,8 @@ mod tests {
         );
         let found = findings.lines();
         let disks: Vec<_> = found.iter().filter(|line| line.contains("ENODEDISK")).collect();
-        assert_eq!(disks, ["node2 ENODEDISK: missing disk files: sda of mail1, sdb of mail1"]);
+        let expected = "node2 ENODEDISK: missing disk files: sda of mail1, sdb of mail1; to rebuild it from its replica, \
+                        shut the instance down and run gnt-instance replace-disks -p mail1";
+        assert_eq!(disks, [expected]);
     }
 }

@@ -210,7 +210,8 @@ mod tests {
         let text = |generation| {
             let words = "but its primary is node2 (generation 4)";
             format!(
-                "error instance mail1 EINSTANCEWRONGNODE: runs on node3 (generation {generation}), {words}"
+                "error instance mail1 EINSTANCEWRONGNODE: runs on node3 (generation {generation}), {words}: \
+                 see gnt-cluster reconcile"
             )
         };
         let (running, paused) = (v1::RunState::Running, v1::RunState::Paused);
