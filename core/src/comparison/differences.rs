@@ -4,7 +4,6 @@ use super::current::Case;
 use crate::{
     devices::Device,
     model::{Disk, Instance},
-    text::size,
 };
 
 /// Lists the differences, except those in the states of replicas, which are recorded without an admin.
@@ -34,17 +33,14 @@ pub(super) fn differences(case: &Case<'_>, after: &Instance) -> Vec<String> {
 
 fn of_disk(case: &Case<'_>, old: &Disk, new: &Disk) -> Vec<String> {
     let Some(current) = case.copies(old).into_iter().find(|it| it.volume.name == new.volume.name) else {
-        return vec![
-            "no node has a copy: remove the disk or the instance, or use gnt-instance recreate-disks"
-                .to_owned(),
-        ];
+        return vec!["no node has a copy".to_owned()];
     };
     let mut lines = Vec::new();
     if new.volume.name != old.volume.name {
         lines.push(format!("its newest copy is {}/{} on {}", new.volume.pool, new.volume.id(), current.node));
     }
     if new.size_mib != old.size_mib {
-        lines.push(format!("it has {}, not {}", size(new.size_mib), size(old.size_mib)));
+        lines.push(format!("it has {} MiB, not {} MiB", new.size_mib, old.size_mib));
     }
     for replica in new.mirrors.iter().filter(|it| !old.has_volume(it.volume.name)) {
         lines.push(format!("it has a new replica on {}", replica.node));

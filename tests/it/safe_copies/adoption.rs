@@ -40,7 +40,14 @@ fn places_sizes_and_generations_are_adopted() {
     all_answer(&cluster);
 
     let found = cluster.gnt("cluster reconcile").exits(1).does_not_say("instance saved");
-    found.says(&["it is on node3", "it runs on node1", "has been shut down", "not on disk", "not listed"]);
+    found.says(&[
+        "it is on node3",
+        "it runs on node1",
+        "has been shut down",
+        "it has 8 MiB, not 4 MiB",
+        "not on disk",
+        "not listed",
+    ]);
     cluster.ok(export).says(&["nothing is pruned"]);
     cluster.ok("cluster reconcile --adopt --dry-run");
     cluster.gnt("cluster verify --error-codes").exits(1).says(&["EINSTANCEUNCONFIRMED"]);
@@ -104,4 +111,17 @@ fn a_pending_deletion_waits_until_its_instance_is_confirmed() {
     assert!(old.exists());
     cluster.devcluster(&["start", "node3"]).exits(0);
     wait_for("the old disk is deleted", || !old.exists());
+}
+
+#[test]
+fn an_instance_that_was_removed_since_can_be_removed_again() {
+    let cluster = Cluster::up(2);
+    add(&cluster, "-t file -n node2 web1");
+    back_up(&cluster);
+    cluster.ok("instance remove -f web1");
+    restore(&cluster, || ());
+    all_answer(&cluster);
+    cluster.gnt("cluster reconcile --adopt").exits(1).says(&["web1: missing", "recreate-disks web1"]);
+    cluster.ok("instance remove -f web1");
+    cluster.ok("cluster reconcile");
 }

@@ -89,8 +89,9 @@ impl Survey {
     }
 
     pub(crate) fn response(&self) -> v1::CompareWithNodesResponse {
-        let mut differences =
-            Vec::from_iter(self.verdicts(&[]).filter_map(|(it, verdict)| of_instance(&it.name, verdict)));
+        let mut differences = Vec::from_iter(
+            self.verdicts(&[]).filter_map(|(it, verdict)| of_instance(&self.cluster, it, verdict)),
+        );
         differences.extend(self.backups.iter().filter_map(|(node, found)| of_backups(node, found)));
         v1::CompareWithNodesResponse {
             differences,
@@ -122,7 +123,7 @@ impl Survey {
                 Verdict::Agrees(_) if keep.is_empty() && !self.cluster.is_unconfirmed(instance) => {}
                 Verdict::Agrees(adoption) | Verdict::Differs(adoption) => found.instances.push(adoption),
                 Verdict::Undecided(_) | Verdict::Waiting(_) => {
-                    let left = of_instance(&instance.name, verdict);
+                    let left = of_instance(&self.cluster, instance, verdict);
                     found.warnings.extend(left.map(|it| {
                         format!("{} is left as it is: {}; {}", it.object, it.details.join("; "), it.remedy)
                     }));
@@ -191,10 +192,16 @@ fn difference(
     }
 }
 
-fn of_instance(name: &InstanceName, verdict: Verdict) -> Option<v1::Difference> {
+fn of_instance(cluster: &Cluster, instance: &Instance, verdict: Verdict) -> Option<v1::Difference> {
+    let name = &instance.name;
     let choice = format!("gnt-cluster reconcile --adopt --keep NODE {name}");
     let found = match verdict {
         Verdict::Agrees(_) => return None,
+        Verdict::Differs(it) if *it.instance == *instance && !cluster.is_unconfirmed(instance) => (
+            "missing",
+            it.differences,
+            format!("remove the disk or the instance, or run gnt-instance recreate-disks {name}"),
+        ),
         Verdict::Differs(it) => {
             ("adoptable", it.differences, format!("run gnt-cluster reconcile --adopt {name}"))
         }
