@@ -9,7 +9,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::MirrorStatus,
+    calls::{Call, MirrorStatus, NodeCall},
     engine::{Input, ReplicaLoss},
     model::{Cluster, CopyState, Instance, Mirror},
     names::NodeName,
@@ -96,10 +96,12 @@ fn suspects<'a>(handle: &ClusterHandle, cluster: &'a Cluster, states: &NodeState
             && states.get(node).is_some_and(|state| state.problems.is_empty())
             && handle.nodes.not_reached(node).is_none()
     };
+    let launching = launching(handle);
     let mut found = Vec::new();
     for instance in cluster.instances.values() {
-        let guest =
-            guests.get(&(&instance.primary, instance.uuid)).filter(|it| it.generation >= instance.generation);
+        let guest = guests
+            .get(&(&instance.primary, instance.uuid))
+            .filter(|it| it.generation >= instance.generation && !launching.contains(&instance.uuid));
         for replica in instance.replicas() {
             let (witness, state) = if instance.up {
                 (&instance.primary, guest.and_then(|it| observed(it, replica)))
@@ -115,6 +117,16 @@ fn suspects<'a>(handle: &ClusterHandle, cluster: &'a Cluster, states: &NodeState
         }
     }
     found
+}
+
+/// Lists the guests that jobs are launching paused. Until QEMU answers, their nodes report them as running without mirrors.
+fn launching(handle: &ClusterHandle) -> HashSet<Uuid> {
+    let jobs = handle.view.jobs();
+    let guests = jobs.iter().filter_map(|view| {
+        let call = view.job.present_call()?;
+        call.file().filter(|_| matches!(call, Call::Node(_, NodeCall::GuestStart { paused: true, .. })))
+    });
+    guests.collect()
 }
 
 /// Returns the best state that a replica can have, by the report on its guest.
