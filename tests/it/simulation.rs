@@ -152,7 +152,7 @@ fn a_missed_post_run_that_is_never_delivered_is_seen() {
 
 #[test]
 fn post_runs_out_of_order_are_seen() {
-    seen_from(1_260, Checker::PostRunsKeepTheirOrder);
+    seen_from(1_975, Checker::PostRunsKeepTheirOrder);
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn no_move_or_removal_of_a_node_or_pool_loses_a_snapshot() {
 
 #[test]
 fn a_rollback_names_the_settings_that_it_takes_back() {
-    let cluster = Cluster::up(2);
+    let cluster = Cluster::with(&["--nodes", "3", "--masters", "3"]);
     cluster.ok("instance add -t mirror -n node1:node2 -s 1M -o none --no-start web1");
     cluster.ok("instance snapshot create web1");
     cluster.ok("instance modify -B on_failure=recover --net add web1");
