@@ -1,7 +1,5 @@
 //! The checkers on the content of disks, snapshots and backups. They need guests that write: see [`crate::Options::storage`].
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use muster_core::{
     calls::{Call, MigrationCall, MirrorCall, NodeCall},
     edit::Edit,
@@ -11,16 +9,7 @@ use muster_core::{
 };
 use uuid::Uuid;
 
-use super::{check::Checker, process::node_id, storage::Content, world::Simulation};
-
-/// The expectations that jobs have raised or waived.
-#[derive(Debug, Default)]
-pub(crate) struct Promises {
-    /// For each snapshot and export, the content of the disks when its job was planned.
-    saved: BTreeMap<Uuid, Vec<Content>>,
-    /// The disks whose last writes an operator has given up.
-    waived: BTreeSet<Uuid>,
-}
+use super::{check::Checker, process::node_id, promises::Promises, storage::Content, world::Simulation};
 
 impl Simulation {
     /// Lets all guests write, and checks that each finds its previous writes.

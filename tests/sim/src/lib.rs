@@ -34,6 +34,7 @@ mod office;
 mod operators;
 mod placement;
 mod process;
+mod promises;
 mod random;
 pub mod recovery;
 mod rolls;

@@ -18,7 +18,6 @@ use uuid::Uuid;
 
 use super::{
     check::Checker,
-    checks_data::Promises,
     clients::Clients,
     disk::Disk,
     edges::SimIds,
@@ -27,11 +26,11 @@ use super::{
     mutation::Mutation,
     node::SimNode,
     process::{Process, node_id},
+    promises::Promises,
     random::Random,
     run::{Options, Report},
     storage::Storage,
     tracks::Tracks,
-    workload::cluster_with_storage,
 };
 
 /// Hosts that run a node daemon; the cluster begins with three of them.
@@ -319,4 +318,17 @@ impl Simulation {
         let cleanups = process.cluster.as_ref().map(|cluster| format!("{:?}", cluster.cleanups));
         format!("jobs {jobs:?}, tasks {:?}, busy nodes {busy:?}, cleanups {cleanups:?}", process.tasks)
     }
+}
+
+/// Returns a QEMU cluster of three master candidates. `web1` is on Ceph and has generations, and `db1` has a snapshot.
+/// With every fifth seed, the primary of `web1` is offline.
+fn cluster_with_storage(seed: u64) -> Cluster {
+    let Cluster { exports, backup_schedules, .. } = examples::with_backups();
+    let mut cluster = Cluster { exports, backup_schedules, ..examples::ceph_on_offline_node() };
+    for name in Vec::from_iter(cluster.nodes.keys().cloned()) {
+        let node = cluster.nodes.get_mut(&name).expect("it was just listed");
+        (node.offline, node.master_candidate) = (node.offline && seed.is_multiple_of(5), true);
+    }
+    cluster.fence_command = Some("/usr/local/sbin/fence".to_owned());
+    examples::with_snapshot(cluster, "db1")
 }

@@ -21,7 +21,7 @@ use muster_core::{
     tags::Tags,
 };
 
-pub(crate) use self::{modifications::change, storage::cluster_with_storage};
+pub(crate) use self::modifications::change;
 use super::{process::node_id, random::Random, world::Simulation};
 
 /// Names that new instances have.

@@ -1,4 +1,4 @@
-//! The cluster and the operations of [`crate::Options::storage`]: pools, snapshots, generations, migrations, maintenance and
+//! The operations of [`crate::Options::storage`]: pools, snapshots, generations, migrations, maintenance and
 //! rolls.
 
 use muster_core::{
@@ -16,19 +16,6 @@ use muster_core::{
 use crate::{random::Random, world::Simulation};
 
 const POOLS: [&str; 5] = ["file", "sharedfile", "xenvg", "ceph", "san"];
-
-/// Returns a QEMU cluster of three master candidates. `web1` is on Ceph and has generations, and `db1` has a snapshot.
-/// With every fifth seed, the primary of `web1` is offline.
-pub(crate) fn cluster_with_storage(seed: u64) -> Cluster {
-    let Cluster { exports, backup_schedules, .. } = examples::with_backups();
-    let mut cluster = Cluster { exports, backup_schedules, ..examples::ceph_on_offline_node() };
-    for name in Vec::from_iter(cluster.nodes.keys().cloned()) {
-        let node = cluster.nodes.get_mut(&name).expect("it was just listed");
-        (node.offline, node.master_candidate) = (node.offline && seed.is_multiple_of(5), true);
-    }
-    cluster.fence_command = Some("/usr/local/sbin/fence".to_owned());
-    examples::with_snapshot(cluster, "db1")
-}
 
 fn any_pool(random: &mut Random) -> Option<PoolName> {
     PoolName::parse(random.pick::<&str>(&POOLS)).ok()
