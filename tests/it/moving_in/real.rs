@@ -34,6 +34,8 @@ fn site(options: &str) -> Option<Cluster> {
     sh(&format!(
         "gnt-instance add -t file -n node1 -o noop+default --no-name-check --no-ip-check {options} web1"
     ));
+    // On a busy machine, Ganeti's queries can lag behind its jobs.
+    sh("timeout 120 sh -c 'until gnt-instance list -o name | grep -q web1; do sleep 1; done'");
     let cluster = Cluster::with(&["--nodes", "1", "--hypervisor", "qemu", "--ganeti-os"]);
     cluster.ok("import ganeti cluster");
     Some(cluster)
