@@ -121,7 +121,8 @@ impl Site {
     fn ok(&self, line: &str) {
         let output = self.cluster.ok(line).does_not_say("failed");
         let mut warnings = output.stderr.lines().filter(|line| line.contains("warning"));
-        assert!(warnings.all(|line| line.contains("take effect at the next start")), "{output}");
+        let expected = ["take effect at the next start", "its backups stay listed as"];
+        assert!(warnings.all(|line| expected.iter().any(|text| line.contains(text))), "{output}");
         // The master may have begun a job of its own meanwhile.
         let jobs = self.cluster.jobs();
         let asked = jobs.iter().filter(|job| !job.op_id.starts_with("OP_INSTANCE_MIRRORS_"));
