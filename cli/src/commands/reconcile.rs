@@ -16,6 +16,8 @@ use crate::{
 pub(super) async fn run(master: &Master, flags: ReconcileFlags) -> Result<(), Failure> {
     let ReconcileFlags { adopt, keep, instances, operation } = flags;
     let request = CompareWithNodesRequest { instances: texts(instances.clone()) };
+    // An adoption reports what it skipped, and often starts a resync.
+    let needs_all = !instances.is_empty() && !adopt;
     let mut found = compare(master, request.clone()).await?;
     if adopt {
         let is_choice = !keep.is_empty();
@@ -34,12 +36,13 @@ pub(super) async fn run(master: &Master, flags: ReconcileFlags) -> Result<(), Fa
             found.busy_instances.join(", ")
         ));
     }
+    let is_incomplete = needs_all && !found.busy_instances.is_empty();
     if !operation.json {
-        print(&text(&found.differences))?;
+        print(&text(&found, is_incomplete))?;
     } else if !adopt {
         print_json(&found.differences.iter().map(as_json).collect())?;
     }
-    if found.differences.is_empty() { Ok(()) } else { Err(Failure::Told) }
+    if found.differences.is_empty() && !is_incomplete { Ok(()) } else { Err(Failure::Told) }
 }
 
 async fn compare(
@@ -59,9 +62,17 @@ fn lines(it: &Difference) -> impl Iterator<Item = String> {
     std::iter::once(format!("{} {}: {}", it.object_type, it.object, it.status)).chain(details)
 }
 
-fn text(differences: &[Difference]) -> String {
+fn text(found: &CompareWithNodesResponse, is_incomplete: bool) -> String {
+    let CompareWithNodesResponse { differences, busy_instances } = found;
     if differences.is_empty() {
-        return "The configuration matches the nodes.".to_owned();
+        let summary = if is_incomplete {
+            "The comparison is incomplete: repeat it when those jobs have ended."
+        } else if busy_instances.is_empty() {
+            "The configuration matches the nodes."
+        } else {
+            "The rest of the configuration matches the nodes."
+        };
+        return summary.to_owned();
     }
     Vec::from_iter(differences.iter().flat_map(|it| lines(it).chain([format!("  next: {}", it.remedy)])))
         .join("\n")

@@ -125,3 +125,18 @@ fn an_instance_that_was_removed_since_can_be_removed_again() {
     cluster.ok("instance remove -f web1");
     cluster.ok("cluster reconcile");
 }
+
+#[test]
+fn a_busy_instance_is_not_reported_as_matching() {
+    let cluster = Cluster::up(2);
+    add(&cluster, "-t file -n node2 --no-start busy");
+    add(&cluster, "-t file -n node1 idle");
+    cluster.faults(2, "[guest_start]\ndelay_ms = 600000\n");
+    cluster.submit("instance start busy");
+    wait_for("the job runs", || cluster.gnt("cluster reconcile").stderr.contains("not compared"));
+
+    cluster.gnt("cluster reconcile busy").exits(1).says(&["not compared", "busy"]).does_not_say("matches");
+    cluster.gnt("cluster reconcile --json busy idle").exits(1);
+    cluster.ok("cluster reconcile idle").says(&["The configuration matches"]);
+    cluster.ok("cluster reconcile").says(&["The rest of the configuration matches"]);
+}
