@@ -16836,7 +16836,7 @@ pub struct Difference {
     pub object_type: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub object: ::prost::alloc::string::String,
-    /// adoptable; undecided if an admin must choose; waiting if a node has not answered.
+    /// adoptable; undecided if an admin must choose; missing if no node has a disk; waiting if a node has not answered.
     #[prost(string, tag = "3")]
     pub status: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "4")]
