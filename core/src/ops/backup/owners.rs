@@ -1,4 +1,4 @@
-//! What the ownership of backups means for exports, restores and moves of an instance.
+//! The effects of backup ownership on exports, restores and moves of an instance.
 
 use std::collections::BTreeSet;
 
