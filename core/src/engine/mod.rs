@@ -30,6 +30,7 @@ mod advance;
 mod backlog;
 mod brief;
 mod call_id;
+mod cleanups;
 mod deferral;
 mod elected;
 mod ending;

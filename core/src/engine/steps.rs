@@ -1,13 +1,12 @@
-//! Executes a job's steps, commit, cleanups and undo.
+//! Executes a job's steps, commit and undo.
 
 use super::{
     Awaited, CallId, CallStep, Effect, Engine, ErrorKind, FailedUndo, JobError, Level, LogEntry, Now,
-    Outcome, Stage,
+    Outcome, Stage, cleanups::retried_cleanup,
 };
 use crate::{
-    calls::{self, CallAnswer, Cleanup, MasterCall, MirrorCall, NodeCall},
+    calls::{self, CallAnswer, Cleanup, MirrorCall, NodeCall},
     edit::Edit,
-    hooks::HookPhase,
     model::{CleanupId, CopyState, Instance},
     names::InstanceName,
     ops::{JobRepair, Op, Step, StepKind},
@@ -292,104 +291,6 @@ impl Engine {
         }
     }
 
-    /// Begins the next cleanup, or the post phase after the last. One on a node marked offline stays recorded for later
-    /// (hook rule R6).
-    pub(super) fn run_cleanup(&mut self, id: u64, from: usize, now: Now) {
-        match self.next_cleanup(id, from, |call| !call.follows_post_hooks() && !self.offline(call)) {
-            Some(index) => self.execute_cleanup(id, index, now),
-            None => {
-                self.awaited.remove(&id);
-                self.start_hooks(id, HookPhase::Post, now);
-            }
-        }
-    }
-
-    /// Begins the next cleanup that comes after the post phase; without one the job has succeeded.
-    pub(super) fn run_late_cleanup(&mut self, id: u64, from: usize, now: Now) {
-        match self.next_cleanup(id, from, calls::Call::follows_post_hooks) {
-            Some(index) => self.execute_cleanup(id, index, now),
-            None => self.finish(id, Outcome::Success, now),
-        }
-    }
-
-    fn next_cleanup(&self, id: u64, from: usize, is_meant: impl Fn(&calls::Call) -> bool) -> Option<usize> {
-        let mut cleanups = self.jobs[&id].work().0.plan.cleanups.iter().enumerate().skip(from);
-        cleanups
-            .find(|(index, (call, _))| is_meant(call) && !self.is_held(CleanupId::new(id, *index)))
-            .map(|(index, _)| index)
-    }
-
-    fn execute_cleanup(&mut self, id: u64, index: usize, now: Now) {
-        self.job_mut(id).enter(Stage::Cleanup { index });
-        self.execute(id, now);
-    }
-
-    fn offline(&self, call: &calls::Call) -> bool {
-        let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes);
-        nodes.zip(call.node()).and_then(|(nodes, name)| nodes.get(name)).is_some_and(|node| node.offline)
-    }
-
-    /// Says in a job's log what a cleanup left, and what becomes of it. Copies that are not being made are what the job was
-    /// asked for: its end says so.
-    fn tell_left(&mut self, id: CleanupId, (call, once): &(calls::Call, bool), why: &str, now: Now) {
-        let cluster = self.cluster.as_ref();
-        let what = cluster.and_then(|cluster| cluster.cleanups.get(&id)).map(|cleanup| cleanup.what.clone());
-        let what = what.unwrap_or_else(|| on_node(&call.text(), call.node()));
-        let left = format!("could not {what}: {}", with_names(why, None, cluster));
-        let job = self.job_mut(id.job);
-        let (level, next) = match call {
-            calls::Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. })) => {
-                return job.left_out.push(format!("{left}; the master will retry"));
-            }
-            calls::Call::Master(MasterCall::NodeLeave { .. }) => {
-                let advice = "run `muster-noded leave` on that host before it joins a cluster again";
-                (Level::Warning, advice)
-            }
-            // Serving copies, which is all that is left of this kind.
-            calls::Call::Node(..) | calls::Call::Master(_) if *once => {
-                (Level::Debug, "it will be stopped when the replicas are next used")
-            }
-            calls::Call::Node(..) | calls::Call::Master(_) => {
-                (Level::Warning, "the master will retry until it succeeds")
-            }
-        };
-        job.log(now.wall_ms, level, LogEntry::Text(format!("{left}; {next}")));
-    }
-
-    /// A cleanup is done and forgotten, or stays recorded with its error until it is.
-    pub(super) fn cleanup_answered(&mut self, id: CleanupId, answer: CallAnswer) {
-        let Some(mut cleanup) = self.cluster.as_ref().and_then(|c| c.cleanups.get(&id)).cloned() else {
-            return;
-        };
-        let edit = match answer {
-            CallAnswer::Done(_) => Edit::CleanupRemove { id },
-            CallAnswer::Failed(_) | CallAnswer::NotReached(_) if cleanup.once => Edit::CleanupRemove { id },
-            CallAnswer::Failed(why) | CallAnswer::NotReached(why) => {
-                cleanup.attempts = cleanup.attempts.saturating_add(1);
-                cleanup.last_error = Some(why);
-                Edit::CleanupPut { id, cleanup }
-            }
-        };
-        self.apply(vec![edit]);
-    }
-
-    /// Tries again what was left to destroy, outside of the jobs that left it, and asks again how killed calls ended.
-    pub(super) fn retry(&mut self) {
-        for id in self.blocked.clone() {
-            self.stop_call(id);
-        }
-        let Some(cluster) = &self.cluster else { return };
-        for (id, cleanup) in &cluster.cleanups {
-            let in_job = self.jobs.get(&id.job).is_some_and(|job| !job.done());
-            if !in_job && !self.is_held(*id) && !self.offline(&cleanup.call) && self.retrying.insert(*id) {
-                let attempt = cleanup.attempts.saturating_add(1);
-                let step = CallStep::Cleanup(usize::try_from(id.index).unwrap_or(usize::MAX));
-                let id = CallId { job: id.job, step, attempt };
-                self.output.effects.push(Effect::Execute { id, call: cleanup.call.clone() });
-            }
-        }
-    }
-
     /// Undoes a step and all before it, in reverse order; then the job ends with the outcome.
     pub(super) fn start_undo(&mut self, id: u64, index: usize, outcome: Outcome, now: Now) {
         self.job_mut(id).enter(Stage::Undo { index, outcome, is_stopped: false });
@@ -491,10 +392,4 @@ fn instance_put<'a>(edits: &'a [Edit], name: &InstanceName) -> Option<&'a Instan
         .iter()
         .filter_map(|edit| if let Edit::InstancePut { instance } = edit { Some(instance) } else { None });
     puts.map(|instance| &**instance).find(|instance| instance.name == *name)
-}
-
-/// The cleanup that a call outside of its job's own phase was for.
-fn retried_cleanup(call: &CallId) -> Option<CleanupId> {
-    let CallStep::Cleanup(index) = call.step else { return None };
-    Some(CleanupId { job: call.job, index: u32::try_from(index).ok()? })
 }
