@@ -243,6 +243,9 @@ pub struct Cleanup {
     pub attempts: u32,
     /// Why the last try failed.
     pub last_error: Option<String>,
+    /// The disk of which it deletes a copy. A retry first confirms the copy that the disk has by then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_of: Option<Uuid>,
 }
 
 impl Call {

@@ -23,6 +23,8 @@ pub enum CallStep {
     Undo(usize),
     /// A cleanup, by its index.
     Cleanup(usize),
+    /// The confirmation of the remaining copy before the retry of a cleanup.
+    Survivor(usize),
 }
 
 impl fmt::Display for CallStep {
@@ -37,6 +39,7 @@ impl fmt::Display for CallStep {
             CallStep::Step(index) => write!(f, "{index}"),
             CallStep::Undo(index) => write!(f, "undo-{index}"),
             CallStep::Cleanup(index) => write!(f, "clean-{index}"),
+            CallStep::Survivor(index) => write!(f, "keep-{index}"),
         }
     }
 }

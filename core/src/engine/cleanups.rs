@@ -2,10 +2,11 @@
 
 use super::{CallId, CallStep, Effect, Engine, Level, LogEntry, Now, Outcome, Stage};
 use crate::{
-    calls::{self, CallAnswer, MasterCall, MirrorCall, NodeCall},
+    calls::{self, CallAnswer, Cleanup, MasterCall, MirrorCall, NodeCall},
     edit::Edit,
     hooks::HookPhase,
     model::CleanupId,
+    ops::{Refusal, survivors},
     text::on_node,
     uuids::with_names,
 };
@@ -104,20 +105,58 @@ impl Engine {
             self.stop_call(id);
         }
         let Some(cluster) = &self.cluster else { return };
-        for (id, cleanup) in &cluster.cleanups {
+        let is_due = |(id, cleanup): &(&CleanupId, &Cleanup)| {
             let in_job = self.jobs.get(&id.job).is_some_and(|job| !job.done());
-            if !in_job && !self.is_held(*id) && !self.offline(&cleanup.call) && self.retrying.insert(*id) {
-                let attempt = cleanup.attempts.saturating_add(1);
-                let step = CallStep::Cleanup(usize::try_from(id.index).unwrap_or(usize::MAX));
-                let id = CallId { job: id.job, step, attempt };
-                self.output.effects.push(Effect::Execute { id, call: cleanup.call.clone() });
+            !in_job && !self.is_held(**id) && !self.offline(&cleanup.call) && !self.retrying.contains_key(id)
+        };
+        let due = Vec::from_iter(
+            cluster.cleanups.iter().filter(is_due).map(|(id, it)| (*id, survivors::recheck(cluster, it))),
+        );
+        for (id, check) in due {
+            match check {
+                Ok(check) => self.send_retry(id, check),
+                Err(Refusal(why)) => self.keep_copy(id, &why),
             }
         }
+    }
+
+    /// Sends the check that precedes a cleanup, or the cleanup itself.
+    fn send_retry(&mut self, id: CleanupId, check: Option<calls::Call>) {
+        let Some(cleanup) = self.cluster.as_ref().and_then(|it| it.cleanups.get(&id)) else { return };
+        let index = usize::try_from(id.index).unwrap_or(usize::MAX);
+        let (step, call) = match check {
+            Some(check) => (CallStep::Survivor(index), check),
+            None if self.offline(&cleanup.call) => return,
+            None => (CallStep::Cleanup(index), cleanup.call.clone()),
+        };
+        let call_id = CallId { job: id.job, step, attempt: cleanup.attempts.saturating_add(1) };
+        self.retrying.insert(id, call_id);
+        self.output.effects.push(Effect::Execute { id: call_id, call });
+    }
+
+    pub(super) fn retry_answered(&mut self, id: CleanupId, call: &CallId, answer: CallAnswer) {
+        self.retrying.remove(&id);
+        if !matches!(call.step, CallStep::Survivor(_)) {
+            return self.cleanup_answered(id, answer);
+        }
+        match answer {
+            CallAnswer::Done(_) => self.send_retry(id, None),
+            CallAnswer::Failed(why) | CallAnswer::NotReached(why) => self.keep_copy(id, &why),
+        }
+    }
+
+    /// Records that a deletion was not tried, because it might remove the last copy of a disk.
+    fn keep_copy(&mut self, id: CleanupId, why: &str) {
+        let error = format!(
+            "this copy is kept until the disk's current one is confirmed: {why}; if that one is lost, run \
+             gnt-cluster reconcile"
+        );
+        self.cleanup_answered(id, CallAnswer::Failed(error));
     }
 }
 
 /// The cleanup that a call outside of its job's own phase was for.
 pub(super) fn retried_cleanup(call: &CallId) -> Option<CleanupId> {
-    let CallStep::Cleanup(index) = call.step else { return None };
+    let (CallStep::Cleanup(index) | CallStep::Survivor(index)) = call.step else { return None };
     Some(CleanupId { job: call.job, index: u32::try_from(index).ok()? })
 }

@@ -183,7 +183,11 @@ impl Engine {
             CallStep::Hooks(HookPhase::Failed) => self.end_told(id, reports, duration_ms, now),
             CallStep::Place => self.scripts_done(id, reports, now),
             CallStep::Retract => self.retracted(id, &reports, now),
-            CallStep::Allocator | CallStep::Step(_) | CallStep::Undo(_) | CallStep::Cleanup(_) => {
+            CallStep::Allocator
+            | CallStep::Step(_)
+            | CallStep::Undo(_)
+            | CallStep::Cleanup(_)
+            | CallStep::Survivor(_) => {
                 unreachable!("job {id} ends its hooks while it awaits {call}")
             }
         }

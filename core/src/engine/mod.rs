@@ -311,8 +311,8 @@ pub struct Engine {
     awaited: BTreeMap<u64, Awaited>,
     /// When a waiting job was submitted, monotonic.
     waiting_since: BTreeMap<u64, u64>,
-    /// Cleanups being tried outside of their job.
-    retrying: BTreeSet<CleanupId>,
+    /// Cleanups being tried outside of their job, each with the call that it awaits.
+    retrying: BTreeMap<CleanupId, CallId>,
     active: usize,
     paused: bool,
     filtering: filtering::Filtering,
@@ -346,7 +346,7 @@ impl Engine {
             locks: LockTable::default(),
             awaited: BTreeMap::new(),
             waiting_since: BTreeMap::new(),
-            retrying: BTreeSet::new(),
+            retrying: BTreeMap::new(),
             active: 0,
             paused: false,
             filtering: filtering::Filtering::default(),

@@ -144,7 +144,8 @@ impl Engine {
             | CallStep::Retract
             | CallStep::Step(_)
             | CallStep::Undo(_)
-            | CallStep::Cleanup(_) => None,
+            | CallStep::Cleanup(_)
+            | CallStep::Survivor(_) => None,
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
     edit::Edit,
     model::{CleanupId, CopyState, Instance},
     names::InstanceName,
-    ops::{JobRepair, Op, Step, StepKind},
+    ops::{JobRepair, Op, Step, StepKind, survivors},
     text::on_node,
     uuids::with_names,
 };
@@ -65,9 +65,9 @@ impl Engine {
 
     pub(super) fn call_answered(&mut self, call: &CallId, answer: CallAnswer, now: Now) {
         if let Some(cleanup) = retried_cleanup(call)
-            && self.retrying.remove(&cleanup)
+            && self.retrying.get(&cleanup) == Some(call)
         {
-            return self.cleanup_answered(cleanup, answer);
+            return self.retry_answered(cleanup, call, answer);
         }
         if self.awaited.get(&call.job).is_none_or(|awaited| awaited.call != *call) {
             self.stale_answers += 1;
@@ -255,11 +255,13 @@ impl Engine {
         if has_steps {
             job.timings.steps_ms = Some(now.mono_ms.saturating_sub(since_ms));
         }
-        let cleanups = &self.jobs[&id].work().0.plan.cleanups;
-        edits.extend(cleanups.iter().enumerate().map(|(index, (call, once))| {
+        let plan = &self.jobs[&id].work().0.plan;
+        edits.extend(plan.cleanups.iter().enumerate().map(|(index, (call, once))| {
             // What is about to leave the configuration has its name there still.
             let what = self.in_words(id, call);
-            let cleanup = Cleanup { call: call.clone(), what, once: *once, attempts: 0, last_error: None };
+            let copy_of = self.cluster.as_ref().and_then(|it| survivors::disk_losing_copy(it, plan, call));
+            let cleanup =
+                Cleanup { call: call.clone(), what, once: *once, attempts: 0, last_error: None, copy_of };
             Edit::CleanupPut { id: CleanupId::new(id, index), cleanup }
         }));
         if !edits.is_empty() {

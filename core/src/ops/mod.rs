@@ -69,7 +69,7 @@ mod redact;
 mod schedule;
 mod snapshot;
 mod storage;
-mod survivors;
+pub(crate) mod survivors;
 mod tags;
 mod unconfirmed;
 pub use schedule::settings::ScheduleSettings;

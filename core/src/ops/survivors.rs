@@ -2,11 +2,13 @@
 //!
 //! The configuration may list a volume that is gone, as after a reinstallation of its host. So the checks are derived from
 //! every plan: if it deletes or overwrites a copy of a disk, or switches to another, it first has a node confirm the copy
-//! that the data will come from.
+//! that the data will come from. A deletion that outlives its job repeats the check before each try.
+
+use uuid::Uuid;
 
 use super::{Plan, Refusal, Step, StepKind, lookup};
 use crate::{
-    calls::{Call, Image, MasterCall, MirrorCall, NodeCall, Sync},
+    calls::{Call, Cleanup, Image, MasterCall, MirrorCall, NodeCall, Sync},
     devices::Device,
     model::{Cluster, Disk, Instance},
     names::NodeName,
@@ -49,6 +51,26 @@ pub(super) fn add_checks(plan: &mut Plan, cluster: &Cluster, before: &Instance) 
     }
     plan.steps.splice(0..0, checks);
     Ok(())
+}
+
+/// Returns the disk of which a plan's cleanup deletes a copy.
+pub(crate) fn disk_losing_copy(cluster: &Cluster, plan: &Plan, cleanup: &Call) -> Option<Uuid> {
+    let before = cluster.instances.get(&plan.claim()?.name)?;
+    let loses_copy = |disk: &&Disk| disk.volumes(&before.primary).any(|(_, it)| cleanup.deletes(it.name));
+    before.disks.iter().find(loses_copy).map(|disk| disk.id)
+}
+
+/// Returns the confirmation that must precede the retry of a cleanup. A disk that was removed since needs none.
+///
+/// # Errors
+/// If the copy to keep is on an offline node.
+pub(crate) fn recheck(cluster: &Cluster, cleanup: &Cleanup) -> Result<Option<Call>, Refusal> {
+    let owner = |id| {
+        cluster.instances.values().find_map(|it| Some((it, it.disks.iter().find(|disk| disk.id == id)?)))
+    };
+    let Some((instance, disk)) = cleanup.copy_of.and_then(owner) else { return Ok(None) };
+    lookup::node_online(cluster, &instance.primary)?;
+    Ok(Some(confirm(instance, disk, (&instance.primary, &disk.volume), None)))
 }
 
 /// Returns the existing copy of a disk on which a plan stakes the data, if it gives up another.

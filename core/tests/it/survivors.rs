@@ -1,8 +1,11 @@
 //! The law that no plan destroys the last copy of a disk, or switches to one that is missing.
 
-use muster_core::{engine::Outcome, ops::Op};
+use muster_core::{
+    engine::{Input, Outcome},
+    ops::Op,
+};
 
-use crate::drive::{Drive, Faults, JOB, cases};
+use crate::drive::{CallFault, Drive, Faults, JOB, cases};
 
 #[test]
 fn no_operation_gives_up_a_copy_for_one_that_is_missing() {
@@ -43,4 +46,36 @@ fn no_operation_gives_up_a_copy_for_one_that_is_missing() {
         }
     }
     assert!(runs > 100 && stopped > 30, "only {runs} runs, of which {stopped} failed");
+}
+
+#[test]
+fn no_delayed_deletion_removes_the_last_copy() {
+    let mut runs = 0;
+    for case in cases() {
+        let mut instances = case.cluster.iter().flat_map(|it| it.instances.values());
+        let Some(before) = instances.find(|it| it.name.as_str() == case.op.target()) else { continue };
+        let plain = Drive::run(&case, Faults::default());
+        let after = plain.engine.cluster().and_then(|it| it.instances.get(&before.name));
+        for (index, (call, _)) in plain.prepared().plan.cleanups.iter().enumerate() {
+            for (disk, kept) in before
+                .disks
+                .iter()
+                .filter_map(|disk| Some((disk, after?.disks.iter().find(|it| it.id == disk.id)?.volume.name)))
+            {
+                let mut copies = disk.volumes(&before.primary).map(|(_, it)| it.name);
+                let Some(old) = copies.find(|it| call.deletes(*it)) else { continue };
+                let calls = [(format!("clean-{index}"), CallFault::FailBefore)].into();
+                let mut drive = Drive::run(&case, Faults { calls, twice: true, ..Faults::default() });
+                if drive.world.content(old).is_none() {
+                    continue;
+                }
+                drive.world.lose(std::iter::once(kept));
+                drive.handle(Input::Retry);
+                drive.finish();
+                assert!(drive.world.content(old).is_some(), "{}: cleanup {index} ran", case.name);
+                runs += 1;
+            }
+        }
+    }
+    assert!(runs > 10, "only {runs} runs");
 }

@@ -355,6 +355,7 @@ fn cluster() -> Cluster {
         once: false,
         attempts: 2,
         last_error: Some("busy".to_owned()),
+        copy_of: Some(Uuid::from_u128(9)),
     };
     cluster.cleanups.insert(CleanupId { job: 3, index: 1 }, cleanup);
     cluster

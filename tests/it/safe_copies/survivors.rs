@@ -1,9 +1,12 @@
 //! Commands check the copy that they keep.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use super::{byte, mirrored, power_off, shows};
-use crate::guests::pairs;
+use crate::{
+    cluster::{Cluster, wait_for},
+    guests::pairs,
+};
 
 #[test]
 fn the_last_copy_is_neither_deleted_nor_left_for_a_missing_one() {
@@ -32,4 +35,52 @@ fn the_last_copy_is_neither_deleted_nor_left_for_a_missing_one() {
     cluster.gnt("instance remove-mirror -b sda -p 2 web1").exits(1).says(&["cannot be checked"]);
     cluster.ok("instance failover -f --fenced web1");
     assert_eq!(byte(&pairs(&cluster, "web1")[0].0), 1);
+}
+
+/// Gives up web1's replica while node3 is away, and returns the files of the disk and of that replica.
+fn drop_replica_of_dead_node(cluster: &Cluster) -> (PathBuf, PathBuf) {
+    cluster.ok("instance shutdown --timeout 0 web1");
+    let files = pairs(cluster, "web1").remove(0);
+    power_off(cluster, 3);
+    cluster.ok("node modify --offline yes node3");
+    cluster.ok("instance modify -t file web1");
+    files
+}
+
+fn bring_back_node3(cluster: &Cluster) {
+    cluster.devcluster(&["start", "node3"]).exits(0);
+    cluster.ok("node modify --offline no node3");
+}
+
+#[test]
+fn a_delayed_deletion_spares_the_last_copy() {
+    let cluster = mirrored();
+    let (disk, replica) = drop_replica_of_dead_node(&cluster);
+    fs::remove_file(disk).unwrap();
+    bring_back_node3(&cluster);
+    shows(&cluster, "cluster verify", "this copy is kept");
+    assert_eq!(byte(&replica), 1);
+
+    cluster.gnt("cluster reconcile").exits(1).says(&["web1: undecided"]);
+    cluster.ok("cluster reconcile --adopt --keep node3 web1");
+    cluster.ok("instance start web1");
+    assert_eq!((cluster.instance("web1").primary.as_str(), byte(&replica)), ("node3", 1));
+    cluster.gnt("cluster verify").does_not_say("ECLEANUP");
+}
+
+#[test]
+fn a_delayed_deletion_waits_for_an_offline_primary_and_follows_a_rename() {
+    let cluster = mirrored();
+    let (disk, replica) = drop_replica_of_dead_node(&cluster);
+    cluster.ok("instance rename web1 web2");
+    cluster.devcluster(&["kill", "node2"]).exits(0);
+    cluster.ok("node modify --offline yes node2");
+    bring_back_node3(&cluster);
+    shows(&cluster, "cluster verify", "is confirmed: node node2 is marked offline");
+    assert_eq!(byte(&replica), 1);
+
+    cluster.devcluster(&["start", "node2"]).exits(0);
+    cluster.ok("node modify --offline no node2");
+    wait_for("the replica is deleted", || !replica.exists());
+    assert_eq!(byte(&disk), 1);
 }

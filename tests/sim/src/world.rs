@@ -289,13 +289,21 @@ impl Simulation {
             && process.driver.engine().blocked().next().is_none()
             && self.nodes.iter().all(|node| node.up && node.is_idle())
             && process.cluster.iter().all(|cluster| {
-                let is_away = |call: &muster_core::calls::Call| {
-                    let node = call.node().and_then(|node| cluster.nodes.get(node));
+                let is_away = |node: Option<&muster_core::names::NodeName>| {
+                    let node = node.and_then(|node| cluster.nodes.get(node));
                     node.is_none_or(|node| node.offline || self.nodes[node_id(&node.name)].lies)
+                };
+                let awaits_primary = |disk| {
+                    let mut owners =
+                        cluster.instances.values().filter(|it| it.disks.iter().any(|it| it.id == disk));
+                    owners.any(|it| is_away(Some(&it.primary)))
                 };
                 let mut online =
                     cluster.nodes.values().filter(|it| !it.offline && !self.nodes[node_id(&it.name)].lies);
-                cluster.cleanups.values().all(|cleanup| is_away(&cleanup.call))
+                cluster
+                    .cleanups
+                    .values()
+                    .all(|it| is_away(it.call.node()) || it.copy_of.is_some_and(awaits_primary))
                     && online.all(|node| process.backlog.jobs_of(&node.name).is_empty())
             })
     }

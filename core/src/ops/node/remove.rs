@@ -221,6 +221,7 @@ mod tests {
             once: false,
             attempts: 1,
             last_error: None,
+            copy_of: None,
         };
         let (gone, kept) = (CleanupId { job: 1, index: 0 }, CleanupId { job: 1, index: 1 });
         cluster.cleanups = [(gone, cleanup("node3")), (kept, cleanup("node2"))].into();

@@ -7,11 +7,12 @@ use std::{
 
 use futures::future::join_all;
 use muster_core::{
+    calls::{Call, NodeCall},
     comparison::{Evidence, FoundCopy, FoundGuest},
-    model::{Cluster, Instance},
+    model::{Cluster, Disk, Instance},
     names::NodeName,
     recovery::GuardReport,
-    storage::{VolumeLabel, VolumeOwner, VolumeUse},
+    storage::{VolumeLabel, VolumeOwner, VolumeRef, VolumeUse},
 };
 use muster_proto::{convert::decode_spec, v1};
 use uuid::Uuid;
@@ -62,7 +63,7 @@ impl Reports {
         cluster: &Cluster,
         instances: &[&Instance],
     ) -> BTreeMap<Uuid, Evidence> {
-        let mut all = BTreeMap::from_iter(instances.iter().map(|it| (it.uuid, self.configured(it))));
+        let mut all = BTreeMap::from_iter(instances.iter().map(|it| (it.uuid, self.configured(cluster, it))));
         for (node, report) in &self.answered {
             report.add_to(node, &mut all);
         }
@@ -86,11 +87,12 @@ impl Reports {
         all
     }
 
-    /// Returns the volumes that the configuration expects on the nodes that have answered.
-    fn configured(&self, instance: &Instance) -> Evidence {
+    /// Returns the volumes that the configuration expects on the nodes that have answered, including former copies
+    /// that await their deletion.
+    fn configured(&self, cluster: &Cluster, instance: &Instance) -> Evidence {
         let mut found = Evidence { silent: self.silent.clone(), ..Evidence::default() };
         for disk in &instance.disks {
-            for (node, volume) in disk.volumes(&instance.primary) {
+            for (node, volume) in disk.volumes(&instance.primary).chain(former_copies(cluster, disk)) {
                 let Some(report) = self.answered.get(node) else { continue };
                 let VolumeLabel { size_mib, last_use, .. } =
                     report.labels.get(&volume.name).cloned().unwrap_or_default();
@@ -100,6 +102,16 @@ impl Reports {
         }
         found
     }
+}
+
+fn former_copies<'a>(
+    cluster: &'a Cluster,
+    disk: &'a Disk,
+) -> impl Iterator<Item = (&'a NodeName, &'a VolumeRef)> {
+    cluster.cleanups.values().filter(|it| it.copy_of == Some(disk.id)).filter_map(|it| {
+        let Call::Node(node, NodeCall::DiskRemove { disk }) = &it.call else { return None };
+        Some((node, disk))
+    })
 }
 
 impl Report {
