@@ -16,7 +16,7 @@ use crate::{
 pub(super) async fn run(master: &Master, flags: ReconcileFlags) -> Result<(), Failure> {
     let ReconcileFlags { adopt, keep, instances, operation } = flags;
     let request = CompareWithNodesRequest { instances: texts(instances.clone()) };
-    // An adoption reports what it skipped, and often starts a resync.
+    // The master refuses to adopt a busy instance by name. Afterwards one is often busy with its resync.
     let needs_all = !instances.is_empty() && !adopt;
     let mut found = compare(master, request.clone()).await?;
     if adopt {

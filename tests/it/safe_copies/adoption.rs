@@ -137,6 +137,10 @@ fn a_busy_instance_is_not_reported_as_matching() {
 
     cluster.gnt("cluster reconcile busy").exits(1).says(&["not compared", "busy"]).does_not_say("matches");
     cluster.gnt("cluster reconcile --json busy idle").exits(1);
+    cluster
+        .gnt("cluster reconcile --adopt idle busy")
+        .exits(1)
+        .says(&["nothing was adopted", "working on busy"]);
     cluster.ok("cluster reconcile idle").says(&["The configuration matches"]);
     cluster.ok("cluster reconcile").says(&["The rest of the configuration matches"]);
 }

@@ -7,7 +7,7 @@ use muster_core::{
     comparison::{Evidence, Verdict, compare},
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
-    ops::Reconciliation,
+    ops::{ClusterReconcile, Reconciliation},
 };
 use muster_proto::v1;
 use tonic::Status;
@@ -102,8 +102,15 @@ impl Survey {
     /// Returns the changes that make the configuration match the nodes.
     ///
     /// # Errors
-    /// If there are differences and none can be adopted.
-    pub(crate) fn reconciliation(&self, keep: &[String]) -> Result<Reconciliation, Status> {
+    /// If a job is working on a named instance, or there are differences and none can be adopted.
+    pub(crate) fn reconciliation(&self, op: &ClusterReconcile) -> Result<Reconciliation, Status> {
+        if !op.instances.is_empty() && !self.busy.is_empty() {
+            let busy = Vec::from_iter(self.busy.iter().map(InstanceName::as_str)).join(", ");
+            return Err(Status::failed_precondition(format!(
+                "nothing was adopted, because jobs are working on {busy}: repeat this when they have ended"
+            )));
+        }
+        let keep = &op.keep;
         let is_known = |name: &&String| {
             self.reports.answered.keys().chain(self.reports.silent.keys()).any(|it| it.as_str() == *name)
                 || self
@@ -112,7 +119,7 @@ impl Survey {
                     .flat_map(|it| &it.copies)
                     .any(|it| it.volume.id().as_str() == *name)
         };
-        if let Some(name) = keep.iter().find(|it| !is_known(it) && self.busy.is_empty()) {
+        if let Some(name) = keep.iter().find(|it| !is_known(it)) {
             return Err(Status::not_found(format!(
                 "{name:?} is neither a node nor a volume of the instance"
             )));
@@ -135,11 +142,6 @@ impl Survey {
             found.missing_backups.extend(inventory.missing.iter().cloned());
             found.unlisted_backups.extend(inventory.unlisted.iter().cloned());
             found.backup_nodes.insert(node.clone());
-        }
-        if self.backups.is_empty() {
-            found.warnings.extend(
-                self.busy.iter().map(|it| format!("{it} was not compared, because a job is working on it")),
-            );
         }
         let is_empty = found.instances.is_empty()
             && found.missing_backups.is_empty()

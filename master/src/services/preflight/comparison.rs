@@ -12,7 +12,7 @@ use crate::leader::{
 pub(super) async fn read(handle: &ClusterHandle, op: &mut Op) -> Result<(), Status> {
     if let Op::ClusterReconcile(op) = op {
         let survey = Survey::take(handle, Scope::Named(&op.instances)).await?;
-        op.found = Some(Box::new(survey.reconciliation(&op.keep)?));
+        op.found = Some(Box::new(survey.reconciliation(op)?));
     }
     Ok(())
 }
