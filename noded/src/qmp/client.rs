@@ -25,7 +25,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    COMMAND_LIMIT, CONNECT_LIMIT, Event, QmpError,
+    COMMAND_LIMIT, CONNECT_LIMIT, Event, QmpError, URGENT_LIMIT,
     wire::{Failure, Greeting, Line, Request},
 };
 
@@ -72,6 +72,12 @@ struct Pending {
 impl Shared {
     fn lock(&self) -> std::sync::MutexGuard<'_, Waiting> {
         lock(&self.waiting)
+    }
+
+    /// Whether QEMU still owes the answer to an in-band command whose caller has given up.
+    fn is_overdue(&self) -> bool {
+        let waiting = self.lock();
+        waiting.answers.iter().flatten().any(|(_, it)| it.slot.is_some() && it.answer.is_closed())
     }
 
     /// A new id, and where its answer will come; `None` when the connection has ended.
@@ -141,6 +147,19 @@ impl Qmp {
     /// As [`Qmp::execute`].
     pub async fn execute_out_of_band(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
         self.send(command, arguments, true, None).await
+    }
+
+    /// Executes a command in the main loop if that responds, and otherwise out of band. It may run twice.
+    ///
+    /// # Errors
+    /// As [`Qmp::execute`].
+    pub async fn execute_urgently(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
+        if !self.shared.is_overdue()
+            && let Ok(answer) = timeout(URGENT_LIMIT, self.execute(command, arguments.clone())).await
+        {
+            return answer;
+        }
+        self.execute_out_of_band(command, arguments).await
     }
 
     /// Passes QEMU a descriptor, and executes a command that takes it as the argument `fdname`.

@@ -20,6 +20,8 @@ pub use wire::Event;
 pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How long an ordinary command may take: QEMU answers within milliseconds, unless its main loop hangs.
 pub const COMMAND_LIMIT: Duration = Duration::from_secs(10);
+/// How long an urgent command waits for the main loop before it is sent out of band.
+const URGENT_LIMIT: Duration = Duration::from_millis(500);
 
 /// An error of a QMP connection or command.
 #[derive(Debug, thiserror::Error)]

@@ -216,10 +216,15 @@ pub(super) async fn cut(client: &Qmp, copy: Uuid) {
     tokio::join!(yank(client, &names.node), yank(client, &names.backup_node));
 }
 
+/// Closes the connection of an NBD node.
+///
+/// Out of band, this can deadlock QEMU if the connection has already failed: `qmp_yank` takes `yank_lock` and then the node's
+/// `requests_lock`, and the guest's next write takes them in the other order, in `nbd_reconnect_attempt`. In the main
+/// loop the two cannot overlap, and a failed connection does not block that loop.
 pub(super) async fn yank(client: &Qmp, node: &str) {
     let instance = json!({ "type": "block-node", "node-name": node });
     // One that has no connection any more is refused, and is cut off already.
-    let _refused = client.execute_out_of_band("yank", json!({ "instances": [instance] })).await;
+    let _refused = client.execute_urgently("yank", json!({ "instances": [instance] })).await;
 }
 
 /// Ends a mirror and takes away all of it; whether its copy was complete at the end.
@@ -336,7 +341,46 @@ async fn disconnect(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), Hy
 
 #[cfg(test)]
 mod tests {
+    use tokio::{
+        io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+        net::UnixListener,
+    };
+
     use super::*;
+
+    /// Yanks two nodes at a monitor whose main loop answers or hangs, and returns how each command was sent.
+    async fn yanks(main_loop_hangs: bool) -> Vec<&'static str> {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("qmp");
+        let listener = UnixListener::bind(&path).unwrap();
+        let monitor = async {
+            let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+            writer.write_all(b"{\"QMP\": {\"capabilities\": [\"oob\"]}}\n").await.unwrap();
+            let (mut lines, mut seen) = (BufReader::new(reader).lines(), Vec::new());
+            while let Some(line) = lines.next_line().await.unwrap() {
+                let request: Value = serde_json::from_str(&line).unwrap();
+                seen.extend(["execute", "exec-oob"].into_iter().find(|way| request[way] == "yank"));
+                if !main_loop_hangs || request["execute"] != "yank" {
+                    let answer = json!({ "return": {}, "id": request["id"] });
+                    writer.write_all(format!("{answer}\n").as_bytes()).await.unwrap();
+                }
+            }
+            seen
+        };
+        let daemon = async {
+            let client = Qmp::connect(&path).await.unwrap();
+            yank(&client, "n-1").await;
+            yank(&client, "n-2").await;
+            client.close().await;
+        };
+        tokio::join!(monitor, daemon).0
+    }
+
+    #[tokio::test]
+    async fn a_yank_goes_out_of_band_only_if_the_main_loop_hangs() {
+        assert_eq!(yanks(false).await, ["execute", "execute"]);
+        assert_eq!(yanks(true).await, ["execute", "exec-oob", "exec-oob"]);
+    }
 
     #[test]
     fn names_fit_and_tell_copies_apart() {
