@@ -24,8 +24,9 @@ fn the_last_copy_is_neither_deleted_nor_left_for_a_missing_one() {
     fs::remove_file(&replica).unwrap();
     cluster.gnt("instance failover -f web1").exits(1);
     cluster.gnt("instance failover -f --ignore-consistency web1").exits(1).says(&["replace-disks -s web1"]);
-    cluster.gnt("cluster verify").exits(1).says(&["replace-disks -s web1"]);
+    // A verification skips an instance that changes meanwhile.
     shows(&cluster, "instance info web1", "inconsistent");
+    cluster.gnt("cluster verify").exits(1).says(&["replace-disks -s web1"]);
     cluster.ok("instance start web1");
     cluster.gnt("instance sync-mirrors web1").exits(1).says(&["replace-disks -s web1"]);
     cluster.ok("instance replace-disks -s web1");
