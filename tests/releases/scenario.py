@@ -142,6 +142,8 @@ def build(hosts):
     for number in [1, 2, 3, 4]:
         hosts.start("noded", number)
     hosts.start("masterd", 1)
+    # Its socket exists before it serves, and `gnt` exits with 3 until then.
+    wait_for("the master serves", lambda: hosts.run("gnt", "node", "list").returncode != 3)
     hosts.gnt("cluster init --hypervisor fake dev")
     for number in [2, 3, 4]:
         token = hosts.gnt("node token create")["token"]
