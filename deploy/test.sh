@@ -3,8 +3,7 @@
 #
 #   deploy/test.sh          the lints, and every feature at least once
 #   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists, and a full Debian guest
-#   deploy/test.sh --long   both, with full counts where a test repeats something, upgrades from builds of the releases, QEMU 10,
-#                           an installation with Cargo, and all failure schedules with real guests
+#   deploy/test.sh --long   both, with full counts where a test repeats something, and the tests that tests/long.txt lists
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -68,11 +67,12 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     cargo build --quiet --release --workspace
 fi
 
-# The tiers are complements, so together they run every test.
+# No test is in both of the first two tiers, and the third has all.
 labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
+not_long=$(sed 's/ *#.*//; /^$/d; s/^/--skip /' tests/long.txt)
 case "${1-}" in
-'') selection=$(echo "$labs" | sed 's/^/--skip /') ;;
---labs) selection="$labs --skip upgrade::real_releases --skip migrates_to_qemu_10 --skip packages::cargo_install --skip schedules::long_ --skip copy_failures::long:: --skip plans_for_larger" ;;
+'') selection="$(echo "$labs" | sed 's/^/--skip /') $not_long" ;;
+--labs) selection="$labs $not_long" ;;
 --long) selection= ;;
 esac
 
