@@ -11,7 +11,7 @@ use tokio::{runtime::Handle, task::spawn_blocking, time::sleep};
 use uuid::Uuid;
 
 use crate::{
-    hypervisor::MoveEnd,
+    hypervisor::{HypervisorError, MoveEnd},
     node::Node,
     storage::{Access, DiskAddress, PoolQuery, PoolSet, StorageError, Task, Volume},
 };
@@ -144,7 +144,12 @@ pub(crate) fn perform(
         VolumeCall::Fence { node, volumes } => each(volumes, &|it| it.fence(node.as_str()))?,
         VolumeCall::MoveStart(disks) => {
             let opened = || record_clients(on, disks.instance, disks.volumes.iter().map(|(_, new)| new));
-            moves(disks.instance).start_move(disks, &opened, task.tell, task.cancel)?;
+            match moves(disks.instance).start_move(disks, &opened, task.tell, task.cancel) {
+                Err(error @ HypervisorError::NotRunning(_)) => {
+                    return Err(format!("{error}: start the instance or shut it down first").into());
+                }
+                started => started?,
+            }
         }
         VolumeCall::MoveCommit(disks) => moves(disks.instance).end_move(disks, MoveEnd::Commit)?,
         VolumeCall::MoveAbort(disks) => moves(disks.instance).end_move(disks, MoveEnd::Abort)?,

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::{Plan, Refusal, Step, StepKind, lookup};
 use crate::{
-    calls::{Call, Cleanup, Image, MasterCall, MirrorCall, NodeCall, Sync},
+    calls::{Call, Cleanup, Image, MasterCall, MirrorCall, NodeCall, Sync, VolumeCall},
     devices::Device,
     model::{Cluster, Disk, Instance},
     names::NodeName,
@@ -87,6 +87,12 @@ fn survivor<'a>(
         // A removal of the instance keeps nothing.
         let is_needed = !is_destroyed(&old.volume) && old.mirrors.iter().any(|it| is_destroyed(&it.volume));
         return is_needed.then_some((&before.primary, &old.volume));
+    }
+    // A live move ends the mirrors before it reads the disk.
+    let is_live_move =
+        |call: &Call| matches!(call, Call::Node(_, NodeCall::Volume(VolumeCall::MoveStart(_))));
+    if !old.mirrors.is_empty() && calls().any(is_live_move) {
+        return Some((&before.primary, &old.volume));
     }
     // Any other new volume is filled by the guest, from a snapshot, or not at all.
     copies()

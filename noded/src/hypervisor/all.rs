@@ -70,7 +70,7 @@ impl Hypervisors {
         HypervisorKind::ALL.into_iter().map(|kind| self.of_kind(kind))
     }
 
-    /// The hypervisor that knows a guest; of one that none knows the fake one says so.
+    /// Returns the hypervisor that knows a guest, or else the fake one, which must not report a copy of its disks as done.
     pub fn of_guest(&self, instance: Uuid) -> &dyn Hypervisor {
         self.all().find(|hypervisor| hypervisor.knows(instance)).unwrap_or(&self.fake)
     }

@@ -183,12 +183,13 @@ fn device_to_release(guest: &GuestSpec, action: Action<'_>) -> Option<String> {
 impl DiskMoves for Fake {
     fn start_move(
         &self,
-        _: &DiskMove,
+        disks: &DiskMove,
         _: &dyn Fn() -> Result<(), StorageError>,
         _: ProgressFn<'_>,
         _: &Cancel,
     ) -> Result<(), HypervisorError> {
-        Ok(())
+        // It also gets the calls for real guests that the node does not know. Nobody has copied their disks.
+        self.read_up(disks.instance)?.map(drop).ok_or(HypervisorError::NotRunning(disks.instance))
     }
 
     fn end_move(&self, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {

@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf};
 use super::{byte, mirrored, power_off, shows};
 use crate::{
     cluster::{Cluster, wait_for},
-    guests::pairs,
+    guests::{disk_file, has_status, pairs},
 };
 
 #[test]
@@ -84,4 +84,29 @@ fn a_delayed_deletion_waits_for_an_offline_primary_and_follows_a_rename() {
     cluster.ok("node modify --offline no node2");
     wait_for("the replica is deleted", || !replica.exists());
     assert_eq!(byte(&disk), 1);
+}
+
+#[test]
+fn the_disks_of_a_vanished_guest_are_not_moved_live() {
+    let cluster = mirrored();
+    cluster.ok("instance modify -B on_failure=none web1");
+    let (disk, replica) = pairs(&cluster, "web1").remove(0);
+    // As after a reinstallation, the node knows no guest of an instance that is marked up.
+    power_off(&cluster, 2);
+    fs::remove_dir_all(cluster.node_dir(2).join("state/node/qemu")).unwrap();
+    cluster.devcluster(&["start", "node2"]).exits(0);
+    has_status(&cluster, "web1", "ERROR_down");
+    let convert = || cluster.gnt("instance modify -t sharedfile web1").exits(1);
+
+    let aside = disk.with_extension("aside");
+    fs::rename(&disk, &aside).unwrap();
+    convert().says(&["replace-disks -p web1"]);
+    fs::rename(&aside, &disk).unwrap();
+    convert().says(&["is not running", "shut it down"]);
+    assert_eq!((byte(&disk), byte(&replica)), (1, 1));
+
+    cluster.ok("instance shutdown web1");
+    cluster.ok("instance modify -t sharedfile web1");
+    cluster.ok("instance modify -t file web1");
+    assert_eq!(byte(&disk_file(&cluster, "node2", &cluster.instance("web1").disks[0].uuid)), 1);
 }
