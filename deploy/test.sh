@@ -2,8 +2,8 @@
 # Installs what the tests need and runs them. docs/development.md describes the tiers.
 #
 #   deploy/test.sh          the lints, and every feature at least once
-#   deploy/test.sh --labs   the slow variations, which tests/labs.txt lists, and a full Debian guest
-#   deploy/test.sh --long   both, with full counts where a test repeats something, and the tests that tests/long.txt lists
+#   deploy/test.sh --labs   the slow variations, in modules named `labs`, and a full Debian guest
+#   deploy/test.sh --long   both, with full counts where a test repeats something, and the modules named `long`
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -67,12 +67,11 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     cargo build --quiet --release --workspace
 fi
 
-# No test is in both of the first two tiers, and the third has all.
-labs=$(sed 's/ *#.*//; /^$/d' tests/labs.txt)
-not_long=$(sed 's/ *#.*//; /^$/d; s/^/--skip /' tests/long.txt)
+step "tiers"
+tests/tiers.sh check
 case "${1-}" in
-'') selection="$(echo "$labs" | sed 's/^/--skip /') $not_long" ;;
---labs) selection="$labs $not_long" ;;
+'') selection=$(tests/tiers.sh first) ;;
+--labs) selection=$(tests/tiers.sh labs) ;;
 --long) selection= ;;
 esac
 

@@ -162,26 +162,6 @@ pub(crate) fn write_set(set: &Path, folder: &Path) {
 }
 
 #[test]
-fn scripts_written_for_ganeti_3_do_here_what_they_are_for() {
-    if !rustix::process::geteuid().is_root() {
-        let all = INSTALLED.iter().chain(ON_MASTER).map(|(script, ..)| *script);
-        let left_out: Vec<&str> = all.filter(|script| !ANYWHERE.contains(script)).collect();
-        return not_run(&format!(
-            "hook scripts that compare host names: this needs root, for `muster-devcluster up --isolate`: {}",
-            left_out.join(", ")
-        ));
-    }
-    let site = Site::new(named_cluster(3), 3, |_| true);
-    made(&site);
-    started_and_stopped(&site);
-    moved(&site);
-    changed(&site);
-    removed(&site);
-    crowded(&site);
-    joined(&site);
-}
-
-#[test]
 fn scripts_that_compare_no_host_names_do_it_without_root_too() {
     let site = Site::new(cluster(2), 2, |script| ANYWHERE.contains(&script));
     site.ok(ADD);
@@ -384,4 +364,28 @@ fn joined(site: &Site) {
     assert_eq!(site.lines("roles.node3"), ["OP_NODE_ADD post node3: target"]);
     assert_eq!(site.lines("roles.node1").pop().unwrap(), "OP_NODE_ADD post node3: master");
     site.cluster.ok("cluster verify");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn scripts_written_for_ganeti_3_do_here_what_they_are_for() {
+        if !rustix::process::geteuid().is_root() {
+            let all = INSTALLED.iter().chain(ON_MASTER).map(|(script, ..)| *script);
+            let left_out: Vec<&str> = all.filter(|script| !ANYWHERE.contains(script)).collect();
+            return not_run(&format!(
+                "hook scripts that compare host names: this needs root, for `muster-devcluster up --isolate`: {}",
+                left_out.join(", ")
+            ));
+        }
+        let site = Site::new(named_cluster(3), 3, |_| true);
+        made(&site);
+        started_and_stopped(&site);
+        moved(&site);
+        changed(&site);
+        removed(&site);
+        crowded(&site);
+        joined(&site);
+    }
 }

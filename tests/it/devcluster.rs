@@ -35,31 +35,6 @@ fn the_tab_key_completes_commands_and_names(cluster: &Cluster) {
 }
 
 #[test]
-fn the_bench_runs_again_after_one_that_was_killed_and_leaves_nothing_behind() {
-    let cluster = Cluster::up(3);
-    let bench = |rounds: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-        command.arg("--dir").arg(cluster.dir()).args(["--clients", "2", "--jobs", "2", "--rounds", rounds]);
-        command
-    };
-    let mut killed = bench("100000").spawn().unwrap();
-    wait_for("it works", || cluster.jobs().len() > 20);
-    killed.kill().unwrap();
-    killed.wait().unwrap();
-    for _ in 0..2 {
-        run(bench("2")).exits(0).says(&[
-            "run-parts",
-            "bare gRPC calls",
-            "xargs -P2",
-            "fdatasync",
-            "jobs of 2 clients",
-        ]);
-        assert!(cluster.jobs().iter().all(|job| job.reason != "muster-bench"));
-        assert_eq!(cluster.instances().len(), 0);
-    }
-}
-
-#[test]
 fn the_quickstart_leaves_other_directories_alone() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("thesis.txt");
@@ -203,24 +178,65 @@ fn a_cluster_ends_with_the_process_it_was_made_for() {
     });
 }
 
-#[test]
-fn the_bench_measures_many_nodes_beside_a_baseline() {
-    let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
-    let (cluster, baseline) = (up("5"), up("3"));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-    command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
-    command.args(["--many-nodes", "--rounds", "1"]);
-    let figures =
-        ["adding node 5", "one script on each of 4 nodes", "idle master", "master's death", "the baseline"];
-    run(command).exits(0).says(&figures);
-    assert_eq!(cluster.nodes().len(), 5);
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn the_bench_measures_the_pages_of_the_console() {
-    let cluster = Cluster::up(3);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-    command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
-    run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
-    assert_eq!(cluster.instances().len(), 5);
+    #[test]
+    fn the_bench_runs_again_after_one_that_was_killed_and_leaves_nothing_behind() {
+        let cluster = Cluster::up(3);
+        let bench = |rounds: &str| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+            command.arg("--dir").arg(cluster.dir()).args([
+                "--clients",
+                "2",
+                "--jobs",
+                "2",
+                "--rounds",
+                rounds,
+            ]);
+            command
+        };
+        let mut killed = bench("100000").spawn().unwrap();
+        wait_for("it works", || cluster.jobs().len() > 20);
+        killed.kill().unwrap();
+        killed.wait().unwrap();
+        for _ in 0..2 {
+            run(bench("2")).exits(0).says(&[
+                "run-parts",
+                "bare gRPC calls",
+                "xargs -P2",
+                "fdatasync",
+                "jobs of 2 clients",
+            ]);
+            assert!(cluster.jobs().iter().all(|job| job.reason != "muster-bench"));
+            assert_eq!(cluster.instances().len(), 0);
+        }
+    }
+
+    #[test]
+    fn the_bench_measures_many_nodes_beside_a_baseline() {
+        let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
+        let (cluster, baseline) = (up("5"), up("3"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
+        command.args(["--many-nodes", "--rounds", "1"]);
+        let figures = [
+            "adding node 5",
+            "one script on each of 4 nodes",
+            "idle master",
+            "master's death",
+            "the baseline",
+        ];
+        run(command).exits(0).says(&figures);
+        assert_eq!(cluster.nodes().len(), 5);
+    }
+
+    #[test]
+    fn the_bench_measures_the_pages_of_the_console() {
+        let cluster = Cluster::up(3);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
+        run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
+        assert_eq!(cluster.instances().len(), 5);
+    }
 }

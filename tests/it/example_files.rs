@@ -82,31 +82,6 @@ fn windows_accept_the_usual_times() {
 }
 
 #[test]
-fn windows_accept_the_usual_days() {
-    let site = Site::new();
-    for (days, expected) in [
-        ("1-5", "MTWTF--"),
-        ("Mon-Fri", "MTWTF--"),
-        ("mon,wed", "M-W----"),
-        ("Sat, Sun", "-----SS"),
-        ("Fri-Mon", "M---FSS"),
-        ("Tuesday - THURSDAY, 6", "-TWT-S-"),
-        ("0", "------S"),
-        ("7", "------S"),
-        ("0-2", "MT----S"),
-        ("6-0", "-----SS"),
-        ("0-7", "MTWTFSS"),
-        ("*", "MTWTFSS"),
-    ] {
-        let open = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map(|day| {
-            let output = site.window(format!("{days} 9-17").as_bytes(), &format!("{day} 12:00"));
-            if output.status.success() { &day[..1] } else { "-" }
-        });
-        assert_eq!(open.concat(), expected, "{days}");
-    }
-}
-
-#[test]
 fn a_window_across_midnight_belongs_to_the_day_on_which_it_began() {
     let site = Site::new();
     site.check_window("1-7 1800-0600", &["Mon 18:46", "Mon 05:59"], &["Mon 06:00", "Mon 17:59"]);
@@ -201,5 +176,34 @@ fn every_value_stays_in_its_field_of_the_audit_log() {
             .exits(0);
         let line = format!("x job=x op=x target=x status=x by={expected}\n");
         assert_eq!(fs::read_to_string(&log).unwrap(), line.repeat(SHELLS.len()));
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn windows_accept_the_usual_days() {
+        let site = Site::new();
+        for (days, expected) in [
+            ("1-5", "MTWTF--"),
+            ("Mon-Fri", "MTWTF--"),
+            ("mon,wed", "M-W----"),
+            ("Sat, Sun", "-----SS"),
+            ("Fri-Mon", "M---FSS"),
+            ("Tuesday - THURSDAY, 6", "-TWT-S-"),
+            ("0", "------S"),
+            ("7", "------S"),
+            ("0-2", "MT----S"),
+            ("6-0", "-----SS"),
+            ("0-7", "MTWTFSS"),
+            ("*", "MTWTFSS"),
+        ] {
+            let open = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map(|day| {
+                let output = site.window(format!("{days} 9-17").as_bytes(), &format!("{day} 12:00"));
+                if output.status.success() { &day[..1] } else { "-" }
+            });
+            assert_eq!(open.concat(), expected, "{days}");
+        }
     }
 }

@@ -181,26 +181,6 @@ fn die_at(cluster: &Cluster, point: &str, round: usize) -> bool {
 }
 
 #[test]
-fn no_job_is_lost_at_a_failpoint_of_the_first_part() {
-    die_at_each_point_of_part(0);
-}
-
-#[test]
-fn no_job_is_lost_at_a_failpoint_of_the_second_part() {
-    die_at_each_point_of_part(1);
-}
-
-#[test]
-fn no_job_is_lost_at_a_failpoint_of_the_third_part() {
-    die_at_each_point_of_part(2);
-}
-
-#[test]
-fn no_job_is_lost_at_a_failpoint_of_the_fourth_part() {
-    die_at_each_point_of_part(3);
-}
-
-#[test]
 fn a_repeated_submission_after_a_crash_is_one_job() {
     let cluster = Cluster::up(1);
     let request = || v1::SubmitRequest {
@@ -246,4 +226,28 @@ fn a_master_whose_engine_panics_ends_and_the_next_one_finishes_the_job() {
     assert!(cluster.log("master").contains("the job engine panicked"));
     wait_for("the instance is there", || cluster.gnt("instance info web1").status.success());
     client.finish();
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn no_job_is_lost_at_a_failpoint_of_the_first_part() {
+        die_at_each_point_of_part(0);
+    }
+
+    #[test]
+    fn no_job_is_lost_at_a_failpoint_of_the_second_part() {
+        die_at_each_point_of_part(1);
+    }
+
+    #[test]
+    fn no_job_is_lost_at_a_failpoint_of_the_third_part() {
+        die_at_each_point_of_part(2);
+    }
+
+    #[test]
+    fn no_job_is_lost_at_a_failpoint_of_the_fourth_part() {
+        die_at_each_point_of_part(3);
+    }
 }

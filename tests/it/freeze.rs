@@ -56,24 +56,6 @@ fn calls_of(cluster: &Cluster, job: u64) -> Vec<String> {
 }
 
 #[test]
-fn a_step_sent_to_a_frozen_node_has_no_effect_when_it_thaws() {
-    let cluster = cluster_with_web1();
-    freeze_before_the_step(&cluster, &stop(&cluster));
-    cluster.gnt("instance shutdown web1").exits(1).says(&["node2"]);
-    let job = cluster.last_job().id;
-    for (node, name) in [(1, "10-wait"), (2, "10-freeze")] {
-        cluster.unscript(node, PRE, name);
-    }
-    // A newer job makes good what the other one may have left, and starts the guest.
-    cluster.devcluster(&["resume", "node2"]).exits(0);
-    cluster.ok("instance start web1");
-    wait_for("node2 sees that it was frozen", || was_frozen(&cluster));
-    assert_eq!(calls_of(&cluster, job), Vec::<String>::new(), "nothing of the job that is over was begun");
-    assert_ne!(calls_of(&cluster, cluster.last_job().id), Vec::<String>::new());
-    cluster.ok("instance shutdown web1");
-}
-
-#[test]
 fn a_step_sent_to_a_node_that_is_frozen_for_a_short_time_is_repeated() {
     let cluster = cluster_with_web1();
     freeze_before_the_step(&cluster, &freeze(&cluster, SHORT_S));
@@ -110,4 +92,30 @@ fn a_freeze_while_nothing_is_under_way_does_not_matter() {
     assert_eq!(warnings(&cluster.last_job()), Vec::<String>::new());
     assert!(was_frozen(&cluster));
     cluster.ok("instance start web1");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_step_sent_to_a_frozen_node_has_no_effect_when_it_thaws() {
+        let cluster = cluster_with_web1();
+        freeze_before_the_step(&cluster, &stop(&cluster));
+        cluster.gnt("instance shutdown web1").exits(1).says(&["node2"]);
+        let job = cluster.last_job().id;
+        for (node, name) in [(1, "10-wait"), (2, "10-freeze")] {
+            cluster.unscript(node, PRE, name);
+        }
+        // A newer job makes good what the other one may have left, and starts the guest.
+        cluster.devcluster(&["resume", "node2"]).exits(0);
+        cluster.ok("instance start web1");
+        wait_for("node2 sees that it was frozen", || was_frozen(&cluster));
+        assert_eq!(
+            calls_of(&cluster, job),
+            Vec::<String>::new(),
+            "nothing of the job that is over was begun"
+        );
+        assert_ne!(calls_of(&cluster, cluster.last_job().id), Vec::<String>::new());
+        cluster.ok("instance shutdown web1");
+    }
 }

@@ -102,42 +102,6 @@ fn travelled(report: &Value) -> Vec<(u64, u64, bool)> {
 }
 
 #[test]
-fn of_many_files_only_the_changed_one_travels() {
-    let sets = Sets::up(&["--nodes", "3"]);
-    assert_eq!(sets.used(), ["none"; 3]);
-    for number in 0..FILES {
-        sets.put(&format!("lib/data/{number:04}"), &format!("file {number}\n"));
-    }
-    let all: u64 = (0..FILES).map(|number| u64::try_from(format!("file {number}\n").len()).unwrap()).sum();
-    let count = u64::try_from(FILES).unwrap();
-    let first = sets.sync("");
-    assert_eq!(travelled(&first), [(count, all, true); 3]);
-    let digest = text(&first["digest"]);
-    assert_eq!(sets.used(), vec![digest[..12].to_owned(); 3]);
-    assert_eq!(travelled(&sets.sync("")), [(0, 0, false); 3], "nothing has changed");
-
-    sets.put("lib/data/0277", "another content\n");
-    let second = sets.sync("");
-    assert_eq!(travelled(&second), [(1, 16, true); 3]);
-    eprintln!("{FILES} files with {all} bytes, one changed: 1 file with 16 bytes went to each of 3 nodes");
-    for node in 1..=3 {
-        let current = sets.current(node);
-        assert_eq!(fs::read_to_string(current.join("lib/data/0277")).unwrap(), "another content\n");
-        assert_eq!(fs::read_to_string(current.join("lib/data/0278")).unwrap(), "file 278\n");
-    }
-    assert_eq!(travelled(&sets.sync("--full"))[0].0, count, "all travel again where that is asked for");
-    sets.cluster.ok("hooks diff").says(&["same"]);
-
-    // What somebody changes on a node is seen, and made good by the next sync.
-    fs::write(sets.current(2).join("lib/data/0001"), "mine").unwrap();
-    sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: content differs"]);
-    sets.cluster.gnt("cluster verify").exits(1).says(&["ENODEHOOKSET", "lib/data/0001"]);
-    let repaired = travelled(&sets.sync(""));
-    assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
-    sets.cluster.ok("hooks diff");
-}
-
-#[test]
 fn scripts_of_the_set_run_beside_the_nodes_own() {
     let sets = Sets::up(&["--nodes", "3"]);
     let cluster = &sets.cluster;
@@ -394,40 +358,86 @@ fn whole_set(current: &Path) -> (char, usize) {
     (letters.into_iter().next().unwrap(), count)
 }
 
-#[test]
-fn a_node_killed_in_the_middle_of_a_sync_has_the_old_set_or_the_new() {
-    let sets = Sets::up(&["--nodes", "2"]);
-    let cluster = &sets.cluster;
-    let fill = |letter: char| {
-        for number in 0..KILL_FILES {
-            sets.put(&format!("lib/{number}"), &format!("{letter}{number}"));
+mod labs {
+    use super::*;
+
+    #[test]
+    fn of_many_files_only_the_changed_one_travels() {
+        let sets = Sets::up(&["--nodes", "3"]);
+        assert_eq!(sets.used(), ["none"; 3]);
+        for number in 0..FILES {
+            sets.put(&format!("lib/data/{number:04}"), &format!("file {number}\n"));
         }
-    };
-    fill('a');
-    let begin = Instant::now();
-    sets.sync("");
-    let mut killed_after = begin.elapsed();
-    assert_eq!(whole_set(&sets.current(2)), ('a', KILL_FILES));
-    let mut found = BTreeSet::new();
-    for round in 0..KILLS_MAX {
-        if round >= KILLS && found.len() == 2 {
-            break;
+        let all: u64 =
+            (0..FILES).map(|number| u64::try_from(format!("file {number}\n").len()).unwrap()).sum();
+        let count = u64::try_from(FILES).unwrap();
+        let first = sets.sync("");
+        assert_eq!(travelled(&first), [(count, all, true); 3]);
+        let digest = text(&first["digest"]);
+        assert_eq!(sets.used(), vec![digest[..12].to_owned(); 3]);
+        assert_eq!(travelled(&sets.sync("")), [(0, 0, false); 3], "nothing has changed");
+
+        sets.put("lib/data/0277", "another content\n");
+        let second = sets.sync("");
+        assert_eq!(travelled(&second), [(1, 16, true); 3]);
+        eprintln!(
+            "{FILES} files with {all} bytes, one changed: 1 file with 16 bytes went to each of 3 nodes"
+        );
+        for node in 1..=3 {
+            let current = sets.current(node);
+            assert_eq!(fs::read_to_string(current.join("lib/data/0277")).unwrap(), "another content\n");
+            assert_eq!(fs::read_to_string(current.join("lib/data/0278")).unwrap(), "file 278\n");
         }
-        let letter = if round % 2 == 0 { 'b' } else { 'a' };
-        fill(letter);
-        let old = whole_set(&sets.current(2)).0;
-        let running = cluster.begin("hooks sync");
-        std::thread::sleep(killed_after);
-        cluster.devcluster(&["kill", "node2"]).exits(0);
-        let (now, count) = whole_set(&sets.current(2));
-        assert!((now == old || now == letter) && count == KILL_FILES, "round {round}: {now}, {count} files");
-        found.insert(now == letter);
-        // Nearer to the moment at which the new set takes the place of the old one.
-        killed_after = if now == letter { killed_after * 3 / 4 } else { killed_after * 5 / 4 };
-        cluster.devcluster(&["start", "node2"]).exits(0);
-        running.finish();
-        wait_for("the node has the new set", || whole_set(&sets.current(2)).0 == letter);
+        assert_eq!(travelled(&sets.sync("--full"))[0].0, count, "all travel again where that is asked for");
+        sets.cluster.ok("hooks diff").says(&["same"]);
+
+        // What somebody changes on a node is seen, and made good by the next sync.
+        fs::write(sets.current(2).join("lib/data/0001"), "mine").unwrap();
+        sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: content differs"]);
+        sets.cluster.gnt("cluster verify").exits(1).says(&["ENODEHOOKSET", "lib/data/0001"]);
+        let repaired = travelled(&sets.sync(""));
+        assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
+        sets.cluster.ok("hooks diff");
     }
-    cluster.ok("hooks diff");
-    assert_eq!(found.len(), 2, "all kills came too early, or all too late");
+
+    #[test]
+    fn a_node_killed_in_the_middle_of_a_sync_has_the_old_set_or_the_new() {
+        let sets = Sets::up(&["--nodes", "2"]);
+        let cluster = &sets.cluster;
+        let fill = |letter: char| {
+            for number in 0..KILL_FILES {
+                sets.put(&format!("lib/{number}"), &format!("{letter}{number}"));
+            }
+        };
+        fill('a');
+        let begin = Instant::now();
+        sets.sync("");
+        let mut killed_after = begin.elapsed();
+        assert_eq!(whole_set(&sets.current(2)), ('a', KILL_FILES));
+        let mut found = BTreeSet::new();
+        for round in 0..KILLS_MAX {
+            if round >= KILLS && found.len() == 2 {
+                break;
+            }
+            let letter = if round % 2 == 0 { 'b' } else { 'a' };
+            fill(letter);
+            let old = whole_set(&sets.current(2)).0;
+            let running = cluster.begin("hooks sync");
+            std::thread::sleep(killed_after);
+            cluster.devcluster(&["kill", "node2"]).exits(0);
+            let (now, count) = whole_set(&sets.current(2));
+            assert!(
+                (now == old || now == letter) && count == KILL_FILES,
+                "round {round}: {now}, {count} files"
+            );
+            found.insert(now == letter);
+            // Nearer to the moment at which the new set takes the place of the old one.
+            killed_after = if now == letter { killed_after * 3 / 4 } else { killed_after * 5 / 4 };
+            cluster.devcluster(&["start", "node2"]).exits(0);
+            running.finish();
+            wait_for("the node has the new set", || whole_set(&sets.current(2)).0 == letter);
+        }
+        cluster.ok("hooks diff");
+        assert_eq!(found.len(), 2, "all kills came too early, or all too late");
+    }
 }

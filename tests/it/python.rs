@@ -115,16 +115,6 @@ fn the_example_works(cluster: &Cluster, instance: &str) {
 }
 
 #[test]
-fn python_over_the_local_socket() {
-    let cluster = Cluster::up(2);
-    let target = format!("unix:{}", cluster.socket().display());
-    for (stubs, name) in [("generated", "web1"), ("proto", "web2"), ("reflection", "web3")] {
-        adds_and_is_denied(&cluster, &Way { target: target.clone(), stubs, certificate: None }, name);
-    }
-    the_example_works(&cluster, "web1");
-}
-
-#[test]
 fn python_over_tcp_with_a_client_certificate() {
     let cluster = Cluster::up(2);
     let dir = cluster.dir();
@@ -132,5 +122,19 @@ fn python_over_tcp_with_a_client_certificate() {
     let target = format!("{}:1810", cluster.address(1));
     for (stubs, name) in [("generated", "web1"), ("reflection", "web2")] {
         adds_and_is_denied(&cluster, &Way { target: target.clone(), stubs, certificate: Some(dir) }, name);
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn python_over_the_local_socket() {
+        let cluster = Cluster::up(2);
+        let target = format!("unix:{}", cluster.socket().display());
+        for (stubs, name) in [("generated", "web1"), ("proto", "web2"), ("reflection", "web3")] {
+            adds_and_is_denied(&cluster, &Way { target: target.clone(), stubs, certificate: None }, name);
+        }
+        the_example_works(&cluster, "web1");
     }
 }

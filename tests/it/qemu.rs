@@ -8,41 +8,6 @@ use crate::{
 };
 
 #[test]
-fn a_guest_that_ends_says_how_and_one_outlives_its_daemon() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t file -n node2 -s 16M -m 96M -o tiny -B on_failure=none web1");
-    booted(&cluster, 2, "web1", 1);
-    has_status(&cluster, "web1", "running");
-    ask(&cluster, "web1", "record write 3; record count\n", "RECORDS 3");
-
-    last_words(&cluster, "web1", "poweroff -f\n");
-    has_status(&cluster, "web1", "USER_down");
-    cluster.ok("cluster verify").says(&["warning: instance web1", "USER_down"]);
-    cluster.ok("instance start web1");
-    has_status(&cluster, "web1", "running");
-    booted(&cluster, 2, "web1", 1);
-
-    kill_process(pid(&cluster, 2, "web1"), Signal::KILL).unwrap();
-    has_status(&cluster, "web1", "ERROR_crashed");
-    cluster.gnt("cluster verify").exits(1).says(&["error: instance web1", "ERROR_crashed"]);
-    cluster.ok("instance start web1");
-    booted(&cluster, 2, "web1", 1);
-
-    let before = pid(&cluster, 2, "web1");
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    has_status(&cluster, "web1", "running");
-    assert_eq!(pid(&cluster, 2, "web1"), before);
-    ask(&cluster, "web1", "record count\n", "RECORDS 3");
-    cluster.ok("cluster verify");
-
-    // A guest ends with its cluster.
-    assert_eq!(processes(&cluster).len(), 1);
-    cluster.devcluster(&["down"]).exits(0);
-    assert_eq!(processes(&cluster), Vec::<i32>::new());
-}
-
-#[test]
 fn a_guest_is_rebooted_shut_down_moved_started_and_removed() {
     let cluster = cluster(2);
     cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
@@ -72,4 +37,43 @@ fn a_guest_is_rebooted_shut_down_moved_started_and_removed() {
     cluster.ok("instance remove -f web1");
     assert_eq!(processes(&cluster), Vec::<i32>::new());
     cluster.ok("cluster verify");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_guest_that_ends_says_how_and_one_outlives_its_daemon() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t file -n node2 -s 16M -m 96M -o tiny -B on_failure=none web1");
+        booted(&cluster, 2, "web1", 1);
+        has_status(&cluster, "web1", "running");
+        ask(&cluster, "web1", "record write 3; record count\n", "RECORDS 3");
+
+        last_words(&cluster, "web1", "poweroff -f\n");
+        has_status(&cluster, "web1", "USER_down");
+        cluster.ok("cluster verify").says(&["warning: instance web1", "USER_down"]);
+        cluster.ok("instance start web1");
+        has_status(&cluster, "web1", "running");
+        booted(&cluster, 2, "web1", 1);
+
+        kill_process(pid(&cluster, 2, "web1"), Signal::KILL).unwrap();
+        has_status(&cluster, "web1", "ERROR_crashed");
+        cluster.gnt("cluster verify").exits(1).says(&["error: instance web1", "ERROR_crashed"]);
+        cluster.ok("instance start web1");
+        booted(&cluster, 2, "web1", 1);
+
+        let before = pid(&cluster, 2, "web1");
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        has_status(&cluster, "web1", "running");
+        assert_eq!(pid(&cluster, 2, "web1"), before);
+        ask(&cluster, "web1", "record count\n", "RECORDS 3");
+        cluster.ok("cluster verify");
+
+        // A guest ends with its cluster.
+        assert_eq!(processes(&cluster).len(), 1);
+        cluster.devcluster(&["down"]).exits(0);
+        assert_eq!(processes(&cluster), Vec::<i32>::new());
+    }
 }

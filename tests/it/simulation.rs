@@ -34,20 +34,6 @@ fn seeds_keep_every_promise() {
     assert!(summary.masters >= 3 * summary.seeds / 2, "{} runs of the master", summary.masters);
 }
 
-/// Whatever one node answers, at any time: the master goes on, and jobs on other nodes end.
-#[test]
-fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
-    let options = Options { one_lies: true, ..Options::default() };
-    let summary = run_seeds(1, SEEDS / 2, &options, 1);
-    if let Some(failure) = summary.failures.first() {
-        let replayed = replay(failure.seed, &options);
-        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-    }
-    let succeeded = summary.outcomes.iter().filter(|(outcome, _)| outcome.ends_with(" success"));
-    let succeeded: u64 = succeeded.map(|(_, count)| count).sum();
-    assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);
-}
-
 /// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
 #[test]
 fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
@@ -61,18 +47,6 @@ fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
         [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
     println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
     assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
-}
-
-/// Hook rules P1 to P3, and the claims on capacity, while masters and nodes are killed.
-#[test]
-fn p1_placement_keeps_every_promise() {
-    let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
-    let summary = run_seeds(1, SEEDS / 4, &options, 1);
-    if let Some(failure) = summary.failures.first() {
-        let replayed = replay(failure.seed, &options);
-        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-    }
-    assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
 }
 
 /// Lists the names of a kind of call, which Serde's refusal of an unknown one contains.
@@ -143,30 +117,6 @@ fn an_overfull_node_is_seen() {
 #[test]
 fn a_commit_despite_a_deferral_is_seen() {
     first_caught(Mutation::IgnoresDeferrals, Checker::CommitFollowsVerdict, 1, SEEDS_MUTATED).unwrap();
-}
-
-#[test]
-fn a_missed_post_run_that_is_never_delivered_is_seen() {
-    seen(Checker::MissedPostRunIsDelivered);
-}
-
-#[test]
-fn post_runs_out_of_order_are_seen() {
-    seen_from(1_975, Checker::PostRunsKeepTheirOrder);
-}
-
-#[test]
-fn a_seed_gives_the_same_run_every_time() {
-    for seed in 1..20 {
-        let options = Options::default();
-        let (one, other) = (run_seed(seed, &options), replay(seed, &options));
-        assert_eq!(
-            (one.digest, one.events, one.jobs),
-            (other.digest, other.events, other.jobs),
-            "seed {seed}"
-        );
-        assert_eq!(other.trace, replay(seed, &options).trace, "seed {seed}");
-    }
 }
 
 /// A step may still run on its node when the master undoes it. Unless the node runs a job's calls in order, the
@@ -252,11 +202,6 @@ fn a_node_that_does_not_wait_for_its_disk_is_seen() {
     // Rare: the search begins where it was found.
     let report = first_caught(Mutation::SyncsNothing, Checker::CallTakesEffectOnce, 2_325, SEEDS_MUTATED);
     println!("seen with seed {}", report.expect("some seed shows it").seed);
-}
-
-#[test]
-fn a_second_run_beside_the_first_is_seen() {
-    seen_from(100, Checker::SecondRunWaitsForFirst);
 }
 
 #[test]
@@ -374,4 +319,67 @@ fn an_archived_job_that_is_lost_is_seen() {
 #[test]
 fn a_repair_that_leaves_something_is_seen() {
     seen_from(1_475, Checker::RepairLeavesNothing);
+}
+
+mod labs {
+    use super::*;
+
+    /// Whatever one node answers, at any time: the master goes on, and jobs on other nodes end.
+    #[test]
+    fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
+        let options = Options { one_lies: true, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 2, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        let succeeded = summary.outcomes.iter().filter(|(outcome, _)| outcome.ends_with(" success"));
+        let succeeded: u64 = succeeded.map(|(_, count)| count).sum();
+        assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);
+    }
+
+    /// Hook rules P1 to P3, and the claims on capacity, while masters and nodes are killed.
+    #[test]
+    fn p1_placement_keeps_every_promise() {
+        let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 4, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
+    }
+
+    #[test]
+    fn post_runs_out_of_order_are_seen() {
+        seen_from(1_975, Checker::PostRunsKeepTheirOrder);
+    }
+
+    #[test]
+    fn a_seed_gives_the_same_run_every_time() {
+        for seed in 1..20 {
+            let options = Options::default();
+            let (one, other) = (run_seed(seed, &options), replay(seed, &options));
+            assert_eq!(
+                (one.digest, one.events, one.jobs),
+                (other.digest, other.events, other.jobs),
+                "seed {seed}"
+            );
+            assert_eq!(other.trace, replay(seed, &options).trace, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_second_run_beside_the_first_is_seen() {
+        seen_from(100, Checker::SecondRunWaitsForFirst);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_missed_post_run_that_is_never_delivered_is_seen() {
+        seen(Checker::MissedPostRunIsDelivered);
+    }
 }

@@ -9,11 +9,6 @@ fn a_cancel_at_every_point_is_refused_or_changes_nothing() {
     cancel_everywhere(Interrupt::Cancel);
 }
 
-#[test]
-fn a_cancel_is_remembered_by_a_restarted_master() {
-    cancel_everywhere(Interrupt::CancelAndRestart);
-}
-
 fn cancel_everywhere(interrupt: Interrupt) {
     let (mut refused, mut followed) = (0, 0);
     for case in cases() {
@@ -48,5 +43,14 @@ fn a_waiting_job_is_canceled_at_once() {
         assert_eq!(drive.job().ending(), Some(Ending::Canceled), "{}", case.name);
         assert!(drive.job().is_unlocked(), "{}", case.name);
         drive.assert_unchanged();
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_cancel_is_remembered_by_a_restarted_master() {
+        cancel_everywhere(Interrupt::CancelAndRestart);
     }
 }

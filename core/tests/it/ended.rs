@@ -30,35 +30,6 @@ fn a_node_that_fell_silent_is_told_of_the_jobs_end() {
     assert!(told > 100, "only {told}");
 }
 
-/// Simulator, seed 501800: a start without an undo went on, and was carried out after the next job had stopped the guest.
-#[test]
-fn calls_and_post_scripts_end_with_a_job_that_gives_them_up() {
-    let (mut scripts, mut calls) = (0, 0);
-    for case in cases() {
-        for point in 0.. {
-            let interrupt = Some((point, Interrupt::RestartOften));
-            let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
-            if !drive.interrupted {
-                break;
-            }
-            let job = drive.job();
-            let too_often = job.interruptions >= INTERRUPTIONS_MAX;
-            if too_often && *drive.outcome() == Outcome::Success && !drive.prepared().nodes.post.is_empty() {
-                assert!(drive.ended.contains(&JOB), "{} point {point}", case.name);
-                scripts += 1;
-            }
-            let in_a_step = drive.job().log.iter().any(
-                |line| matches!(&line.entry, LogEntry::Text(text) if text.contains("at: steps (restart 3 of")),
-            );
-            if in_a_step && matches!(drive.outcome(), Outcome::Error(_)) {
-                assert_eq!(drive.stops, 1, "{} point {point}", case.name);
-                calls += 1;
-            }
-        }
-    }
-    assert!(scripts > 20 && calls > 20, "only {scripts} and {calls}");
-}
-
 /// Found from outside: the next job's scripts ran beside those of the job that was given up.
 #[test]
 fn a_job_that_is_given_up_holds_its_locks_until_its_scripts_have_ended() {
@@ -79,4 +50,40 @@ fn a_job_that_is_given_up_holds_its_locks_until_its_scripts_have_ended() {
         given_up += 1;
     }
     assert!(given_up > 10, "only {given_up}");
+}
+
+mod labs {
+    use super::*;
+
+    /// Simulator, seed 501800: a start without an undo went on, and was carried out after the next job had stopped the guest.
+    #[test]
+    fn calls_and_post_scripts_end_with_a_job_that_gives_them_up() {
+        let (mut scripts, mut calls) = (0, 0);
+        for case in cases() {
+            for point in 0.. {
+                let interrupt = Some((point, Interrupt::RestartOften));
+                let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
+                if !drive.interrupted {
+                    break;
+                }
+                let job = drive.job();
+                let too_often = job.interruptions >= INTERRUPTIONS_MAX;
+                if too_often
+                    && *drive.outcome() == Outcome::Success
+                    && !drive.prepared().nodes.post.is_empty()
+                {
+                    assert!(drive.ended.contains(&JOB), "{} point {point}", case.name);
+                    scripts += 1;
+                }
+                let in_a_step = drive.job().log.iter().any(
+                    |line| matches!(&line.entry, LogEntry::Text(text) if text.contains("at: steps (restart 3 of")),
+                );
+                if in_a_step && matches!(drive.outcome(), Outcome::Error(_)) {
+                    assert_eq!(drive.stops, 1, "{} point {point}", case.name);
+                    calls += 1;
+                }
+            }
+        }
+        assert!(scripts > 20 && calls > 20, "only {scripts} and {calls}");
+    }
 }

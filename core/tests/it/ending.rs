@@ -53,32 +53,6 @@ fn told_once(case: &Case, drive: &Drive, of: &str) {
 }
 
 #[test]
-fn global_post_runs_once_whatever_is_interrupted_and_where() {
-    let mut ends = 0;
-    // Every point with `--long`, else every third one, and others for each interruption.
-    let stride = if std::env::var_os("MUSTER_TEST_LONG").is_some() { 1 } else { 3 };
-    for case in cases() {
-        for (index, interrupt) in INTERRUPTS.into_iter().enumerate() {
-            for point in (index % stride..).step_by(stride) {
-                let faults = Faults { interrupt: Some((point, interrupt)), ..Faults::default() };
-                let drive = Drive::run(&case, faults);
-                if !drive.interrupted {
-                    break;
-                }
-                // Killed while its end was told: what was not begun then never begins.
-                if drive.killed_in == Some("end-hooks") && drive.cancel_refused.is_none() {
-                    assert!(global_posts(&drive).len() <= 1, "{}: {interrupt:?} {point}", case.name);
-                    continue;
-                }
-                told_once(&case, &drive, &format!("{interrupt:?} at {point}"));
-                ends += 1;
-            }
-        }
-    }
-    assert!(ends > 1_000 / stride, "only {ends} ends");
-}
-
-#[test]
 fn global_post_runs_once_whatever_fails() {
     let mut statuses = BTreeSet::new();
     for case in cases() {
@@ -184,5 +158,35 @@ fn without_a_global_directory_an_end_costs_no_call() {
         let is_unasked = !case.op.asks_global_scripts() || drive.local != case.local;
         assert_eq!(told, usize::from(is_unasked), "{}", case.name);
         assert!(drive.job().done());
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn global_post_runs_once_whatever_is_interrupted_and_where() {
+        let mut ends = 0;
+        // Every point with `--long`, else every third one, and others for each interruption.
+        let stride = if std::env::var_os("MUSTER_TEST_LONG").is_some() { 1 } else { 3 };
+        for case in cases() {
+            for (index, interrupt) in INTERRUPTS.into_iter().enumerate() {
+                for point in (index % stride..).step_by(stride) {
+                    let faults = Faults { interrupt: Some((point, interrupt)), ..Faults::default() };
+                    let drive = Drive::run(&case, faults);
+                    if !drive.interrupted {
+                        break;
+                    }
+                    // Killed while its end was told: what was not begun then never begins.
+                    if drive.killed_in == Some("end-hooks") && drive.cancel_refused.is_none() {
+                        assert!(global_posts(&drive).len() <= 1, "{}: {interrupt:?} {point}", case.name);
+                        continue;
+                    }
+                    told_once(&case, &drive, &format!("{interrupt:?} at {point}"));
+                    ends += 1;
+                }
+            }
+        }
+        assert!(ends > 1_000 / stride, "only {ends} ends");
     }
 }

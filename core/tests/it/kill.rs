@@ -15,17 +15,6 @@ fn a_kill_at_every_point_is_refused_or_ends_the_job() {
     kill_everywhere(Interrupt::Kill, 0);
 }
 
-#[test]
-fn a_kill_is_remembered_by_a_restarted_master() {
-    kill_everywhere(Interrupt::KillAndRestart, 0);
-}
-
-#[test]
-fn a_killed_job_is_blocked_until_its_node_confirms() {
-    let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
-    assert!(blocked > 50, "{blocked} jobs were blocked");
-}
-
 /// Kills each example at each point; gives how many jobs were blocked.
 fn kill_everywhere(interrupt: Interrupt, mute_stops: u32) -> u32 {
     let (mut refused, mut undone, mut committed, mut blocked) = (0, 0, 0, 0);
@@ -204,23 +193,42 @@ fn submission(id: u64, op: Op, context: SubmitContext) -> Input {
     Input::Submit(Box::new(Submission { context, ..Submission::example(id, op) }))
 }
 
-#[test]
-fn a_kill_in_a_phase_of_hooks_ends_its_scripts() {
-    let (mut in_pre, mut in_post) = (0, 0);
-    for case in cases() {
-        for point in 0.. {
-            let interrupt = Some((point, Interrupt::Kill));
-            let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
-            if !drive.interrupted {
-                break;
-            }
-            match drive.killed_in {
-                Some("pre-hooks") => in_pre += 1,
-                Some("post-hooks") => in_post += 1,
-                Some(_) | None => continue,
-            }
-            assert!(drive.ended.contains(&JOB), "{} point {point}: its scripts run on", case.name);
-        }
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_killed_job_is_blocked_until_its_node_confirms() {
+        let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
+        assert!(blocked > 50, "{blocked} jobs were blocked");
     }
-    assert!(in_pre > 50 && in_post > 50, "{in_pre} in pre, {in_post} in post");
+
+    #[test]
+    fn a_kill_in_a_phase_of_hooks_ends_its_scripts() {
+        let (mut in_pre, mut in_post) = (0, 0);
+        for case in cases() {
+            for point in 0.. {
+                let interrupt = Some((point, Interrupt::Kill));
+                let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
+                if !drive.interrupted {
+                    break;
+                }
+                match drive.killed_in {
+                    Some("pre-hooks") => in_pre += 1,
+                    Some("post-hooks") => in_post += 1,
+                    Some(_) | None => continue,
+                }
+                assert!(drive.ended.contains(&JOB), "{} point {point}: its scripts run on", case.name);
+            }
+        }
+        assert!(in_pre > 50 && in_post > 50, "{in_pre} in pre, {in_post} in post");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_kill_is_remembered_by_a_restarted_master() {
+        kill_everywhere(Interrupt::KillAndRestart, 0);
+    }
 }

@@ -277,11 +277,15 @@ fn twenty_scripts_need_few_runs() {
     assert!(most.is_empty(), "{most:?}");
 }
 
-#[test]
-fn scripts_that_all_get_in_each_others_way_are_given_up_in_time() {
-    let programs = OWN.iter().take(6).map(|line| vec![Op::Edit("/file", line)]).collect();
-    let mut all = Rehearsal::new(Machine::new(files(&[("/file", Some(""))]), programs));
-    let findings = at_once(&mut all);
-    assert!(findings.iter().any(|it| matches!(it.problem, Problem::NotAllTried { .. })), "{findings:#?}");
-    println!("{} runs in {} batches", all.scratch().runs_total(), all.scratch().batches);
+mod labs {
+    use super::*;
+
+    #[test]
+    fn scripts_that_all_get_in_each_others_way_are_given_up_in_time() {
+        let programs = OWN.iter().take(6).map(|line| vec![Op::Edit("/file", line)]).collect();
+        let mut all = Rehearsal::new(Machine::new(files(&[("/file", Some(""))]), programs));
+        let findings = at_once(&mut all);
+        assert!(findings.iter().any(|it| matches!(it.problem, Problem::NotAllTried { .. })), "{findings:#?}");
+        println!("{} runs in {} batches", all.scratch().runs_total(), all.scratch().batches);
+    }
 }

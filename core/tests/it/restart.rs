@@ -34,55 +34,6 @@ fn a_restart_at_every_point_gives_the_same_end() {
 }
 
 #[test]
-fn a_restart_while_a_failed_job_is_undone_gives_the_same_end() {
-    for case in cases() {
-        let plan = Drive::run(&case, Faults::default()).prepared().plan.clone();
-        let Some(last) = plan.steps.iter().rposition(|step| matches!(step.kind, StepKind::Undoable { .. }))
-        else {
-            continue;
-        };
-        let calls = [(last.to_string(), CallFault::FailAfter)];
-        for point in 0.. {
-            let interrupt = Some((point, Interrupt::Restart));
-            let drive =
-                Drive::run(&case, Faults { calls: calls.clone().into(), interrupt, ..Faults::default() });
-            if !drive.interrupted {
-                break;
-            }
-            assert!(matches!(drive.outcome(), Outcome::Error(_)), "{} point {point}", case.name);
-            drive.assert_unchanged();
-        }
-    }
-}
-
-#[test]
-fn a_job_interrupted_too_often_in_one_place_is_undone_or_carried_on() {
-    let (mut given_up, mut carried_on) = (0, 0);
-    for case in cases() {
-        for point in 0.. {
-            let interrupt = Some((point, Interrupt::RestartOften));
-            let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
-            if !drive.interrupted {
-                break;
-            }
-            match drive.outcome() {
-                Outcome::Success => {
-                    drive.assert_done();
-                    carried_on += 1;
-                }
-                Outcome::Error(error) => {
-                    assert_eq!(error.kind, ErrorKind::Interrupted, "{} point {point}", case.name);
-                    drive.assert_unchanged();
-                    given_up += 1;
-                }
-                Outcome::Canceled => panic!("{} point {point}: nobody canceled", case.name),
-            }
-        }
-    }
-    assert!(given_up > 100 && carried_on > 20, "{given_up} given up, {carried_on} carried on");
-}
-
-#[test]
 fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
     let cluster = examples::cluster();
     let limit_ms = cluster.resume_limit_ms;
@@ -126,42 +77,99 @@ fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
     assert!(ends(0, taken_ms + limit_ms + 1));
 }
 
-#[test]
-fn m9_after_a_change_of_master_at_every_point_each_job_ends_as_it_would() {
-    let (mut done, mut refused) = (0, 0);
-    for case in cases() {
-        let nodes = case.cluster.iter().flat_map(|cluster| cluster.nodes.values());
-        let others = nodes.filter(|node| node.name != case.local && !node.offline);
-        for elected in others.map(|node| &node.name) {
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_restart_while_a_failed_job_is_undone_gives_the_same_end() {
+        for case in cases() {
+            let plan = Drive::run(&case, Faults::default()).prepared().plan.clone();
+            let Some(last) =
+                plan.steps.iter().rposition(|step| matches!(step.kind, StepKind::Undoable { .. }))
+            else {
+                continue;
+            };
+            let calls = [(last.to_string(), CallFault::FailAfter)];
             for point in 0.. {
-                let interrupt = Some((point, Interrupt::Elect));
-                let drive = Drive::elect(&case, elected, Faults { interrupt, ..Faults::default() });
+                let interrupt = Some((point, Interrupt::Restart));
+                let drive =
+                    Drive::run(&case, Faults { calls: calls.clone().into(), interrupt, ..Faults::default() });
                 if !drive.interrupted {
                     break;
                 }
-                let place = format!("{} point {point}: {elected} is elected", case.name);
-                match drive.outcome() {
-                    Outcome::Success => {
-                        drive.check_world();
-                        done += 1;
-                    }
-                    // It would have taken the new master away, or was a failover itself.
-                    Outcome::Error(error) => {
-                        assert!(error.message.contains(elected.as_str()), "{place}: {}", error.message);
-                        assert!(!drive.job().committed, "{place}");
-                        refused += 1;
-                    }
-                    Outcome::Canceled => panic!("{place}: nobody canceled"),
-                }
-                // Whoever is the master when the pre phase ends was heard as such (hook rule R5).
-                let Some(master) = drive.asked_as_master() else { continue };
-                let heard = drive
-                    .hook_runs
-                    .iter()
-                    .any(|call| call.node == master && call.phase == HookPhase::Pre && call.global.is_some());
-                assert!(heard || !case.op.asks_global_scripts(), "{place}: {master} was not asked");
+                assert!(matches!(drive.outcome(), Outcome::Error(_)), "{} point {point}", case.name);
+                drive.assert_unchanged();
             }
         }
     }
-    assert!(done > 200 && refused > 5, "{done} done, {refused} refused");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_job_interrupted_too_often_in_one_place_is_undone_or_carried_on() {
+        let (mut given_up, mut carried_on) = (0, 0);
+        for case in cases() {
+            for point in 0.. {
+                let interrupt = Some((point, Interrupt::RestartOften));
+                let drive = Drive::run(&case, Faults { interrupt, ..Faults::default() });
+                if !drive.interrupted {
+                    break;
+                }
+                match drive.outcome() {
+                    Outcome::Success => {
+                        drive.assert_done();
+                        carried_on += 1;
+                    }
+                    Outcome::Error(error) => {
+                        assert_eq!(error.kind, ErrorKind::Interrupted, "{} point {point}", case.name);
+                        drive.assert_unchanged();
+                        given_up += 1;
+                    }
+                    Outcome::Canceled => panic!("{} point {point}: nobody canceled", case.name),
+                }
+            }
+        }
+        assert!(given_up > 100 && carried_on > 20, "{given_up} given up, {carried_on} carried on");
+    }
+
+    #[test]
+    fn m9_after_a_change_of_master_at_every_point_each_job_ends_as_it_would() {
+        let (mut done, mut refused) = (0, 0);
+        for case in cases() {
+            let nodes = case.cluster.iter().flat_map(|cluster| cluster.nodes.values());
+            let others = nodes.filter(|node| node.name != case.local && !node.offline);
+            for elected in others.map(|node| &node.name) {
+                for point in 0.. {
+                    let interrupt = Some((point, Interrupt::Elect));
+                    let drive = Drive::elect(&case, elected, Faults { interrupt, ..Faults::default() });
+                    if !drive.interrupted {
+                        break;
+                    }
+                    let place = format!("{} point {point}: {elected} is elected", case.name);
+                    match drive.outcome() {
+                        Outcome::Success => {
+                            drive.check_world();
+                            done += 1;
+                        }
+                        // It would have taken the new master away, or was a failover itself.
+                        Outcome::Error(error) => {
+                            assert!(error.message.contains(elected.as_str()), "{place}: {}", error.message);
+                            assert!(!drive.job().committed, "{place}");
+                            refused += 1;
+                        }
+                        Outcome::Canceled => panic!("{place}: nobody canceled"),
+                    }
+                    // Whoever is the master when the pre phase ends was heard as such (hook rule R5).
+                    let Some(master) = drive.asked_as_master() else { continue };
+                    let heard = drive.hook_runs.iter().any(|call| {
+                        call.node == master && call.phase == HookPhase::Pre && call.global.is_some()
+                    });
+                    assert!(heard || !case.op.asks_global_scripts(), "{place}: {master} was not asked");
+                }
+            }
+        }
+        assert!(done > 200 && refused > 5, "{done} done, {refused} refused");
+    }
 }

@@ -31,80 +31,6 @@ fn kill(pid: i32) {
 }
 
 #[tokio::test]
-async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {
-    let mut bench = Bench::start().await;
-    bench.call(disk_create()).await.unwrap();
-    bench.call(start(guest("small"))).await.unwrap();
-    let pid = bench.pid().await;
-    bench.is(RunState::Running).await;
-    bench.call(start(guest("small"))).await.unwrap();
-    assert_eq!(bench.processes(), [pid], "started twice it is one guest");
-    bench.booted(1).await;
-
-    let mut console = bench.console().await.unwrap();
-    console.enter("record write 2; echo $((6*7))");
-    console.says("ACK 2").await;
-    console.says("42").await;
-    let second = bench.console().await.map(drop).unwrap_err();
-    assert_eq!(second.code(), tonic::Code::FailedPrecondition, "{second}");
-    assert!(second.message().contains("is already in use"), "{second}");
-
-    bench.program.kill();
-    bench.program.begin().await;
-    let state = bench.program.state().await;
-    assert_eq!((state.guests[0].state(), state.guests[0].memory_mib), (RunState::Running, 96));
-    drop(console);
-
-    bench.call(reboot(120_000)).await.unwrap();
-    bench.booted(2).await;
-    assert_eq!((bench.processes(), bench.pid().await), (vec![pid], pid), "it is the same machine");
-    let mut console = bench.console().await.unwrap();
-    console.enter("record count");
-    console.says("RECORDS 2").await;
-
-    bench.call(stop(120_000)).await.unwrap();
-    let rest = console.rest().await.unwrap();
-    assert!(rest.contains("GUEST DOWN"), "it heard the power button: {rest}");
-    bench.nothing_is_left().await;
-    let closed = bench.console().await.map(drop).unwrap_err();
-    assert_eq!(closed.code(), tonic::Code::FailedPrecondition, "{closed}");
-    assert!(closed.message().contains("is not running"), "{closed}");
-}
-
-#[tokio::test]
-async fn a_guest_that_shuts_itself_down_is_told_from_one_that_crashed() {
-    let mut bench = Bench::start().await;
-    bench.call(disk_create()).await.unwrap();
-    bench.call(start(guest("small"))).await.unwrap();
-    bench.booted(1).await;
-    let mut console = bench.console().await.unwrap();
-    console.enter("poweroff -f");
-    bench.is(RunState::ShutDown).await;
-    console.rest().await.unwrap();
-    assert_eq!(bench.processes(), Vec::<i32>::new());
-
-    // The same while no daemon is there.
-    bench.call(start(guest("small"))).await.unwrap();
-    bench.booted(1).await;
-    let mut console = bench.console().await.unwrap();
-    console.enter("(sleep 1; poweroff -f) & echo so$((0))on");
-    console.says("so0on").await;
-    bench.program.kill();
-    bench.program.begin().await;
-    bench.is(RunState::ShutDown).await;
-    bench.program.kill();
-    bench.program.begin().await;
-    bench.is(RunState::ShutDown).await;
-
-    bench.call(start(guest("small"))).await.unwrap();
-    bench.is(RunState::Running).await;
-    kill(bench.pid().await);
-    bench.is(RunState::Crashed).await;
-    bench.call(stop(0)).await.unwrap();
-    bench.nothing_is_left().await;
-}
-
-#[tokio::test]
 async fn a_guest_that_does_not_follow_is_left_or_forced() {
     let bench = Bench::start().await;
     bench.call(disk_create()).await.unwrap();
@@ -133,44 +59,6 @@ async fn a_guest_that_does_not_follow_is_left_or_forced() {
 }
 
 #[tokio::test]
-async fn a_guest_that_hangs_is_ended_and_one_without_a_record_is_found() {
-    let mut bench = Bench::start().await;
-    bench.call(disk_create()).await.unwrap();
-    bench.call(start(Guest { generation: 3, ..guest("none") })).await.unwrap();
-    let pid = bench.pid().await;
-    // A parameter of a newer release must not make the guest look stale.
-    bench.program.kill();
-    let record = std::fs::read_to_string(bench.folder().join("guest.json")).unwrap();
-    std::fs::write(bench.folder().join("guest.json"), record.replace("maxmem", "unknown")).unwrap();
-    bench.program.begin().await;
-    let state = bench.program.state().await.guests.remove(0);
-    assert_eq!((state.state(), state.generation, state.spec.len()), (RunState::Running, 3, 0));
-    // Whatever the daemon has recorded: the process tells that the guest runs.
-    bench.program.kill();
-    std::fs::write(bench.folder().join("guest.json"), "{").unwrap();
-    bench.program.begin().await;
-    bench.is(RunState::Running).await;
-    bench.call(idle()).await.unwrap();
-    assert_eq!(bench.processes(), [pid]);
-    kill_process(Pid::from_raw(pid).unwrap(), Signal::STOP).unwrap();
-    bench.call(stop(0)).await.unwrap();
-    bench.nothing_is_left().await;
-
-    // A daemon that died before it had started QEMU leaves a record, and nothing that runs.
-    bench.call(idle()).await.unwrap();
-    let pid = bench.pid().await;
-    bench.program.kill();
-    kill(pid);
-    wait_for(async || bench.processes().is_empty().then_some(())).await;
-    bench.program.begin().await;
-    bench.is(RunState::Crashed).await;
-    bench.call(idle()).await.unwrap();
-    bench.is(RunState::Running).await;
-    bench.call(stop(0)).await.unwrap();
-    bench.nothing_is_left().await;
-}
-
-#[tokio::test]
 async fn a_guest_that_can_not_start_is_told_in_qemus_words() {
     let bench = Bench::start().await;
     let refused = bench.call(start(guest("small"))).await.unwrap_err();
@@ -195,4 +83,120 @@ async fn a_guest_that_can_not_start_is_told_in_qemus_words() {
     let refused = bench.call(idle()).await.unwrap_err();
     assert!(refused.contains("cannot start guest") && refused.contains(&uuid(2)), "{refused}");
     bench.nothing_is_left().await;
+}
+
+mod labs {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {
+        let mut bench = Bench::start().await;
+        bench.call(disk_create()).await.unwrap();
+        bench.call(start(guest("small"))).await.unwrap();
+        let pid = bench.pid().await;
+        bench.is(RunState::Running).await;
+        bench.call(start(guest("small"))).await.unwrap();
+        assert_eq!(bench.processes(), [pid], "started twice it is one guest");
+        bench.booted(1).await;
+
+        let mut console = bench.console().await.unwrap();
+        console.enter("record write 2; echo $((6*7))");
+        console.says("ACK 2").await;
+        console.says("42").await;
+        let second = bench.console().await.map(drop).unwrap_err();
+        assert_eq!(second.code(), tonic::Code::FailedPrecondition, "{second}");
+        assert!(second.message().contains("is already in use"), "{second}");
+
+        bench.program.kill();
+        bench.program.begin().await;
+        let state = bench.program.state().await;
+        assert_eq!((state.guests[0].state(), state.guests[0].memory_mib), (RunState::Running, 96));
+        drop(console);
+
+        bench.call(reboot(120_000)).await.unwrap();
+        bench.booted(2).await;
+        assert_eq!((bench.processes(), bench.pid().await), (vec![pid], pid), "it is the same machine");
+        let mut console = bench.console().await.unwrap();
+        console.enter("record count");
+        console.says("RECORDS 2").await;
+
+        bench.call(stop(120_000)).await.unwrap();
+        let rest = console.rest().await.unwrap();
+        assert!(rest.contains("GUEST DOWN"), "it heard the power button: {rest}");
+        bench.nothing_is_left().await;
+        let closed = bench.console().await.map(drop).unwrap_err();
+        assert_eq!(closed.code(), tonic::Code::FailedPrecondition, "{closed}");
+        assert!(closed.message().contains("is not running"), "{closed}");
+    }
+
+    #[tokio::test]
+    async fn a_guest_that_shuts_itself_down_is_told_from_one_that_crashed() {
+        let mut bench = Bench::start().await;
+        bench.call(disk_create()).await.unwrap();
+        bench.call(start(guest("small"))).await.unwrap();
+        bench.booted(1).await;
+        let mut console = bench.console().await.unwrap();
+        console.enter("poweroff -f");
+        bench.is(RunState::ShutDown).await;
+        console.rest().await.unwrap();
+        assert_eq!(bench.processes(), Vec::<i32>::new());
+
+        // The same while no daemon is there.
+        bench.call(start(guest("small"))).await.unwrap();
+        bench.booted(1).await;
+        let mut console = bench.console().await.unwrap();
+        console.enter("(sleep 1; poweroff -f) & echo so$((0))on");
+        console.says("so0on").await;
+        bench.program.kill();
+        bench.program.begin().await;
+        bench.is(RunState::ShutDown).await;
+        bench.program.kill();
+        bench.program.begin().await;
+        bench.is(RunState::ShutDown).await;
+
+        bench.call(start(guest("small"))).await.unwrap();
+        bench.is(RunState::Running).await;
+        kill(bench.pid().await);
+        bench.is(RunState::Crashed).await;
+        bench.call(stop(0)).await.unwrap();
+        bench.nothing_is_left().await;
+    }
+
+    #[tokio::test]
+    async fn a_guest_that_hangs_is_ended_and_one_without_a_record_is_found() {
+        let mut bench = Bench::start().await;
+        bench.call(disk_create()).await.unwrap();
+        bench.call(start(Guest { generation: 3, ..guest("none") })).await.unwrap();
+        let pid = bench.pid().await;
+        // A parameter of a newer release must not make the guest look stale.
+        bench.program.kill();
+        let record = std::fs::read_to_string(bench.folder().join("guest.json")).unwrap();
+        std::fs::write(bench.folder().join("guest.json"), record.replace("maxmem", "unknown")).unwrap();
+        bench.program.begin().await;
+        let state = bench.program.state().await.guests.remove(0);
+        assert_eq!((state.state(), state.generation, state.spec.len()), (RunState::Running, 3, 0));
+        // Whatever the daemon has recorded: the process tells that the guest runs.
+        bench.program.kill();
+        std::fs::write(bench.folder().join("guest.json"), "{").unwrap();
+        bench.program.begin().await;
+        bench.is(RunState::Running).await;
+        bench.call(idle()).await.unwrap();
+        assert_eq!(bench.processes(), [pid]);
+        kill_process(Pid::from_raw(pid).unwrap(), Signal::STOP).unwrap();
+        bench.call(stop(0)).await.unwrap();
+        bench.nothing_is_left().await;
+
+        // A daemon that died before it had started QEMU leaves a record, and nothing that runs.
+        bench.call(idle()).await.unwrap();
+        let pid = bench.pid().await;
+        bench.program.kill();
+        kill(pid);
+        wait_for(async || bench.processes().is_empty().then_some(())).await;
+        bench.program.begin().await;
+        bench.is(RunState::Crashed).await;
+        bench.call(idle()).await.unwrap();
+        bench.is(RunState::Running).await;
+        bench.call(stop(0)).await.unwrap();
+        bench.nothing_is_left().await;
+    }
 }

@@ -121,27 +121,31 @@ async fn a_guest_on_a_failing_disk_is_retried_until_its_write_completes() {
     assert_written(&host, "third");
 }
 
-#[tokio::test]
-async fn a_guest_is_not_resumed_during_a_migration_and_is_afterwards() {
-    let ca = new_ca();
-    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
-    one.disk(2).await;
-    two.disk(2).await;
-    one.bench.call(start(guest("small"))).await.unwrap();
-    one.bench.booted(1).await;
-    let mut console = one.bench.console().await.unwrap();
-    fail_a_write(&one, &mut console, "first").await;
-    let port = two.receive(Guest { generation: 1, ..guest("small") }, "node1").await.unwrap();
-    let options = muster_proto::v1::MigrateSend { port, sees_disks: true, ..Default::default() };
-    one.send_with(&two, options).await.unwrap();
-    limit_file_size(&one, 16).await;
-    let refused = one.bench.call(start(guest("small"))).await.unwrap_err();
-    assert!(refused.contains("paused for a migration"), "{refused}");
-    // The first automatic retry is due within this time.
-    tokio::time::sleep(Duration::from_secs(6)).await;
-    assert_eq!((status(&one).as_str(), io_error(&one).await), ("finish-migrate", Some(too_large())));
+mod labs {
+    use super::*;
 
-    one.cancel().await.unwrap();
-    console.says("first=0").await;
-    assert_written(&one, "first");
+    #[tokio::test]
+    async fn a_guest_is_not_resumed_during_a_migration_and_is_afterwards() {
+        let ca = new_ca();
+        let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+        one.disk(2).await;
+        two.disk(2).await;
+        one.bench.call(start(guest("small"))).await.unwrap();
+        one.bench.booted(1).await;
+        let mut console = one.bench.console().await.unwrap();
+        fail_a_write(&one, &mut console, "first").await;
+        let port = two.receive(Guest { generation: 1, ..guest("small") }, "node1").await.unwrap();
+        let options = muster_proto::v1::MigrateSend { port, sees_disks: true, ..Default::default() };
+        one.send_with(&two, options).await.unwrap();
+        limit_file_size(&one, 16).await;
+        let refused = one.bench.call(start(guest("small"))).await.unwrap_err();
+        assert!(refused.contains("paused for a migration"), "{refused}");
+        // The first automatic retry is due within this time.
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        assert_eq!((status(&one).as_str(), io_error(&one).await), ("finish-migrate", Some(too_large())));
+
+        one.cancel().await.unwrap();
+        console.says("first=0").await;
+        assert_written(&one, "first");
+    }
 }

@@ -92,55 +92,6 @@ async fn copies_follow_a_writing_guest_and_are_the_same_after_a_good_end() {
     assert_eq!(three.bench.program.state().await.served_copies, Vec::<String>::new());
 }
 
-#[tokio::test]
-async fn a_guest_goes_on_when_its_copy_hangs_or_dies_and_no_record_is_lost_when_it_dies_itself() {
-    let ca = new_ca();
-    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
-    one.disk(2).await;
-    two.disk(12).await;
-    one.bench.call(start(guest("small"))).await.unwrap();
-    one.bench.booted(1).await;
-    let mut console = one.bench.console().await.unwrap();
-    console.enter("record on");
-    console.says("ACK 3").await;
-    let copy = (12, two.serve(12, "node1").await.unwrap());
-    one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
-    writes(&one, &mut console, 3).await;
-
-    signal(two.server(12).await, Signal::STOP);
-    // Left alone, TCP would wait much longer than these waits do.
-    one.is(12, MirrorStatus::Broken).await;
-    writes(&one, &mut console, 2).await;
-    signal(two.server(12).await, Signal::KILL);
-    let served_none = async || two.bench.program.state().await.served_copies.is_empty().then_some(());
-    wait_for(served_none).await;
-
-    let copy = (12, two.serve(12, "node1").await.unwrap());
-    one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
-    one.is(12, MirrorStatus::Ready).await;
-    signal(two.server(12).await, Signal::KILL);
-    one.is(12, MirrorStatus::Broken).await;
-    writes(&one, &mut console, 2).await;
-
-    let copy = (12, two.serve(12, "node1").await.unwrap());
-    signal(two.server(12).await, Signal::STOP);
-    let error = one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap_err();
-    assert!(error.contains("node2 did not respond in time"), "{error}");
-    writes(&one, &mut console, 2).await;
-    signal(two.server(12).await, Signal::CONT);
-    one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
-    writes(&one, &mut console, 5).await;
-    signal(one.bench.pid().await, Signal::KILL);
-    let said = console.rest().await.unwrap();
-    one.bench.is(RunState::Crashed).await;
-    two.release(12).await.unwrap();
-    let (kept, said) = (two.records(12), acknowledged(&format!("ACK 0\r{said}")));
-    assert!(kept >= said, "record {said} was acknowledged, and the copy has {kept}");
-    one.clean(12).await.unwrap_err();
-    one.bench.call(stop(0)).await.unwrap();
-    one.clean(12).await.unwrap_err();
-}
-
 /// Opens more idle connections to a copy's port than its server accepts.
 fn saturate(host: &Host, port: u32) -> Vec<TcpStream> {
     let maximum = getrlimit(Resource::Nofile).maximum;
@@ -149,24 +100,77 @@ fn saturate(host: &Host, port: u32) -> Vec<TcpStream> {
     (0..1000).map(|_| TcpStream::connect(&at).expect("the backlog has room")).collect()
 }
 
-#[tokio::test]
-async fn idle_connections_do_not_keep_a_mirror_from_beginning_or_ending_cleanly() {
-    let ca = new_ca();
-    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
-    one.disk(2).await;
-    two.disk(12).await;
-    one.bench.call(start(guest("small"))).await.unwrap();
-    one.bench.booted(1).await;
-    let idle = saturate(&two, two.serve(12, "node1").await.unwrap());
-    let port = two.serve(12, "node1").await.unwrap();
-    one.mirror(2, &two, (12, port), MirrorSync::Full).await.unwrap();
-    drop(idle);
+mod labs {
+    use super::*;
 
-    let _idle = saturate(&two, port);
-    assert_eq!(two.serve(12, "node1").await.unwrap(), port, "a server with a mirror is not replaced");
-    assert_eq!(one.check(12).await, MirrorStatus::Ready);
-    one.bench.call(stop(120_000)).await.unwrap();
-    one.clean(12).await.unwrap();
-    two.release(12).await.unwrap();
-    one.is_same(2, &two, 12);
+    #[tokio::test]
+    async fn a_guest_goes_on_when_its_copy_hangs_or_dies_and_no_record_is_lost_when_it_dies_itself() {
+        let ca = new_ca();
+        let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+        one.disk(2).await;
+        two.disk(12).await;
+        one.bench.call(start(guest("small"))).await.unwrap();
+        one.bench.booted(1).await;
+        let mut console = one.bench.console().await.unwrap();
+        console.enter("record on");
+        console.says("ACK 3").await;
+        let copy = (12, two.serve(12, "node1").await.unwrap());
+        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+        writes(&one, &mut console, 3).await;
+
+        signal(two.server(12).await, Signal::STOP);
+        // Left alone, TCP would wait much longer than these waits do.
+        one.is(12, MirrorStatus::Broken).await;
+        writes(&one, &mut console, 2).await;
+        signal(two.server(12).await, Signal::KILL);
+        let served_none = async || two.bench.program.state().await.served_copies.is_empty().then_some(());
+        wait_for(served_none).await;
+
+        let copy = (12, two.serve(12, "node1").await.unwrap());
+        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+        one.is(12, MirrorStatus::Ready).await;
+        signal(two.server(12).await, Signal::KILL);
+        one.is(12, MirrorStatus::Broken).await;
+        writes(&one, &mut console, 2).await;
+
+        let copy = (12, two.serve(12, "node1").await.unwrap());
+        signal(two.server(12).await, Signal::STOP);
+        let error = one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap_err();
+        assert!(error.contains("node2 did not respond in time"), "{error}");
+        writes(&one, &mut console, 2).await;
+        signal(two.server(12).await, Signal::CONT);
+        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+        writes(&one, &mut console, 5).await;
+        signal(one.bench.pid().await, Signal::KILL);
+        let said = console.rest().await.unwrap();
+        one.bench.is(RunState::Crashed).await;
+        two.release(12).await.unwrap();
+        let (kept, said) = (two.records(12), acknowledged(&format!("ACK 0\r{said}")));
+        assert!(kept >= said, "record {said} was acknowledged, and the copy has {kept}");
+        one.clean(12).await.unwrap_err();
+        one.bench.call(stop(0)).await.unwrap();
+        one.clean(12).await.unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn idle_connections_do_not_keep_a_mirror_from_beginning_or_ending_cleanly() {
+        let ca = new_ca();
+        let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+        one.disk(2).await;
+        two.disk(12).await;
+        one.bench.call(start(guest("small"))).await.unwrap();
+        one.bench.booted(1).await;
+        let idle = saturate(&two, two.serve(12, "node1").await.unwrap());
+        let port = two.serve(12, "node1").await.unwrap();
+        one.mirror(2, &two, (12, port), MirrorSync::Full).await.unwrap();
+        drop(idle);
+
+        let _idle = saturate(&two, port);
+        assert_eq!(two.serve(12, "node1").await.unwrap(), port, "a server with a mirror is not replaced");
+        assert_eq!(one.check(12).await, MirrorStatus::Ready);
+        one.bench.call(stop(120_000)).await.unwrap();
+        one.clean(12).await.unwrap();
+        two.release(12).await.unwrap();
+        one.is_same(2, &two, 12);
+    }
 }

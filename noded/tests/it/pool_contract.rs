@@ -322,23 +322,6 @@ async fn file() {
 }
 
 #[tokio::test]
-async fn file_with_reflinks() {
-    struct Mounted<'a>(&'a VolumeDir);
-    impl Drop for Mounted<'_> {
-        fn drop(&mut self) {
-            sh(&format!("umount -l {}", self.0));
-        }
-    }
-    if storage_lab::is_root() {
-        let (dir, image) = (VolumeDir::new(), VolumeDir::new());
-        sh(&format!(
-            "truncate -s 320M {image}/xfs; mkfs.xfs -q {image}/xfs; mount -o loop {image}/xfs {dir}"
-        ));
-        in_directory("file", "", Mounted(&dir).0, &format!("filefrag -v {dir}/$id | grep shared")).await;
-    }
-}
-
-#[tokio::test]
 async fn sharedfile() {
     in_directory("sharedfile", "", &VolumeDir::new(), "true").await;
 }
@@ -350,48 +333,6 @@ async fn ext() {
     }
 }
 
-#[tokio::test]
-async fn rbd() {
-    let Some(params) = storage_lab::ceph() else { return };
-    let create_old = "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
-    let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
-    contract(Subject {
-        kind: "rbd",
-        params: &params,
-        list,
-        create_old,
-        is_clone: "rbd info muster/$id | grep parent:",
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn lvm() {
-    if storage_lab::enter("lvm").is_none() {
-        return;
-    }
-    for (params, size) in [("vg=muster", "-L"), ("vg=muster,thinpool=pool", "--thinpool pool -V")] {
-        // The next volumes get the same extents.
-        sh(&format!(
-            "lvcreate -y {size} 16M -n used muster; yes | head -c 16M >/dev/muster/used; lvremove -y muster/used"
-        ));
-        let create_old =
-            format!("lvcreate -y {size} 8M -n old muster; echo precious >/dev/muster/old; udevadm settle");
-        contract(Subject {
-            kind: "lvm",
-            params,
-            list: "lvs --noheadings -S 'lv_name!=pool'",
-            is_clone: if size == "-L" {
-                "true"
-            } else {
-                "lvs --noheadings -o origin muster/$id | grep disk0"
-            },
-            create_old: &create_old,
-        })
-        .await;
-    }
-}
-
 #[test]
 fn every_kind_has_a_test_here() {
     for kind in PoolKind::all() {
@@ -400,5 +341,70 @@ fn every_kind_has_a_test_here() {
             "{}",
             kind.name
         );
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[tokio::test]
+    async fn file_with_reflinks() {
+        struct Mounted<'a>(&'a VolumeDir);
+        impl Drop for Mounted<'_> {
+            fn drop(&mut self) {
+                sh(&format!("umount -l {}", self.0));
+            }
+        }
+        if storage_lab::is_root() {
+            let (dir, image) = (VolumeDir::new(), VolumeDir::new());
+            sh(&format!(
+                "truncate -s 320M {image}/xfs; mkfs.xfs -q {image}/xfs; mount -o loop {image}/xfs {dir}"
+            ));
+            in_directory("file", "", Mounted(&dir).0, &format!("filefrag -v {dir}/$id | grep shared")).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn rbd() {
+        let Some(params) = storage_lab::ceph() else { return };
+        let create_old =
+            "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
+        let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
+        contract(Subject {
+            kind: "rbd",
+            params: &params,
+            list,
+            create_old,
+            is_clone: "rbd info muster/$id | grep parent:",
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn lvm() {
+        if storage_lab::enter("lvm").is_none() {
+            return;
+        }
+        for (params, size) in [("vg=muster", "-L"), ("vg=muster,thinpool=pool", "--thinpool pool -V")] {
+            // The next volumes get the same extents.
+            sh(&format!(
+                "lvcreate -y {size} 16M -n used muster; yes | head -c 16M >/dev/muster/used; lvremove -y muster/used"
+            ));
+            let create_old = format!(
+                "lvcreate -y {size} 8M -n old muster; echo precious >/dev/muster/old; udevadm settle"
+            );
+            contract(Subject {
+                kind: "lvm",
+                params,
+                list: "lvs --noheadings -S 'lv_name!=pool'",
+                is_clone: if size == "-L" {
+                    "true"
+                } else {
+                    "lvs --noheadings -o origin muster/$id | grep disk0"
+                },
+                create_old: &create_old,
+            })
+            .await;
+        }
     }
 }

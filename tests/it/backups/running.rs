@@ -137,53 +137,60 @@ fn held_backup(cluster: &Cluster, monitor: &mut Monitor, delay_ms: u32) -> u64 {
     job
 }
 
-#[test]
-fn a_full_target_or_primary_and_a_killed_job_do_not_disturb_the_guest() {
-    let cluster = guests::cluster(2);
-    let Some(target) = SmallDisk::mount(&cluster.node_dir(1).join("export"), 48) else {
-        return crate::tools::not_run("a full backup target: this needs the right to mount");
-    };
-    let storage = SmallDisk::mount(&cluster.node_dir(2).join("storage"), 100).unwrap();
-    writer::start(&cluster, 2, "-t file -n node2");
-    let (mut monitor, before) = (Monitor::open(&cluster), writer::round(&cluster, 2));
-    let job = held_backup(&cluster, &mut monitor, 3000);
-    let first = before..=writer::round(&cluster, 2);
-    assert!(super::settle(&cluster, job));
+mod labs {
+    use super::*;
 
-    let job = held_backup(&cluster, &mut monitor, 5000);
-    target.fill();
-    cluster.gnt(&format!("job watch {job}")).exits(1).says(&["No space left"]);
-    cluster.gnt("backup export -n node1 --incremental web1").exits(1).says(&["not enough space"]);
-    assert_eq!(fs::read_dir(&cluster.exports()[0].path).unwrap().count(), 7);
-    assert_moment(&restored(&cluster, 1, 1), &first);
-    target.make_room();
+    #[test]
+    fn a_full_target_or_primary_and_a_killed_job_do_not_disturb_the_guest() {
+        let cluster = guests::cluster(2);
+        let Some(target) = SmallDisk::mount(&cluster.node_dir(1).join("export"), 48) else {
+            return crate::tools::not_run("a full backup target: this needs the right to mount");
+        };
+        let storage = SmallDisk::mount(&cluster.node_dir(2).join("storage"), 100).unwrap();
+        writer::start(&cluster, 2, "-t file -n node2");
+        let (mut monitor, before) = (Monitor::open(&cluster), writer::round(&cluster, 2));
+        let job = held_backup(&cluster, &mut monitor, 3000);
+        let first = before..=writer::round(&cluster, 2);
+        assert!(super::super::settle(&cluster, job));
 
-    // Less than the reserve stays free, which is plenty for the guest.
-    let job = held_backup(&cluster, &mut monitor, 5000);
-    sh(&format!(
-        "cd {}/storage; fallocate -l $(($(df -m --output=avail . | tail -1) - 9))M filler",
-        cluster.node_dir(2).display()
-    ));
-    cluster.gnt(&format!("job watch {job}")).exits(1).says(&["was given up", "not enough space"]);
-    cluster.gnt("instance snapshot create web1").exits(1).says(&["not enough space"]);
-    storage.make_room();
+        let job = held_backup(&cluster, &mut monitor, 5000);
+        target.fill();
+        cluster.gnt(&format!("job watch {job}")).exits(1).says(&["No space left"]);
+        cluster.gnt("backup export -n node1 --incremental web1").exits(1).says(&["not enough space"]);
+        assert_eq!(fs::read_dir(&cluster.exports()[0].path).unwrap().count(), 7);
+        assert_moment(&restored(&cluster, 1, 1), &first);
+        target.make_room();
 
-    let job = held_backup(&cluster, &mut monitor, 60_000);
-    cluster.ok(&format!("job cancel --kill {job}"));
-    assert!(!super::settle(&cluster, job));
-    assert!(
-        !monitor.execute("query-named-block-nodes", json!({ "flat": true })).to_string().contains("snap-")
-    );
+        // Less than the reserve stays free, which is plenty for the guest.
+        let job = held_backup(&cluster, &mut monitor, 5000);
+        sh(&format!(
+            "cd {}/storage; fallocate -l $(($(df -m --output=avail . | tail -1) - 9))M filler",
+            cluster.node_dir(2).display()
+        ));
+        cluster.gnt(&format!("job watch {job}")).exits(1).says(&["was given up", "not enough space"]);
+        cluster.gnt("instance snapshot create web1").exits(1).says(&["not enough space"]);
+        storage.make_room();
 
-    cluster.faults(2, "");
-    let second = during(&cluster, 2, || {
-        drop(cluster.ok("backup export -n node1 --incremental web1").does_not_say("full"))
-    });
-    assert_moment(&restored(&cluster, 1, 2), &second);
-    assert!(
-        !monitor.events.iter().any(|event| event == "STOP" || event == "BLOCK_IO_ERROR"),
-        "{:?}",
-        monitor.events
-    );
-    cluster.ok("cluster verify");
+        let job = held_backup(&cluster, &mut monitor, 60_000);
+        cluster.ok(&format!("job cancel --kill {job}"));
+        assert!(!super::super::settle(&cluster, job));
+        assert!(
+            !monitor
+                .execute("query-named-block-nodes", json!({ "flat": true }))
+                .to_string()
+                .contains("snap-")
+        );
+
+        cluster.faults(2, "");
+        let second = during(&cluster, 2, || {
+            drop(cluster.ok("backup export -n node1 --incremental web1").does_not_say("full"))
+        });
+        assert_moment(&restored(&cluster, 1, 2), &second);
+        assert!(
+            !monitor.events.iter().any(|event| event == "STOP" || event == "BLOCK_IO_ERROR"),
+            "{:?}",
+            monitor.events
+        );
+        cluster.ok("cluster verify");
+    }
 }

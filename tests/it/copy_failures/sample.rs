@@ -7,37 +7,41 @@ fn backup_secondary_dies() {
     check(Variant::Plain, Operation::Backup, Failure::SecondaryDies);
 }
 
-#[test]
-fn export_node_daemon_dies() {
-    check(Variant::Plain, Operation::Export, Failure::NodeDaemonDies);
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn snapshot_secondary_hangs() {
-    check(Variant::Plain, Operation::Snapshot, Failure::SecondaryHangs);
-}
+    #[test]
+    fn export_node_daemon_dies() {
+        check(Variant::Plain, Operation::Export, Failure::NodeDaemonDies);
+    }
 
-#[test]
-fn pool_move_job_killed() {
-    check(Variant::Plain, Operation::PoolMove, Failure::JobKilled);
-}
+    #[test]
+    fn snapshot_secondary_hangs() {
+        check(Variant::Plain, Operation::Snapshot, Failure::SecondaryHangs);
+    }
 
-#[test]
-fn node_move_target_full() {
-    check(Variant::Plain, Operation::NodeMove, Failure::TargetFull);
-}
+    #[test]
+    fn pool_move_job_killed() {
+        check(Variant::Plain, Operation::PoolMove, Failure::JobKilled);
+    }
 
-#[test]
-fn migration_master_dies() {
-    check(Variant::Plain, Operation::Migration, Failure::MasterDies);
-}
+    #[test]
+    fn node_move_target_full() {
+        check(Variant::Plain, Operation::NodeMove, Failure::TargetFull);
+    }
 
-#[test]
-fn resync_secondary_dies() {
-    check(Variant::Plain, Operation::Resync, Failure::SecondaryDies);
-}
+    #[test]
+    fn migration_master_dies() {
+        check(Variant::Plain, Operation::Migration, Failure::MasterDies);
+    }
 
-#[test]
-fn new_secondary_job_killed() {
-    check(Variant::Plain, Operation::NewSecondary, Failure::JobKilled);
+    #[test]
+    fn resync_secondary_dies() {
+        check(Variant::Plain, Operation::Resync, Failure::SecondaryDies);
+    }
+
+    #[test]
+    fn new_secondary_job_killed() {
+        check(Variant::Plain, Operation::NewSecondary, Failure::JobKilled);
+    }
 }

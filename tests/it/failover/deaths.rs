@@ -149,31 +149,8 @@ fn run(what: &str, group: &Group, count: u32, death: &mut dyn Death) {
 }
 
 #[test]
-fn nothing_is_lost_when_the_master_freezes() {
-    run("master frozen", &Group::up(), rounds(1), &mut Freeze);
-}
-
-#[test]
-fn nothing_is_lost_when_the_masters_disk_is_full() {
-    let group = Group::up();
-    let Some(mut disks) = FullDisk::prepare(&group) else {
-        return not_run("the disk of a master candidate is full: this needs root");
-    };
-    run("master's disk full", &group, rounds(1), &mut disks);
-    assert!(disks.ends > 0, "no daemon was out of room");
-}
-
-#[test]
 fn nothing_is_lost_when_the_master_is_killed() {
     run("master killed", &Group::up(), rounds(2), &mut Kill);
-}
-
-/// What is archived, and what lists show of it, costs a new master no time.
-#[test]
-fn nothing_is_lost_when_the_master_of_many_old_jobs_is_killed() {
-    let group = Group::up();
-    add_old_jobs(&group, if is_long() { 50_000 } else { 5_000 });
-    run("master of many old jobs killed", &group, rounds(1), &mut Kill);
 }
 
 fn add_old_jobs(group: &Group, count: u32) {
@@ -191,4 +168,35 @@ fn add_old_jobs(group: &Group, count: u32) {
     let start = |node| cluster::start(group.cluster.devcluster_command(&["start", &daemon(node)]), "");
     let started: Vec<_> = (1..=NODES).map(start).collect();
     started.into_iter().for_each(|start| drop(start.finish().exits(0)));
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn nothing_is_lost_when_the_master_freezes() {
+        run("master frozen", &Group::up(), rounds(1), &mut Freeze);
+    }
+
+    #[test]
+    fn nothing_is_lost_when_the_masters_disk_is_full() {
+        let group = Group::up();
+        let Some(mut disks) = FullDisk::prepare(&group) else {
+            return not_run("the disk of a master candidate is full: this needs root");
+        };
+        run("master's disk full", &group, rounds(1), &mut disks);
+        assert!(disks.ends > 0, "no daemon was out of room");
+    }
+}
+
+mod long {
+    use super::*;
+
+    /// What is archived, and what lists show of it, costs a new master no time.
+    #[test]
+    fn nothing_is_lost_when_the_master_of_many_old_jobs_is_killed() {
+        let group = Group::up();
+        add_old_jobs(&group, if is_long() { 50_000 } else { 5_000 });
+        run("master of many old jobs killed", &group, rounds(1), &mut Kill);
+    }
 }

@@ -25,46 +25,50 @@ fn lose_disk(group: &Group, node: u32) {
     group.daemon("start", node);
 }
 
-#[test]
-fn a_candidate_that_lost_its_disk_never_votes_as_its_old_self() {
-    let group = Group::up();
-    let all: Vec<u32> = (1..=NODES).collect();
-    let master = group.master(&all);
-    let [other, lost] = group.others(&[master])[..] else { unreachable!("there are three") };
-    let before = member(&group, lost);
-    lose_disk(&group, lost);
-    assert_ne!(member(&group, lost), before);
-    // One copy of three is left besides the master's: whoever has none must not make it a majority.
-    group.gnt("instance add -t diskless -n node1 -m 64M -o none --no-start web1").exits(0);
-    group.daemon("kill", master);
-    let is_elected = || group.cluster.gnt_at(other, "cluster getmaster").status.success();
-    assert!(!wait_until(ELECTIONS, is_elected), "it was elected by a host without a copy");
-    group.daemon("start", master);
-    let master = group.master(&[master, other]);
+mod labs {
+    use super::*;
 
-    // An admin gives it a copy: then it counts again.
-    group.gnt(&format!("node modify --master-candidate yes node{lost}")).exits(0);
-    assert_eq!(group.master(&all), master);
-    group.daemon("kill", master);
-    let next = group.master(&group.others(&[master]));
-    group.gnt("instance modify -m 96M web1").exits(0);
-    group.daemon("start", master);
-    assert_eq!(group.master(&all), next);
-}
+    #[test]
+    fn a_candidate_that_lost_its_disk_never_votes_as_its_old_self() {
+        let group = Group::up();
+        let all: Vec<u32> = (1..=NODES).collect();
+        let master = group.master(&all);
+        let [other, lost] = group.others(&[master])[..] else { unreachable!("there are three") };
+        let before = member(&group, lost);
+        lose_disk(&group, lost);
+        assert_ne!(member(&group, lost), before);
+        // One copy of three is left besides the master's: whoever has none must not make it a majority.
+        group.gnt("instance add -t diskless -n node1 -m 64M -o none --no-start web1").exits(0);
+        group.daemon("kill", master);
+        let is_elected = || group.cluster.gnt_at(other, "cluster getmaster").status.success();
+        assert!(!wait_until(ELECTIONS, is_elected), "it was elected by a host without a copy");
+        group.daemon("start", master);
+        let master = group.master(&[master, other]);
 
-#[test]
-fn a_master_that_lost_its_disk_loses_nothing_else() {
-    let group = Group::up();
-    let all: Vec<u32> = (1..=NODES).collect();
-    group.gnt("instance add -t diskless -n node1 -m 64M -o none --no-start web1").exits(0);
-    let master = group.master(&all);
-    lose_disk(&group, master);
-    let next = group.master(&group.others(&[master]));
-    group.gnt("instance list --no-headers -o name").exits(0).says(&["web1"]);
-    group.gnt(&format!("node modify --master-candidate yes node{master}")).exits(0);
-    assert_eq!(group.master(&all), next);
-    // It alone is left of the two that the others need: it has the copy.
-    group.daemon("kill", next);
-    group.master(&group.others(&[next]));
-    group.gnt("instance modify -m 96M web1").exits(0);
+        // An admin gives it a copy: then it counts again.
+        group.gnt(&format!("node modify --master-candidate yes node{lost}")).exits(0);
+        assert_eq!(group.master(&all), master);
+        group.daemon("kill", master);
+        let next = group.master(&group.others(&[master]));
+        group.gnt("instance modify -m 96M web1").exits(0);
+        group.daemon("start", master);
+        assert_eq!(group.master(&all), next);
+    }
+
+    #[test]
+    fn a_master_that_lost_its_disk_loses_nothing_else() {
+        let group = Group::up();
+        let all: Vec<u32> = (1..=NODES).collect();
+        group.gnt("instance add -t diskless -n node1 -m 64M -o none --no-start web1").exits(0);
+        let master = group.master(&all);
+        lose_disk(&group, master);
+        let next = group.master(&group.others(&[master]));
+        group.gnt("instance list --no-headers -o name").exits(0).says(&["web1"]);
+        group.gnt(&format!("node modify --master-candidate yes node{master}")).exits(0);
+        assert_eq!(group.master(&all), next);
+        // It alone is left of the two that the others need: it has the copy.
+        group.daemon("kill", next);
+        group.master(&group.others(&[next]));
+        group.gnt("instance modify -m 96M web1").exits(0);
+    }
 }

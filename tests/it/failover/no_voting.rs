@@ -75,63 +75,75 @@ fn the_second_of_two_candidates_continues_alone() {
     is_master_everywhere(&cluster, 1);
 }
 
-#[test]
-fn the_last_of_three_candidates_continues_alone_and_the_others_elect_nobody() {
-    let group = Group::up();
-    let all: Vec<u32> = (1..=NODES).collect();
-    group.gnt("instance add -t diskless -n node3 -m 64M -o none --no-start web1").exits(0);
-    // The master itself is left: it still answers, and can change nothing.
-    let left = group.master(&all);
-    let others = group.others(&[left]);
-    others.iter().for_each(|other| group.daemon("kill", *other));
-    let missing: Vec<String> = others.iter().map(|node| format!("node{node}")).collect();
-    let missing: Vec<&str> = missing.iter().map(String::as_str).collect();
-    group.cluster.gnt_at(left, "cluster master-failover -f").exits(1).says(&missing).says(&["--no-voting"]);
-    group.cluster.gnt_at(left, "cluster master-failover --no-voting -f").exits(0).says(&missing);
-    group.cluster.gnt_at(left, "instance modify -m 96M web1").exits(0);
+mod labs {
+    use super::*;
 
-    // Two of three: in the group of before they are enough for a master.
-    others.iter().for_each(|other| group.daemon("start", *other));
-    for other in &others {
-        let changed = group.cluster.gnt_at(*other, "instance modify -m 112M web1");
-        assert!(!changed.status.success(), "{changed}");
-    }
-    others.iter().for_each(|other| comes_back(&group.cluster, left, *other));
-    assert_eq!(group.master(&all), left);
-    group.gnt("instance list --no-headers -o memory").exits(0).says(&["96M"]);
-    // The new group is like any other.
-    group.daemon("kill", left);
-    group.master(&others);
-    group.gnt("instance modify -m 128M web1").exits(0);
-}
+    #[test]
+    fn the_last_of_three_candidates_continues_alone_and_the_others_elect_nobody() {
+        let group = Group::up();
+        let all: Vec<u32> = (1..=NODES).collect();
+        group.gnt("instance add -t diskless -n node3 -m 64M -o none --no-start web1").exits(0);
+        // The master itself is left: it still answers, and can change nothing.
+        let left = group.master(&all);
+        let others = group.others(&[left]);
+        others.iter().for_each(|other| group.daemon("kill", *other));
+        let missing: Vec<String> = others.iter().map(|node| format!("node{node}")).collect();
+        let missing: Vec<&str> = missing.iter().map(String::as_str).collect();
+        group
+            .cluster
+            .gnt_at(left, "cluster master-failover -f")
+            .exits(1)
+            .says(&missing)
+            .says(&["--no-voting"]);
+        group.cluster.gnt_at(left, "cluster master-failover --no-voting -f").exits(0).says(&missing);
+        group.cluster.gnt_at(left, "instance modify -m 96M web1").exits(0);
 
-#[test]
-fn a_candidate_that_is_killed_while_it_continues_alone_does_so_afterwards() {
-    let group = Group::up();
-    let all: Vec<u32> = (1..=NODES).collect();
-    group.gnt("instance add -t diskless -n node3 -m 64M -o none --no-start web1").exits(0);
-    for (round, delay) in KILL_AFTER_MS.into_iter().enumerate() {
-        let master = group.master(&all);
-        let [left, other] = group.others(&[master])[..] else { unreachable!("there are three") };
-        let memory = format!("{}M", 96 + round);
-        group.gnt(&format!("instance modify -m {memory} web1")).exits(0);
-        group.daemon("kill", master);
-        group.daemon("kill", other);
-        let forced = "cluster master-failover --no-voting -f";
-        let interrupted = group.begin_at(left, forced);
-        // It first asks the others, as long as they may take to answer.
-        thread::sleep(Duration::from_millis(delay));
-        group.daemon("kill", left);
-        group.daemon("start", left);
-        // A command that found no daemon at all is given again.
-        if !interrupted.finish().status.success() {
-            group.cluster.gnt_at(left, forced).exits(0).says(&[&format!("node{left} is")]);
+        // Two of three: in the group of before they are enough for a master.
+        others.iter().for_each(|other| group.daemon("start", *other));
+        for other in &others {
+            let changed = group.cluster.gnt_at(*other, "instance modify -m 112M web1");
+            assert!(!changed.status.success(), "{changed}");
         }
-        is_master_everywhere(&group.cluster, left);
-        assert_eq!(group.cluster.gnt_at(left, "instance list --no-headers -o memory").stdout.trim(), memory);
-        for node in [master, other] {
-            group.cluster.devcluster(&["start", &daemon(node)]).exits(0);
-            comes_back(&group.cluster, left, node);
+        others.iter().for_each(|other| comes_back(&group.cluster, left, *other));
+        assert_eq!(group.master(&all), left);
+        group.gnt("instance list --no-headers -o memory").exits(0).says(&["96M"]);
+        // The new group is like any other.
+        group.daemon("kill", left);
+        group.master(&others);
+        group.gnt("instance modify -m 128M web1").exits(0);
+    }
+
+    #[test]
+    fn a_candidate_that_is_killed_while_it_continues_alone_does_so_afterwards() {
+        let group = Group::up();
+        let all: Vec<u32> = (1..=NODES).collect();
+        group.gnt("instance add -t diskless -n node3 -m 64M -o none --no-start web1").exits(0);
+        for (round, delay) in KILL_AFTER_MS.into_iter().enumerate() {
+            let master = group.master(&all);
+            let [left, other] = group.others(&[master])[..] else { unreachable!("there are three") };
+            let memory = format!("{}M", 96 + round);
+            group.gnt(&format!("instance modify -m {memory} web1")).exits(0);
+            group.daemon("kill", master);
+            group.daemon("kill", other);
+            let forced = "cluster master-failover --no-voting -f";
+            let interrupted = group.begin_at(left, forced);
+            // It first asks the others, as long as they may take to answer.
+            thread::sleep(Duration::from_millis(delay));
+            group.daemon("kill", left);
+            group.daemon("start", left);
+            // A command that found no daemon at all is given again.
+            if !interrupted.finish().status.success() {
+                group.cluster.gnt_at(left, forced).exits(0).says(&[&format!("node{left} is")]);
+            }
+            is_master_everywhere(&group.cluster, left);
+            assert_eq!(
+                group.cluster.gnt_at(left, "instance list --no-headers -o memory").stdout.trim(),
+                memory
+            );
+            for node in [master, other] {
+                group.cluster.devcluster(&["start", &daemon(node)]).exits(0);
+                comes_back(&group.cluster, left, node);
+            }
         }
     }
 }

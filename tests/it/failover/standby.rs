@@ -95,36 +95,40 @@ fn a_reader_on_a_standbys_host_is_a_reader_on_the_master() {
     }
 }
 
-/// Commands go through one socket, as on a host where nothing is configured; its daemon is replaced at each change.
-#[test]
-fn commands_on_one_host_go_on_while_the_master_changes() {
-    let cluster = Cluster::with(&["--nodes", "2", "--masters", "2"]);
-    cluster.ok("instance add -t diskless -n node1 -m 64M -o none --no-start web1");
-    let is_over = AtomicBool::new(false);
-    let commands = std::thread::scope(|scope| {
-        let client = scope.spawn(|| {
-            let mut commands = 0;
-            while !is_over.load(Ordering::Relaxed) {
-                cluster.gnt_at(1, &format!("instance modify -m {}M web1", 64 + commands % 2)).exits(0);
-                commands += 1;
-            }
-            commands
-        });
-        let over = Over(&is_over);
-        for round in 0..CHANGES {
-            cluster.gnt_at(2 - round % 2, "cluster master-failover -f").exits(0);
-        }
-        drop(over);
-        client.join().unwrap()
-    });
-    assert!(commands > CHANGES, "{commands} commands beside {CHANGES} changes");
-}
-
 /// Ends the client also where a change failed.
 struct Over<'a>(&'a AtomicBool);
 
 impl Drop for Over<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+mod labs {
+    use super::*;
+
+    /// Commands go through one socket, as on a host where nothing is configured; its daemon is replaced at each change.
+    #[test]
+    fn commands_on_one_host_go_on_while_the_master_changes() {
+        let cluster = Cluster::with(&["--nodes", "2", "--masters", "2"]);
+        cluster.ok("instance add -t diskless -n node1 -m 64M -o none --no-start web1");
+        let is_over = AtomicBool::new(false);
+        let commands = std::thread::scope(|scope| {
+            let client = scope.spawn(|| {
+                let mut commands = 0;
+                while !is_over.load(Ordering::Relaxed) {
+                    cluster.gnt_at(1, &format!("instance modify -m {}M web1", 64 + commands % 2)).exits(0);
+                    commands += 1;
+                }
+                commands
+            });
+            let over = Over(&is_over);
+            for round in 0..CHANGES {
+                cluster.gnt_at(2 - round % 2, "cluster master-failover -f").exits(0);
+            }
+            drop(over);
+            client.join().unwrap()
+        });
+        assert!(commands > CHANGES, "{commands} commands beside {CHANGES} changes");
     }
 }

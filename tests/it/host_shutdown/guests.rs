@@ -142,21 +142,25 @@ fn paused_rebooting_and_arriving_guests_do_not_delay_the_host() {
     has_status(&cluster, "web1", "running");
 }
 
-#[test]
-fn a_guest_that_is_paused_for_a_migration_still_shuts_down() {
-    let cluster = cluster(2);
-    cluster.ok("cluster modify -H migration_bandwidth=6");
-    cluster.ok("instance add -t diskless -n node2 -m 96M -o tiny web1");
-    booted(&cluster, 2, "web1", 1);
-    cluster.submit("instance migrate -f -n node1 web1");
-    let sending = || fs::read(folder(&cluster, 2, "web1").join("sending.json")).unwrap_or_default();
-    wait_for("the transfer has begun", || !sending().is_empty());
-    // Holds back the step that would hand the guest over.
-    cluster.faults(2, "[migration]\ndelay_ms = 3600000\n");
-    let is_sent = || serde_json::from_slice::<serde_json::Value>(&sending()).unwrap()["ended"].is_array();
-    wait_for("the transfer is complete", is_sent);
+mod labs {
+    use super::*;
 
-    assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "web1: shut down\n");
-    assert!(said(&cluster, 2, "web1").contains("GUEST DOWN"));
-    has_status(&cluster, "web1", "ERROR_down");
+    #[test]
+    fn a_guest_that_is_paused_for_a_migration_still_shuts_down() {
+        let cluster = cluster(2);
+        cluster.ok("cluster modify -H migration_bandwidth=6");
+        cluster.ok("instance add -t diskless -n node2 -m 96M -o tiny web1");
+        booted(&cluster, 2, "web1", 1);
+        cluster.submit("instance migrate -f -n node1 web1");
+        let sending = || fs::read(folder(&cluster, 2, "web1").join("sending.json")).unwrap_or_default();
+        wait_for("the transfer has begun", || !sending().is_empty());
+        // Holds back the step that would hand the guest over.
+        cluster.faults(2, "[migration]\ndelay_ms = 3600000\n");
+        let is_sent = || serde_json::from_slice::<serde_json::Value>(&sending()).unwrap()["ended"].is_array();
+        wait_for("the transfer is complete", is_sent);
+
+        assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "web1: shut down\n");
+        assert!(said(&cluster, 2, "web1").contains("GUEST DOWN"));
+        has_status(&cluster, "web1", "ERROR_down");
+    }
 }

@@ -119,14 +119,6 @@ fn mirrored_disks_keep_their_data_through_hotplug_growth_and_migration() {
 }
 
 #[test]
-fn shared_disks_on_pc_keep_their_data_through_hotplug_growth_and_migration() {
-    let cluster = cluster(2);
-    cluster.ok(&format!("{ADD} -t sharedfile -n node1 -H machine_version=pc web1"));
-    plug_unplug_and_grow(&cluster);
-    migrate_and_change_again(&cluster);
-}
-
-#[test]
 fn file_disks_are_plugged_unplugged_and_grown() {
     let cluster = cluster(1);
     cluster.ok(&format!("{ADD} -t file -n node1 web1"));
@@ -136,53 +128,69 @@ fn file_disks_are_plugged_unplugged_and_grown() {
     each_serial_shows_its_own_data(&cluster);
 }
 
-#[test]
-fn a_disk_that_is_not_released_is_kept_and_a_late_release_is_noticed() {
-    let cluster = cluster(2);
-    cluster.ok(&format!("{ADD} -t sharedfile -n node1 web1"));
-    booted(&cluster, 1, "web1", 1);
-    (0..2).for_each(|index| label(&cluster, index));
-    shell(&cluster, IGNORE_HOTPLUG);
-    cluster
-        .gnt("instance modify --disk 1:remove web1")
-        .exits(1)
-        .says(&["did not release", "nothing was deleted"]);
-    assert_eq!((cluster.instance("web1").disks.len(), pending(&cluster)), (2, Vec::new()));
-    each_serial_shows_its_own_data(&cluster);
-    cluster.ok("cluster verify");
+mod labs {
+    use super::*;
 
-    // The guest follows the request while no daemon runs, when it finds a signal on its first disk.
-    let signal = "until dd if=/dev/vda count=1 iflag=direct 2>&- | grep -q NOW; do sleep 1; done";
-    let gone = "while [ -e /dev/vdb ]; do sleep 1; done; sleep 1; echo GONE$((1+1))";
-    shell(&cluster, &format!("({signal}; {HANDLE_HOTPLUG}; {gone}) & true"));
-    let (first, second) = (volume(&cluster, 0), volume(&cluster, 1));
-    let log = crate::guests::folder(&cluster, 1, "web1").join("console.log");
-    cluster.devcluster(&["kill", "node1"]).exits(0);
-    File::options().write(true).open(first).unwrap().write_all_at(b"NOW", 0).unwrap();
-    let is_gone =
-        wait_until(BOOT_LIMIT, || String::from_utf8_lossy(&fs::read(&log).unwrap()).contains("GONE2"));
-    assert!(is_gone, "{}", said(&cluster, 1, "web1"));
-    cluster.devcluster(&["start", "node1"]).exits(0);
-    wait_for("the release is reported", || pending(&cluster) == ["disk/1"]);
-    migrate(&cluster);
-    assert!(second.exists());
-    hotplug(&cluster, "--disk 1:remove");
-    each_serial_shows_its_own_data(&cluster);
+    #[test]
+    fn a_disk_that_is_not_released_is_kept_and_a_late_release_is_noticed() {
+        let cluster = cluster(2);
+        cluster.ok(&format!("{ADD} -t sharedfile -n node1 web1"));
+        booted(&cluster, 1, "web1", 1);
+        (0..2).for_each(|index| label(&cluster, index));
+        shell(&cluster, IGNORE_HOTPLUG);
+        cluster
+            .gnt("instance modify --disk 1:remove web1")
+            .exits(1)
+            .says(&["did not release", "nothing was deleted"]);
+        assert_eq!((cluster.instance("web1").disks.len(), pending(&cluster)), (2, Vec::new()));
+        each_serial_shows_its_own_data(&cluster);
+        cluster.ok("cluster verify");
+
+        // The guest follows the request while no daemon runs, when it finds a signal on its first disk.
+        let signal = "until dd if=/dev/vda count=1 iflag=direct 2>&- | grep -q NOW; do sleep 1; done";
+        let gone = "while [ -e /dev/vdb ]; do sleep 1; done; sleep 1; echo GONE$((1+1))";
+        shell(&cluster, &format!("({signal}; {HANDLE_HOTPLUG}; {gone}) & true"));
+        let (first, second) = (volume(&cluster, 0), volume(&cluster, 1));
+        let log = crate::guests::folder(&cluster, 1, "web1").join("console.log");
+        cluster.devcluster(&["kill", "node1"]).exits(0);
+        File::options().write(true).open(first).unwrap().write_all_at(b"NOW", 0).unwrap();
+        let is_gone =
+            wait_until(BOOT_LIMIT, || String::from_utf8_lossy(&fs::read(&log).unwrap()).contains("GONE2"));
+        assert!(is_gone, "{}", said(&cluster, 1, "web1"));
+        cluster.devcluster(&["start", "node1"]).exits(0);
+        wait_for("the release is reported", || pending(&cluster) == ["disk/1"]);
+        migrate(&cluster);
+        assert!(second.exists());
+        hotplug(&cluster, "--disk 1:remove");
+        each_serial_shows_its_own_data(&cluster);
+    }
+
+    /// A migration fails if a SCSI disk has another ID on the target. The guest needs no system, because it is not asked.
+    #[test]
+    fn scsi_disks_keep_their_ids_through_a_migration() {
+        let cluster = cluster(2);
+        let disks = "--disk 0:size=1M --disk 1:size=1M --disk 2:size=1M";
+        for controller in ["lsi", "virtio-scsi-pci"] {
+            let hv = format!("disk_type=scsi-hd,scsi_controller_type={controller}");
+            cluster.ok(&format!("instance add -t sharedfile -n node1 {disks} -m 64M -o none -H {hv} web1"));
+            hotplug(&cluster, "--disk 0:remove --disk 0:remove --disk add:size=1M");
+            cluster.ok("instance grow-disk web1 0 20M");
+            migrate(&cluster);
+            hotplug(&cluster, "--disk add:size=1M");
+            migrate(&cluster);
+            cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        }
+    }
 }
 
-/// A migration fails if a SCSI disk has another ID on the target. The guest needs no system, because it is not asked.
-#[test]
-fn scsi_disks_keep_their_ids_through_a_migration() {
-    let cluster = cluster(2);
-    let disks = "--disk 0:size=1M --disk 1:size=1M --disk 2:size=1M";
-    for controller in ["lsi", "virtio-scsi-pci"] {
-        let hv = format!("disk_type=scsi-hd,scsi_controller_type={controller}");
-        cluster.ok(&format!("instance add -t sharedfile -n node1 {disks} -m 64M -o none -H {hv} web1"));
-        hotplug(&cluster, "--disk 0:remove --disk 0:remove --disk add:size=1M");
-        cluster.ok("instance grow-disk web1 0 20M");
-        migrate(&cluster);
-        hotplug(&cluster, "--disk add:size=1M");
-        migrate(&cluster);
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+mod long {
+    use super::*;
+
+    #[test]
+    fn shared_disks_on_pc_keep_their_data_through_hotplug_growth_and_migration() {
+        let cluster = cluster(2);
+        cluster.ok(&format!("{ADD} -t sharedfile -n node1 -H machine_version=pc web1"));
+        plug_unplug_and_grow(&cluster);
+        migrate_and_change_again(&cluster);
     }
 }

@@ -48,53 +48,6 @@ fn reaches(cluster: &Cluster, ip: &str) {
 }
 
 #[test]
-fn a_tap_nic_is_plugged_rewired_migrated_replaced_and_unplugged() {
-    if !may_make_networks() {
-        return not_run(
-            "hotplug of bridged NICs: this needs root, `ip`, network namespaces and /dev/net/tun",
-        );
-    }
-    let cluster = isolated_cluster(2, BRIDGES);
-    let taps = || on_node(&cluster, "ip -oneline link show type tun").lines().count();
-    cluster.ok("instance add -t diskless -n node1 -m 128M -o tiny --no-nics -H virtio_net_queues=2 web1");
-    booted(&cluster, 1, "web1", 1);
-    cluster.gnt("instance modify --hotplug --net add:link=br7 web1").exits(1).says(&["br7"]);
-    assert_eq!(taps(), 0);
-    cluster.ok("instance modify --net remove web1");
-    hotplug(&cluster, &format!("--net add:link=br0,mac={}", MACS[0]));
-    has_nics(&cluster, &MACS[..1]);
-    configure(&cluster, MACS[0], "10.9.0.1");
-    reaches(&cluster, "10.9.0.254");
-    migrate(&cluster);
-    reaches(&cluster, "10.9.0.254");
-
-    // A wrong link leaves the NIC as it was, also where its device would be replaced.
-    for change in ["link=br7".to_owned(), format!("mac={}", MACS[2])] {
-        cluster.ok(&format!("instance modify --net 0:{change} web1")).says(&["br7", "next start"]);
-        reaches(&cluster, "10.9.0.254");
-    }
-    // The guest's device stays, so it keeps its address.
-    hotplug(&cluster, &format!("--net 0:mode=routed,link=,ip=10.9.0.1,mac={}", MACS[0]));
-    assert_eq!(on_node(&cluster, "ip -oneline link show master br0"), "");
-    shell(&cluster, "ip neigh flush dev eth0");
-    reaches(&cluster, "10.9.0.254");
-
-    hotplug(&cluster, &format!("--net 0:mac={}", MACS[1]));
-    has_nics(&cluster, &MACS[1..2]);
-    configure(&cluster, MACS[1], "10.9.0.1");
-    reaches(&cluster, "10.9.0.254");
-    hotplug(&cluster, "--net 0:mode=bridged,link=br1");
-    assert!(!on_node(&cluster, "ip route").contains("tap"));
-    configure(&cluster, MACS[1], "10.9.1.1");
-    migrate(&cluster);
-    reaches(&cluster, "10.9.1.254");
-    assert_eq!(taps(), 1);
-    hotplug(&cluster, "--net remove");
-    has_nics(&cluster, &[]);
-    wait_for("the tap device is gone", || taps() == 0);
-}
-
-#[test]
 fn user_mode_nics_keep_their_networks_through_migrations() {
     let cluster = cluster(2);
     let first = format!("--net 0:mac={} --cloud-init", MACS[0]);
@@ -120,28 +73,80 @@ fn user_mode_nics_keep_their_networks_through_migrations() {
     ["10.0.3.2", "10.0.4.2"].into_iter().for_each(|ip| reaches(&cluster, ip));
 }
 
-#[test]
-fn a_nic_that_is_released_late_is_replaced_then() {
-    let cluster = cluster(1);
-    cluster.ok(&format!("instance add -t diskless -n node1 -m 128M -o tiny --net 0:mac={} web1", MACS[0]));
-    booted(&cluster, 1, "web1", 1);
-    shell(&cluster, IGNORE_HOTPLUG);
-    cluster.ok(&format!("instance modify --net 0:mac={} web1", MACS[1])).says(&["did not release"]);
-    assert_eq!(pending(&cluster), ["nic.mac/0"]);
-    shell(&cluster, HANDLE_HOTPLUG);
-    has_nics(&cluster, &MACS[1..2]);
-    wait_for("the replacement is reported", || pending(&cluster).is_empty());
-}
+mod labs {
+    use super::*;
 
-/// A migration fails if a root port differs, which with UEFI depends on the NICs at the start.
-#[test]
-fn emulated_nics_are_plugged_in_and_migrate() {
-    let cluster = cluster(2);
-    for hv in ["nic_type=e1000,firmware=uefi", "nic_type=rtl8139,machine_version=pc"] {
-        cluster.ok(&format!("instance add -t diskless -n node1 -m 128M -o none -H {hv} web1"));
-        hotplug(&cluster, "--net add");
+    #[test]
+    fn a_tap_nic_is_plugged_rewired_migrated_replaced_and_unplugged() {
+        if !may_make_networks() {
+            return not_run(
+                "hotplug of bridged NICs: this needs root, `ip`, network namespaces and /dev/net/tun",
+            );
+        }
+        let cluster = isolated_cluster(2, BRIDGES);
+        let taps = || on_node(&cluster, "ip -oneline link show type tun").lines().count();
+        cluster.ok("instance add -t diskless -n node1 -m 128M -o tiny --no-nics -H virtio_net_queues=2 web1");
+        booted(&cluster, 1, "web1", 1);
+        cluster.gnt("instance modify --hotplug --net add:link=br7 web1").exits(1).says(&["br7"]);
+        assert_eq!(taps(), 0);
+        cluster.ok("instance modify --net remove web1");
+        hotplug(&cluster, &format!("--net add:link=br0,mac={}", MACS[0]));
+        has_nics(&cluster, &MACS[..1]);
+        configure(&cluster, MACS[0], "10.9.0.1");
+        reaches(&cluster, "10.9.0.254");
         migrate(&cluster);
-        assert_eq!(pending(&cluster), [""; 0]);
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        reaches(&cluster, "10.9.0.254");
+
+        // A wrong link leaves the NIC as it was, also where its device would be replaced.
+        for change in ["link=br7".to_owned(), format!("mac={}", MACS[2])] {
+            cluster.ok(&format!("instance modify --net 0:{change} web1")).says(&["br7", "next start"]);
+            reaches(&cluster, "10.9.0.254");
+        }
+        // The guest's device stays, so it keeps its address.
+        hotplug(&cluster, &format!("--net 0:mode=routed,link=,ip=10.9.0.1,mac={}", MACS[0]));
+        assert_eq!(on_node(&cluster, "ip -oneline link show master br0"), "");
+        shell(&cluster, "ip neigh flush dev eth0");
+        reaches(&cluster, "10.9.0.254");
+
+        hotplug(&cluster, &format!("--net 0:mac={}", MACS[1]));
+        has_nics(&cluster, &MACS[1..2]);
+        configure(&cluster, MACS[1], "10.9.0.1");
+        reaches(&cluster, "10.9.0.254");
+        hotplug(&cluster, "--net 0:mode=bridged,link=br1");
+        assert!(!on_node(&cluster, "ip route").contains("tap"));
+        configure(&cluster, MACS[1], "10.9.1.1");
+        migrate(&cluster);
+        reaches(&cluster, "10.9.1.254");
+        assert_eq!(taps(), 1);
+        hotplug(&cluster, "--net remove");
+        has_nics(&cluster, &[]);
+        wait_for("the tap device is gone", || taps() == 0);
+    }
+
+    #[test]
+    fn a_nic_that_is_released_late_is_replaced_then() {
+        let cluster = cluster(1);
+        cluster
+            .ok(&format!("instance add -t diskless -n node1 -m 128M -o tiny --net 0:mac={} web1", MACS[0]));
+        booted(&cluster, 1, "web1", 1);
+        shell(&cluster, IGNORE_HOTPLUG);
+        cluster.ok(&format!("instance modify --net 0:mac={} web1", MACS[1])).says(&["did not release"]);
+        assert_eq!(pending(&cluster), ["nic.mac/0"]);
+        shell(&cluster, HANDLE_HOTPLUG);
+        has_nics(&cluster, &MACS[1..2]);
+        wait_for("the replacement is reported", || pending(&cluster).is_empty());
+    }
+
+    /// A migration fails if a root port differs, which with UEFI depends on the NICs at the start.
+    #[test]
+    fn emulated_nics_are_plugged_in_and_migrate() {
+        let cluster = cluster(2);
+        for hv in ["nic_type=e1000,firmware=uefi", "nic_type=rtl8139,machine_version=pc"] {
+            cluster.ok(&format!("instance add -t diskless -n node1 -m 128M -o none -H {hv} web1"));
+            hotplug(&cluster, "--net add");
+            migrate(&cluster);
+            assert_eq!(pending(&cluster), [""; 0]);
+            cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        }
     }
 }

@@ -101,74 +101,81 @@ impl<'a> Exporter<'a> {
     }
 }
 
-#[test]
-fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest() {
-    let cluster = cluster(2);
-    let Some(storage) = small_storage(&cluster) else { return };
-    let mut exporter = Exporter::new(&cluster);
-    let mut shell = Shell::open(&cluster, 2);
-    let last = DATA_MIB - 1;
+mod labs {
+    use super::*;
 
-    let export = exporter.begin();
-    shell.write("first", last);
-    // QEMU 7.2 would show both to a reader that spans them and their neighbours.
-    for command in ["write 10M 4k", "discard 10496k 64k"] {
-        let line = format!("qemu-io -d {} \"{command}\"", exporter.disks[0]);
-        exporter.monitor.execute("human-monitor-command", json!({ "command-line": line }));
-    }
-    exporter.release();
-    export.finish().exits(0);
-    exporter.assert_exported("old", last - 1);
-    exporter.assert_exported("old", last);
-    exporter.assert_nothing_is_left();
+    #[test]
+    fn an_export_whose_target_fails_neither_fails_nor_pauses_the_writes_of_the_guest() {
+        let cluster = cluster(2);
+        let Some(storage) = small_storage(&cluster) else { return };
+        let mut exporter = Exporter::new(&cluster);
+        let mut shell = Shell::open(&cluster, 2);
+        let last = DATA_MIB - 1;
 
-    // The daemon gives up when space runs out, and does not start without enough.
-    let export = exporter.begin();
-    storage.fill();
-    shell.write("second", last);
-    export.finish().exits(1).says(&["not enough space"]);
-    exporter.assert_nothing_is_left();
-    cluster.gnt(EXPORT).exits(1).says(&["not enough space"]);
-    let filler = fs::OpenOptions::new().write(true).open(cluster.node_dir(2).join("storage/filler")).unwrap();
-    filler.set_len(filler.metadata().unwrap().len() - 6 * MIB).unwrap();
-    drop(filler);
-    cluster.gnt(EXPORT).exits(1).says(&["not enough space", "the temporary copy needs 13 MiB"]);
-    exporter.assert_nothing_is_left();
-    storage.make_room();
-
-    // Without a daemon, QEMU gives up. The next daemon cleans up and takes a new snapshot.
-    let export = exporter.begin();
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    exporter.release();
-    storage.fill();
-    shell.write("third", last);
-    storage.make_room();
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    let finished = export.finish();
-    wait_for("the daemon cleans up", || {
-        cluster.log("node2").contains("removing the leftovers of an interrupted snapshot")
-    });
-    // On a busy machine, the master has given up on the node meanwhile, and perhaps on the undo too.
-    if !finished.status.success() {
-        finished.says(&["node unreachable"]);
-        let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
-        wait_for("node2 is back", || cluster.ok("node list --live -o state node2").stdout.contains("online"));
-        if !cluster.job(job).failed_undos.is_empty() {
-            cluster.ok(&format!("job repair {job}"));
+        let export = exporter.begin();
+        shell.write("first", last);
+        // QEMU 7.2 would show both to a reader that spans them and their neighbours.
+        for command in ["write 10M 4k", "discard 10496k 64k"] {
+            let line = format!("qemu-io -d {} \"{command}\"", exporter.disks[0]);
+            exporter.monitor.execute("human-monitor-command", json!({ "command-line": line }));
         }
-        cluster.ok(EXPORT);
+        exporter.release();
+        export.finish().exits(0);
+        exporter.assert_exported("old", last - 1);
+        exporter.assert_exported("old", last);
+        exporter.assert_nothing_is_left();
+
+        // The daemon gives up when space runs out, and does not start without enough.
+        let export = exporter.begin();
+        storage.fill();
+        shell.write("second", last);
+        export.finish().exits(1).says(&["not enough space"]);
+        exporter.assert_nothing_is_left();
+        cluster.gnt(EXPORT).exits(1).says(&["not enough space"]);
+        let filler =
+            fs::OpenOptions::new().write(true).open(cluster.node_dir(2).join("storage/filler")).unwrap();
+        filler.set_len(filler.metadata().unwrap().len() - 6 * MIB).unwrap();
+        drop(filler);
+        cluster.gnt(EXPORT).exits(1).says(&["not enough space", "the temporary copy needs 13 MiB"]);
+        exporter.assert_nothing_is_left();
+        storage.make_room();
+
+        // Without a daemon, QEMU gives up. The next daemon cleans up and takes a new snapshot.
+        let export = exporter.begin();
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        exporter.release();
+        storage.fill();
+        shell.write("third", last);
+        storage.make_room();
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        let finished = export.finish();
+        wait_for("the daemon cleans up", || {
+            cluster.log("node2").contains("removing the leftovers of an interrupted snapshot")
+        });
+        // On a busy machine, the master has given up on the node meanwhile, and perhaps on the undo too.
+        if !finished.status.success() {
+            finished.says(&["node unreachable"]);
+            let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
+            wait_for("node2 is back", || {
+                cluster.ok("node list --live -o state node2").stdout.contains("online")
+            });
+            if !cluster.job(job).failed_undos.is_empty() {
+                cluster.ok(&format!("job repair {job}"));
+            }
+            cluster.ok(EXPORT);
+        }
+        exporter.assert_exported("third", last);
+        exporter.assert_nothing_is_left();
+
+        // A snapshot that is given up fails the export.
+        let export = exporter.begin();
+        exporter.break_second_snapshot();
+        exporter.release();
+        export.finish().exits(1).says(&["could not read the disk from QEMU"]);
+        exporter.assert_nothing_is_left();
+
+        assert_holds(&first_disk(&cluster), "third", last);
+        let events = &exporter.monitor.events;
+        assert!(!events.iter().any(|event| event == "STOP" || event == "BLOCK_IO_ERROR"), "{events:?}");
     }
-    exporter.assert_exported("third", last);
-    exporter.assert_nothing_is_left();
-
-    // A snapshot that is given up fails the export.
-    let export = exporter.begin();
-    exporter.break_second_snapshot();
-    exporter.release();
-    export.finish().exits(1).says(&["could not read the disk from QEMU"]);
-    exporter.assert_nothing_is_left();
-
-    assert_holds(&first_disk(&cluster), "third", last);
-    let events = &exporter.monitor.events;
-    assert!(!events.iter().any(|event| event == "STOP" || event == "BLOCK_IO_ERROR"), "{events:?}");
 }

@@ -48,29 +48,33 @@ impl Drop for Disk {
     }
 }
 
-/// A storage daemon still answers NBD handshakes while its writes hang, so a handshake alone can't detect
-/// this.
-#[test]
-fn a_secondary_whose_disk_hangs_is_cut_off_and_comes_back() {
-    let cluster = cluster(3);
-    let Some(disk) = Disk::mount(&cluster.node_dir(2).join("storage")) else {
-        return not_run("a disk that hangs: this needs root, a loop device, `mkfs.ext4` and `fsfreeze`");
-    };
-    writer_on(&cluster);
-    assert!(disk.fsfreeze("--freeze"));
-    let hung = Instant::now();
-    // What was under way may still have been acknowledged.
-    let wrote = last_ack(&cluster, 1, "web1") + 2;
-    let resumed = wait_until(BOOT_LIMIT, || last_ack(&cluster, 1, "web1") > wrote);
-    println!("writes resumed {:?} after the disk hung", hung.elapsed());
-    assert!(resumed, "{}\n{}", said(&cluster, 1, "web1"), cluster.ok("instance info web1").stdout);
-    let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
-    wait_for("the copy is stale", degraded);
-    cluster.gnt("cluster verify").says(&["web1", "stale"]);
+mod labs {
+    use super::*;
 
-    assert!(disk.fsfreeze("--unfreeze"));
-    in_sync(&cluster, "web1");
-    cluster.ok("cluster verify");
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
+    /// A storage daemon still answers NBD handshakes while its writes hang, so a handshake alone can't detect
+    /// this.
+    #[test]
+    fn a_secondary_whose_disk_hangs_is_cut_off_and_comes_back() {
+        let cluster = cluster(3);
+        let Some(disk) = Disk::mount(&cluster.node_dir(2).join("storage")) else {
+            return not_run("a disk that hangs: this needs root, a loop device, `mkfs.ext4` and `fsfreeze`");
+        };
+        writer_on(&cluster);
+        assert!(disk.fsfreeze("--freeze"));
+        let hung = Instant::now();
+        // What was under way may still have been acknowledged.
+        let wrote = last_ack(&cluster, 1, "web1") + 2;
+        let resumed = wait_until(BOOT_LIMIT, || last_ack(&cluster, 1, "web1") > wrote);
+        println!("writes resumed {:?} after the disk hung", hung.elapsed());
+        assert!(resumed, "{}\n{}", said(&cluster, 1, "web1"), cluster.ok("instance info web1").stdout);
+        let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
+        wait_for("the copy is stale", degraded);
+        cluster.gnt("cluster verify").says(&["web1", "stale"]);
+
+        assert!(disk.fsfreeze("--unfreeze"));
+        in_sync(&cluster, "web1");
+        cluster.ok("cluster verify");
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+    }
 }

@@ -43,35 +43,39 @@ fn is_cut_off(cluster: &Cluster) -> bool {
     cluster.log("node1").contains("disconnecting the replica")
 }
 
-#[test]
-fn idle_connections_do_not_make_a_replica_stale_or_hide_a_hang() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
-    booted(&cluster, 1, "web1", 1);
-    in_sync(&cluster, "web1");
-    let at = server_address(&cluster);
+mod labs {
+    use super::*;
 
-    // The guest writes nothing, so the mirror shows no progress.
-    let idle = saturate(at);
-    assert!(!wait_until(OBSERVED, || is_cut_off(&cluster)), "{}", cluster.log("node1"));
-    drop(idle);
-    let idle = saturate(at);
-    let server = processes_on(&cluster, 2)[0];
-    kill_process(server, Signal::STOP).unwrap();
-    wait_for("the server that hangs is cut off", || is_cut_off(&cluster));
-    let _may_be_replaced = kill_process(server, Signal::CONT);
-    wait_for("the master has begun a resync", || cluster.ok("job list").stdout.contains("MIRRORS_SYNC"));
-    in_sync(&cluster, "web1");
-    drop(idle);
+    #[test]
+    fn idle_connections_do_not_make_a_replica_stale_or_hide_a_hang() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
+        booted(&cluster, 1, "web1", 1);
+        in_sync(&cluster, "web1");
+        let at = server_address(&cluster);
 
-    ask(&cluster, "web1", "record on\n", "ACK 3");
-    let at = server_address(&cluster);
-    let _idle = saturate(at);
-    let cuts = || cluster.log("node1").matches("disconnecting the replica").count();
-    let before = cuts();
-    assert!(!wait_until(OBSERVED, || cuts() > before), "{}", cluster.log("node1"));
-    writes_past(&cluster, 1, "web1", last_ack(&cluster, 1, "web1") + 2);
-    cluster.ok("instance shutdown web1");
-    cluster.ok("instance info web1").says(&["consistent"]).does_not_say("stale");
-    copies_are_identical(&cluster, "web1");
+        // The guest writes nothing, so the mirror shows no progress.
+        let idle = saturate(at);
+        assert!(!wait_until(OBSERVED, || is_cut_off(&cluster)), "{}", cluster.log("node1"));
+        drop(idle);
+        let idle = saturate(at);
+        let server = processes_on(&cluster, 2)[0];
+        kill_process(server, Signal::STOP).unwrap();
+        wait_for("the server that hangs is cut off", || is_cut_off(&cluster));
+        let _may_be_replaced = kill_process(server, Signal::CONT);
+        wait_for("the master has begun a resync", || cluster.ok("job list").stdout.contains("MIRRORS_SYNC"));
+        in_sync(&cluster, "web1");
+        drop(idle);
+
+        ask(&cluster, "web1", "record on\n", "ACK 3");
+        let at = server_address(&cluster);
+        let _idle = saturate(at);
+        let cuts = || cluster.log("node1").matches("disconnecting the replica").count();
+        let before = cuts();
+        assert!(!wait_until(OBSERVED, || cuts() > before), "{}", cluster.log("node1"));
+        writes_past(&cluster, 1, "web1", last_ack(&cluster, 1, "web1") + 2);
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance info web1").says(&["consistent"]).does_not_say("stale");
+        copies_are_identical(&cluster, "web1");
+    }
 }

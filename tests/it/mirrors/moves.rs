@@ -148,50 +148,58 @@ fn comes_to(death: Death, cluster: &Cluster, job: u64) {
     }
 }
 
-/// The connection to a dying QEMU closes just before its process is known to be gone. Stopping the old mirror
-/// in that moment must not leave a pending cleanup.
-#[test]
-fn a_new_secondary_leaves_no_gap() {
-    for death in [Death::WithBoth, Death::WithoutOld, Death::Later] {
-        let cluster = with_writer_without_restarts();
-        let job = cluster.submit("instance replace-disks -n node3 web1");
-        comes_to(death, &cluster, job);
-        kill_process(pid(&cluster, 1, "web1"), Signal::KILL).unwrap();
-        if death == Death::WithoutOld {
-            cluster.devcluster(&["resume", "node2"]).exits(0);
-        }
-        let ended = cluster.job_end(job).status();
-        has_status(&cluster, "web1", "ERROR_crashed");
-        let secondary = number(&cluster.instance("web1").secondaries[0]);
-        assert!(death == Death::WithBoth || secondary == 3, "{ended:?}");
-        let promised = last_ack(&cluster, 1, "web1");
-        cluster.ok("instance failover -f web1");
-        let last = went_on(&cluster, secondary, promised);
-        println!("{death:?}, {ended:?}: {promised} records, and on to {last} on node{secondary}");
+mod labs {
+    use super::*;
+
+    #[test]
+    fn copies_come_go_and_are_made_anew() {
+        let cluster = with_writer();
+        cluster.ok("instance replace-disks -s web1");
         in_sync(&cluster, "web1");
+        let id = cluster.instance("web1").disks[0].mirrors[0].disk_id;
+        cluster.ok(&format!("instance remove-mirror -b sda -p {id} web1"));
+        let wrote = last_ack(&cluster, 1, "web1");
+        writes_past(&cluster, 1, "web1", wrote + 3);
+        cluster.ok("instance add-mirror -b sda -n node3 web1");
+        in_sync(&cluster, "web1");
+        assert_eq!(cluster.instance("web1").secondaries, ["node3"]);
+        cluster.gnt("instance replace-disks -p web1").exits(1).says(&["web1 is up"]);
+        let wrote = last_ack(&cluster, 1, "web1");
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance replace-disks -p web1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("instance start web1");
+        went_on(&cluster, 1, wrote);
+        cluster.ok("instance remove -f web1");
         cluster.ok("cluster verify");
     }
 }
 
-#[test]
-fn copies_come_go_and_are_made_anew() {
-    let cluster = with_writer();
-    cluster.ok("instance replace-disks -s web1");
-    in_sync(&cluster, "web1");
-    let id = cluster.instance("web1").disks[0].mirrors[0].disk_id;
-    cluster.ok(&format!("instance remove-mirror -b sda -p {id} web1"));
-    let wrote = last_ack(&cluster, 1, "web1");
-    writes_past(&cluster, 1, "web1", wrote + 3);
-    cluster.ok("instance add-mirror -b sda -n node3 web1");
-    in_sync(&cluster, "web1");
-    assert_eq!(cluster.instance("web1").secondaries, ["node3"]);
-    cluster.gnt("instance replace-disks -p web1").exits(1).says(&["web1 is up"]);
-    let wrote = last_ack(&cluster, 1, "web1");
-    cluster.ok("instance shutdown web1");
-    cluster.ok("instance replace-disks -p web1");
-    copies_are_identical(&cluster, "web1");
-    cluster.ok("instance start web1");
-    went_on(&cluster, 1, wrote);
-    cluster.ok("instance remove -f web1");
-    cluster.ok("cluster verify");
+mod long {
+    use super::*;
+
+    /// The connection to a dying QEMU closes just before its process is known to be gone. Stopping the old mirror
+    /// in that moment must not leave a pending cleanup.
+    #[test]
+    fn a_new_secondary_leaves_no_gap() {
+        for death in [Death::WithBoth, Death::WithoutOld, Death::Later] {
+            let cluster = with_writer_without_restarts();
+            let job = cluster.submit("instance replace-disks -n node3 web1");
+            comes_to(death, &cluster, job);
+            kill_process(pid(&cluster, 1, "web1"), Signal::KILL).unwrap();
+            if death == Death::WithoutOld {
+                cluster.devcluster(&["resume", "node2"]).exits(0);
+            }
+            let ended = cluster.job_end(job).status();
+            has_status(&cluster, "web1", "ERROR_crashed");
+            let secondary = number(&cluster.instance("web1").secondaries[0]);
+            assert!(death == Death::WithBoth || secondary == 3, "{ended:?}");
+            let promised = last_ack(&cluster, 1, "web1");
+            cluster.ok("instance failover -f web1");
+            let last = went_on(&cluster, secondary, promised);
+            println!("{death:?}, {ended:?}: {promised} records, and on to {last} on node{secondary}");
+            in_sync(&cluster, "web1");
+            cluster.ok("cluster verify");
+        }
+    }
 }

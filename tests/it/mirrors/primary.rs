@@ -46,54 +46,58 @@ fn fence(cluster: &Cluster) -> String {
     path.display().to_string()
 }
 
-#[test]
-fn what_was_acknowledged_survives_a_frozen_primary_that_is_fenced() {
-    let cluster = with_writer();
-    // The master is on node1: the primary must be another one.
-    cluster.ok("instance failover -f web1");
-    writes_past(&cluster, 2, "web1", 0);
-    in_sync(&cluster, "web1");
-    cluster.devcluster(&["pause", "node2"]).exits(0);
-    for process in processes_on(&cluster, 2) {
-        kill_process(process, Signal::STOP).unwrap();
+mod labs {
+    use super::*;
+
+    #[test]
+    fn what_was_acknowledged_survives_a_frozen_primary_that_is_fenced() {
+        let cluster = with_writer();
+        // The master is on node1: the primary must be another one.
+        cluster.ok("instance failover -f web1");
+        writes_past(&cluster, 2, "web1", 0);
+        in_sync(&cluster, "web1");
+        cluster.devcluster(&["pause", "node2"]).exits(0);
+        for process in processes_on(&cluster, 2) {
+            kill_process(process, Signal::STOP).unwrap();
+        }
+        let promised = last_ack(&cluster, 2, "web1");
+
+        cluster.gnt("instance failover -f web1").exits(1).says(&["node2"]);
+        cluster.ok("node modify --offline yes node2");
+        cluster.gnt("instance failover -f web1").exits(1).says(&["node2", "--fence-command", "--fenced"]);
+        let command = fence(&cluster);
+        cluster.ok(&format!("cluster modify --fence-command {command}"));
+        cluster.ok("instance failover -f web1");
+        let asked = fs::read_to_string(cluster.dir().join("fenced")).unwrap();
+        assert_eq!(asked, format!("node2 {}\n", cluster.address(2)));
+        assert_eq!(processes_on(&cluster, 2), []);
+        went_on(&cluster, 1, promised);
+
+        // Back again: it is the secondary, and gets what it missed.
+        cluster.devcluster(&["kill", "node2"]);
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        cluster.ok("node modify --offline no node2");
+        in_sync(&cluster, "web1");
     }
-    let promised = last_ack(&cluster, 2, "web1");
 
-    cluster.gnt("instance failover -f web1").exits(1).says(&["node2"]);
-    cluster.ok("node modify --offline yes node2");
-    cluster.gnt("instance failover -f web1").exits(1).says(&["node2", "--fence-command", "--fenced"]);
-    let command = fence(&cluster);
-    cluster.ok(&format!("cluster modify --fence-command {command}"));
-    cluster.ok("instance failover -f web1");
-    let asked = fs::read_to_string(cluster.dir().join("fenced")).unwrap();
-    assert_eq!(asked, format!("node2 {}\n", cluster.address(2)));
-    assert_eq!(processes_on(&cluster, 2), []);
-    went_on(&cluster, 1, promised);
-
-    // Back again: it is the secondary, and gets what it missed.
-    cluster.devcluster(&["kill", "node2"]);
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    cluster.ok("node modify --offline no node2");
-    in_sync(&cluster, "web1");
-}
-
-#[test]
-fn a_fence_command_that_fails_stops_the_failover() {
-    let cluster = with_writer();
-    cluster.ok("instance failover -f web1");
-    writes_past(&cluster, 2, "web1", 0);
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    cluster.ok("node modify --offline yes node2");
-    let path = cluster.dir().join("refuses");
-    fs::write(&path, "#!/bin/sh\necho 'no such outlet' >&2\nexit 3\n").unwrap();
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-    cluster.ok(&format!("cluster modify --fence-command {}", path.display()));
-    cluster.gnt("instance failover -f web1").exits(1).says(&["could not fence node2", "no such outlet"]);
-    assert_eq!(cluster.instance("web1").primary, "node2");
-    // Its guest goes on all the same.
-    let wrote = last_ack(&cluster, 2, "web1");
-    writes_past(&cluster, 2, "web1", wrote);
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    cluster.ok("node modify --offline no node2");
-    wait_for("its daemon has found it again", || cluster.instance("web1").status == "running");
+    #[test]
+    fn a_fence_command_that_fails_stops_the_failover() {
+        let cluster = with_writer();
+        cluster.ok("instance failover -f web1");
+        writes_past(&cluster, 2, "web1", 0);
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        cluster.ok("node modify --offline yes node2");
+        let path = cluster.dir().join("refuses");
+        fs::write(&path, "#!/bin/sh\necho 'no such outlet' >&2\nexit 3\n").unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        cluster.ok(&format!("cluster modify --fence-command {}", path.display()));
+        cluster.gnt("instance failover -f web1").exits(1).says(&["could not fence node2", "no such outlet"]);
+        assert_eq!(cluster.instance("web1").primary, "node2");
+        // Its guest goes on all the same.
+        let wrote = last_ack(&cluster, 2, "web1");
+        writes_past(&cluster, 2, "web1", wrote);
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        cluster.ok("node modify --offline no node2");
+        wait_for("its daemon has found it again", || cluster.instance("web1").status == "running");
+    }
 }

@@ -46,69 +46,6 @@ fn nothing_is_left(cluster: &Cluster, job: u64) {
     wait_for("verify finds nothing", || cluster.gnt("cluster verify").status.success());
 }
 
-#[test]
-fn a_daemon_killed_at_each_step_of_an_add_leaves_nothing() {
-    let cluster = cluster(2);
-    // Its guest has nothing to boot: it runs, which is all that is asked of it here.
-    for (index, node) in ["node1", "node2"].into_iter().enumerate() {
-        for step in steps(index) {
-            let job = cluster.submit("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none web1");
-            let came = at_step(&cluster, job, node, step);
-            let status = cluster.job(job).status();
-            println!("add, {node} killed at step {step}: {came}, {status:?}");
-            nothing_is_left(&cluster, job);
-            if status == JobStatus::Success {
-                cluster.ok("instance shutdown --timeout 0 web1");
-                cluster.ok("instance remove -f web1");
-            }
-            assert_eq!(processes(&cluster), Vec::<i32>::new(), "after step {step} with {node}");
-            if !came {
-                break;
-            }
-        }
-    }
-    cluster.ok("cluster verify");
-}
-
-#[test]
-fn a_daemon_killed_at_each_step_of_a_failover_leaves_one_guest() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
-    booted(&cluster, 1, "web1", 1);
-    for (index, node) in ["node1", "node2"].into_iter().enumerate() {
-        for step in steps(index) {
-            cluster.gnt("instance start web1");
-            in_sync(&cluster, "web1");
-            let job = cluster.submit("instance failover -f web1");
-            let came = at_step(&cluster, job, node, step);
-            println!("failover, {node} killed at step {step}: {came}, {:?}", cluster.job(job).status());
-            nothing_is_left_but_a_guest(&cluster, job);
-            if !came {
-                break;
-            }
-        }
-    }
-}
-
-#[test]
-fn a_daemon_killed_at_each_step_of_a_replacement_leaves_both_copies() {
-    let cluster = cluster(3);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
-    for (index, node) in ["node1", "node2", "node3"].into_iter().enumerate() {
-        for step in steps(index) {
-            in_sync(&cluster, "web1");
-            let target = if cluster.instance("web1").secondaries == ["node2"] { "node3" } else { "node2" };
-            let job = cluster.submit(&format!("instance replace-disks -n {target} web1"));
-            let came = at_step(&cluster, job, node, step);
-            println!("replacement, {node} killed at step {step}: {came}, {:?}", cluster.job(job).status());
-            nothing_is_left_but_a_guest(&cluster, job);
-            if !came {
-                break;
-            }
-        }
-    }
-}
-
 fn nothing_is_left_but_a_guest(cluster: &Cluster, job: u64) {
     if !cluster.job(job).failed_undos.is_empty() {
         cluster.ok(&format!("job repair {job}"));
@@ -118,17 +55,92 @@ fn nothing_is_left_but_a_guest(cluster: &Cluster, job: u64) {
     wait_for("verify finds nothing", || cluster.gnt("cluster verify").status.success());
 }
 
-#[test]
-fn a_new_ca_is_taken_by_all_and_the_old_one_ends() {
-    let cluster = with_writer();
-    cluster.ok("cluster renew-certs --new-ca").does_not_say("still accepted");
-    // The copy is served by what has read the old certificates.
-    in_sync(&cluster, "web1");
-    cluster.ok("instance shutdown web1");
-    cluster.ok("instance start web1");
-    in_sync(&cluster, "web1");
-    cluster.ok("instance migrate -f web1");
-    assert_eq!(cluster.instance("web1").primary, "node2");
-    in_sync(&cluster, "web1");
-    cluster.ok("cluster verify");
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_daemon_killed_at_each_step_of_an_add_leaves_nothing() {
+        let cluster = cluster(2);
+        // Its guest has nothing to boot: it runs, which is all that is asked of it here.
+        for (index, node) in ["node1", "node2"].into_iter().enumerate() {
+            for step in steps(index) {
+                let job = cluster.submit("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none web1");
+                let came = at_step(&cluster, job, node, step);
+                let status = cluster.job(job).status();
+                println!("add, {node} killed at step {step}: {came}, {status:?}");
+                nothing_is_left(&cluster, job);
+                if status == JobStatus::Success {
+                    cluster.ok("instance shutdown --timeout 0 web1");
+                    cluster.ok("instance remove -f web1");
+                }
+                assert_eq!(processes(&cluster), Vec::<i32>::new(), "after step {step} with {node}");
+                if !came {
+                    break;
+                }
+            }
+        }
+        cluster.ok("cluster verify");
+    }
+
+    #[test]
+    fn a_daemon_killed_at_each_step_of_a_replacement_leaves_both_copies() {
+        let cluster = cluster(3);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
+        for (index, node) in ["node1", "node2", "node3"].into_iter().enumerate() {
+            for step in steps(index) {
+                in_sync(&cluster, "web1");
+                let target =
+                    if cluster.instance("web1").secondaries == ["node2"] { "node3" } else { "node2" };
+                let job = cluster.submit(&format!("instance replace-disks -n {target} web1"));
+                let came = at_step(&cluster, job, node, step);
+                println!(
+                    "replacement, {node} killed at step {step}: {came}, {:?}",
+                    cluster.job(job).status()
+                );
+                nothing_is_left_but_a_guest(&cluster, job);
+                if !came {
+                    break;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_ca_is_taken_by_all_and_the_old_one_ends() {
+        let cluster = with_writer();
+        cluster.ok("cluster renew-certs --new-ca").does_not_say("still accepted");
+        // The copy is served by what has read the old certificates.
+        in_sync(&cluster, "web1");
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance start web1");
+        in_sync(&cluster, "web1");
+        cluster.ok("instance migrate -f web1");
+        assert_eq!(cluster.instance("web1").primary, "node2");
+        in_sync(&cluster, "web1");
+        cluster.ok("cluster verify");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_daemon_killed_at_each_step_of_a_failover_leaves_one_guest() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
+        booted(&cluster, 1, "web1", 1);
+        for (index, node) in ["node1", "node2"].into_iter().enumerate() {
+            for step in steps(index) {
+                cluster.gnt("instance start web1");
+                in_sync(&cluster, "web1");
+                let job = cluster.submit("instance failover -f web1");
+                let came = at_step(&cluster, job, node, step);
+                println!("failover, {node} killed at step {step}: {came}, {:?}", cluster.job(job).status());
+                nothing_is_left_but_a_guest(&cluster, job);
+                if !came {
+                    break;
+                }
+            }
+        }
+    }
 }

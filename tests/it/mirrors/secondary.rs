@@ -42,29 +42,6 @@ fn thaw(cluster: &Cluster, frozen: &[Pid]) {
 }
 
 #[test]
-fn a_secondary_that_hangs_is_cut_off_and_comes_back() {
-    let cluster = with_writer();
-    let (mut frozen, mut resumed) = freeze(&cluster);
-    for _ in 1..FREEZES {
-        if resumed < RESUME_LIMIT {
-            break;
-        }
-        thaw(&cluster, &frozen);
-        (frozen, resumed) = freeze(&cluster);
-    }
-    assert!(resumed < RESUME_LIMIT, "{resumed:?}: {}", said(&cluster, 1, "web1"));
-    let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
-    crate::cluster::wait_for("the copy is stale", degraded);
-    cluster.gnt("cluster verify").says(&["web1", "stale"]);
-    cluster.gnt("instance failover -f web1").exits(1).says(&["the replica of sda on node2 is stale"]);
-
-    thaw(&cluster, &frozen);
-    cluster.ok("cluster verify");
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
-}
-
-#[test]
 fn a_secondary_that_died_gets_what_it_missed() {
     let cluster = with_writer();
     cluster.devcluster(&["kill", "node2"]).exits(0);
@@ -84,4 +61,31 @@ fn a_secondary_that_died_gets_what_it_missed() {
     has_status(&cluster, "web1", "running");
     in_sync(&cluster, "web1");
     writes_past(&cluster, 1, "web1", wrote + 5);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_secondary_that_hangs_is_cut_off_and_comes_back() {
+        let cluster = with_writer();
+        let (mut frozen, mut resumed) = freeze(&cluster);
+        for _ in 1..FREEZES {
+            if resumed < RESUME_LIMIT {
+                break;
+            }
+            thaw(&cluster, &frozen);
+            (frozen, resumed) = freeze(&cluster);
+        }
+        assert!(resumed < RESUME_LIMIT, "{resumed:?}: {}", said(&cluster, 1, "web1"));
+        let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
+        crate::cluster::wait_for("the copy is stale", degraded);
+        cluster.gnt("cluster verify").says(&["web1", "stale"]);
+        cluster.gnt("instance failover -f web1").exits(1).says(&["the replica of sda on node2 is stale"]);
+
+        thaw(&cluster, &frozen);
+        cluster.ok("cluster verify");
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+    }
 }

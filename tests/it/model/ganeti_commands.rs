@@ -36,31 +36,35 @@ fn the_command_lines_of_sites_are_accepted() {
     assert!(refused[0].contains("the cluster's name is not looked up in DNS"), "{refused:?}");
 }
 
-#[test]
-fn every_verb_and_option_of_ganeti_is_known_or_has_a_hint() {
-    let Some(ganeti) = ganeti() else { return };
-    let mut command = Command::new(python());
-    command.arg(tests_dir().join("python/ganeti_commands.py")).arg(ganeti);
-    let verbs = run(command).exits(0).stdout;
-    assert!(verbs.lines().count() > 130, "{verbs}");
-    let mut unexplained = Vec::new();
-    for line in verbs.lines() {
-        let words = Vec::from_iter(line.split([' ', '/']));
-        let (group, verb) = (words[0], words[1]);
-        let (code, help) = gnt(&[group, verb, "--help"]);
-        if code != 0 {
-            unexplained.extend((!has_hint(&help)).then(|| format!("{group} {verb}")));
-            continue;
-        }
-        // Descriptions are indented further than the flags.
-        let rows = help.lines().filter(|row| row.starts_with("  -") || row.starts_with("      --"));
-        let listed = Vec::from_iter(rows.flat_map(|row| row.trim().split([' ', ',']).take(3)));
-        for option in words[2..].iter().filter(|option| !listed.contains(option)) {
-            let (_, text) = gnt(&[group, verb, option, "--help"]);
-            if text.contains("unexpected argument") && !has_hint(&text) {
-                unexplained.push(format!("{group} {verb} {option}"));
+mod labs {
+    use super::*;
+
+    #[test]
+    fn every_verb_and_option_of_ganeti_is_known_or_has_a_hint() {
+        let Some(ganeti) = ganeti() else { return };
+        let mut command = Command::new(python());
+        command.arg(tests_dir().join("python/ganeti_commands.py")).arg(ganeti);
+        let verbs = run(command).exits(0).stdout;
+        assert!(verbs.lines().count() > 130, "{verbs}");
+        let mut unexplained = Vec::new();
+        for line in verbs.lines() {
+            let words = Vec::from_iter(line.split([' ', '/']));
+            let (group, verb) = (words[0], words[1]);
+            let (code, help) = gnt(&[group, verb, "--help"]);
+            if code != 0 {
+                unexplained.extend((!has_hint(&help)).then(|| format!("{group} {verb}")));
+                continue;
+            }
+            // Descriptions are indented further than the flags.
+            let rows = help.lines().filter(|row| row.starts_with("  -") || row.starts_with("      --"));
+            let listed = Vec::from_iter(rows.flat_map(|row| row.trim().split([' ', ',']).take(3)));
+            for option in words[2..].iter().filter(|option| !listed.contains(option)) {
+                let (_, text) = gnt(&[group, verb, option, "--help"]);
+                if text.contains("unexpected argument") && !has_hint(&text) {
+                    unexplained.push(format!("{group} {verb} {option}"));
+                }
             }
         }
+        assert!(unexplained.is_empty(), "{unexplained:#?}");
     }
-    assert!(unexplained.is_empty(), "{unexplained:#?}");
 }

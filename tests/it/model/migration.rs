@@ -60,43 +60,48 @@ fn a_failed_migration_reports_what_the_receiving_qemu_said() {
     assert_eq!(pid(&cluster, 1, "web1"), before);
 }
 
-/// Only `--long` runs it: it downloads QEMU 10.
-#[test]
-fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
-    if !has_qemu_7() {
-        return not_run("a migration from QEMU 7.2 to 10: this needs Debian 12");
-    }
-    let Some(cluster) = two_nodes() else { return };
-    let newer = qemu_10(&cluster);
-    restart_node(&cluster, 2, &prefer(&newer.join("bin")));
-    // One NIC: QEMU 7.2 cannot take the state of a second user-mode NIC from a newer release.
-    cluster.ok("instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M -m 112M -o tiny web1");
-    booted(&cluster, 1, "web1", 1);
-    label_disks(&cluster);
-    let identity = || (nics(&cluster), shell(&cluster, "echo =$(cat /proc/sys/kernel/random/boot_id)"));
-    let before = identity();
-    let machine_type = || {
-        cluster.ok("instance info --live web1");
-        cluster.instance("web1").running.unwrap().machine.unwrap().machine_type
-    };
+mod long {
+    use super::*;
 
-    for node in [2, 1, 2] {
+    /// Only `--long` runs it: it downloads QEMU 10.
+    #[test]
+    fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
+        if !has_qemu_7() {
+            return not_run("a migration from QEMU 7.2 to 10: this needs Debian 12");
+        }
+        let Some(cluster) = two_nodes() else { return };
+        let newer = qemu_10(&cluster);
+        restart_node(&cluster, 2, &prefer(&newer.join("bin")));
+        // One NIC: QEMU 7.2 cannot take the state of a second user-mode NIC from a newer release.
+        cluster
+            .ok("instance add -t drbd -n node1:node2 --disk 0:size=8M --disk 1:size=8M -m 112M -o tiny web1");
+        booted(&cluster, 1, "web1", 1);
+        label_disks(&cluster);
+        let identity = || (nics(&cluster), shell(&cluster, "echo =$(cat /proc/sys/kernel/random/boot_id)"));
+        let before = identity();
+        let machine_type = || {
+            cluster.ok("instance info --live web1");
+            cluster.instance("web1").running.unwrap().machine.unwrap().machine_type
+        };
+
+        for node in [2, 1, 2] {
+            in_sync(&cluster, "web1");
+            cluster.ok("instance migrate -f web1");
+            let program =
+                fs::read_link(format!("/proc/{}/exe", pid(&cluster, node, "web1").as_raw_nonzero())).unwrap();
+            assert_eq!(program.starts_with(&newer), node == 2, "{program:?}");
+            assert_eq!((identity(), boots(&cluster, node, "web1")), (before.clone(), 0));
+            assert_eq!(machine_type(), "pc-q35-7.2");
+            disks_have_their_own_data(&cluster, 2);
+        }
+
+        // A new process gets the newer machine type, which the older QEMU cannot take.
+        cluster.ok("instance reboot -t full web1");
+        booted(&cluster, 2, "web1", 1);
+        assert_eq!((machine_type(), nics(&cluster)), ("pc-q35-10.0".to_owned(), before.0));
         in_sync(&cluster, "web1");
-        cluster.ok("instance migrate -f web1");
-        let program =
-            fs::read_link(format!("/proc/{}/exe", pid(&cluster, node, "web1").as_raw_nonzero())).unwrap();
-        assert_eq!(program.starts_with(&newer), node == 2, "{program:?}");
-        assert_eq!((identity(), boots(&cluster, node, "web1")), (before.clone(), 0));
-        assert_eq!(machine_type(), "pc-q35-7.2");
-        disks_have_their_own_data(&cluster, 2);
+        cluster.gnt("instance migrate -f web1").exits(1).says(&["pc-q35-10.0", "node1"]);
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
     }
-
-    // A new process gets the newer machine type, which the older QEMU cannot take.
-    cluster.ok("instance reboot -t full web1");
-    booted(&cluster, 2, "web1", 1);
-    assert_eq!((machine_type(), nics(&cluster)), ("pc-q35-10.0".to_owned(), before.0));
-    in_sync(&cluster, "web1");
-    cluster.gnt("instance migrate -f web1").exits(1).says(&["pc-q35-10.0", "node1"]);
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
 }

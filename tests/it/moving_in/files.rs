@@ -70,33 +70,37 @@ fn an_imported_guest_migrates_and_takes_new_devices() {
     cluster.gnt("import ganeti give-back sharedfile1").exits(1).says(&["no longer node2"]);
 }
 
-#[test]
-fn a_failed_import_or_return_leaves_the_guest_in_one_system() {
-    let (site, file) = site("file");
-    let (cluster, root) = (&site.cluster, &site.root);
-    let fails = |line: &str, why: &str| {
-        drop(cluster.gnt(&format!("import ganeti {line} file1")).exits(1).says(&[why]))
-    };
-    cluster.ok("import ganeti cluster");
-    sh(&format!("truncate -s 10M {file}"));
-    fails("instance", "repair-disk-sizes");
-    assert_eq!(site.calls(), "");
-    sh(&format!("truncate -s 9M {file}"));
+mod labs {
+    use super::*;
 
-    site.on("shutdown", "sed -i 's/\"root\"/\"renamed\"/' $config");
-    fails("instance", "changed in Ganeti");
-    assert_eq!(site.calls(), "shutdown --timeout=120,modify --offline,modify --online,startup");
-    assert_eq!(sh(&format!("ls {root}/file")), "file1");
+    #[test]
+    fn a_failed_import_or_return_leaves_the_guest_in_one_system() {
+        let (site, file) = site("file");
+        let (cluster, root) = (&site.cluster, &site.root);
+        let fails = |line: &str, why: &str| {
+            drop(cluster.gnt(&format!("import ganeti {line} file1")).exits(1).says(&[why]))
+        };
+        cluster.ok("import ganeti cluster");
+        sh(&format!("truncate -s 10M {file}"));
+        fails("instance", "repair-disk-sizes");
+        assert_eq!(site.calls(), "");
+        sh(&format!("truncate -s 9M {file}"));
 
-    site.on("modify", "echo the queue is drained; exit 1");
-    fails("instance --live", "the queue is drained");
-    crate::guests::has_status(cluster, "file1", "running");
-    fails("give-back", "not offline in Ganeti yet");
-    site.on("modify", "");
-    wait_for("the retry", || cluster.gnt("import ganeti give-back --dry-run file1").status.success());
+        site.on("shutdown", "sed -i 's/\"root\"/\"renamed\"/' $config");
+        fails("instance", "changed in Ganeti");
+        assert_eq!(site.calls(), "shutdown --timeout=120,modify --offline,modify --online,startup");
+        assert_eq!(sh(&format!("ls {root}/file")), "file1");
 
-    sh(&format!("rm {file}"));
-    fails("give-back --shutdown-timeout 0", "is missing or has been replaced");
-    crate::guests::has_status(cluster, "file1", "running");
-    assert!(!site.calls().contains("--online") && cluster.last_job().failed_undos.is_empty());
+        site.on("modify", "echo the queue is drained; exit 1");
+        fails("instance --live", "the queue is drained");
+        crate::guests::has_status(cluster, "file1", "running");
+        fails("give-back", "not offline in Ganeti yet");
+        site.on("modify", "");
+        wait_for("the retry", || cluster.gnt("import ganeti give-back --dry-run file1").status.success());
+
+        sh(&format!("rm {file}"));
+        fails("give-back --shutdown-timeout 0", "is missing or has been replaced");
+        crate::guests::has_status(cluster, "file1", "running");
+        assert!(!site.calls().contains("--online") && cluster.last_job().failed_undos.is_empty());
+    }
 }

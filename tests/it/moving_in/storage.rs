@@ -106,44 +106,56 @@ fn drbd(site: &Site) {
     assert_data("/dev/muster/drbd1.disk0_data");
 }
 
-#[test]
-fn lvm_volumes_and_the_data_volume_of_drbd_are_adopted_at_their_size() {
-    if storage_lab::enter("lvm").is_none() {
-        return;
+mod labs {
+    use super::*;
+
+    #[test]
+    fn an_rbd_image_is_adopted_live_and_with_a_reboot() {
+        let Some(params) = storage_lab::ceph() else { return };
+        let (site, drive) = (Site::new(2), sh("echo rbd:muster/rbd1.disk0:conf=$MUSTER_LAB/ceph.conf"));
+        sh("rbd create -s 12M muster/rbd1.disk0");
+        fill(&drive);
+        site.start("rbd", &drive, &json!({ "pool": "muster" }));
+        site.cluster.ok(&format!("storage add ceph rbd {params}"));
+        site.cluster.ok("import ganeti cluster").does_not_say("admin key");
+        repair_size(&site, "rbd1");
+        ["--live ", ""].iter().for_each(|flags| round_trip(&site, flags, "rbd1"));
+        assert_data(&drive);
     }
-    let site = Site::new(3);
-    plain(&site);
-    drbd(&site);
+
+    #[test]
+    fn an_extstorage_volume_is_adopted_with_its_parameters() {
+        if !storage_lab::is_root() {
+            return;
+        }
+        let (dir, site) = (VolumeDir::new(), Site::new(2));
+        let drive = format!("{dir}/ext1.disk0");
+        sh(&format!(
+            "truncate -s 12M {drive}; cp -a {}/providers {}/../extstorage",
+            storage_lab::DIR,
+            site.root
+        ));
+        fill(&drive);
+        site.start("ext", &drive, &json!({ "dir": dir.to_string() }));
+        // The provider must not be called while Ganeti's guest has the volume.
+        sh(&format!("echo 'test ! -e {}/pid; test $VOL_CNAME = root' >{dir}.attach", site.root));
+        site.cluster.ok("import ganeti cluster");
+        repair_size(&site, "ext1");
+        round_trip(&site, "", "ext1");
+        assert_data(&drive);
+    }
 }
 
-#[test]
-fn an_rbd_image_is_adopted_live_and_with_a_reboot() {
-    let Some(params) = storage_lab::ceph() else { return };
-    let (site, drive) = (Site::new(2), sh("echo rbd:muster/rbd1.disk0:conf=$MUSTER_LAB/ceph.conf"));
-    sh("rbd create -s 12M muster/rbd1.disk0");
-    fill(&drive);
-    site.start("rbd", &drive, &json!({ "pool": "muster" }));
-    site.cluster.ok(&format!("storage add ceph rbd {params}"));
-    site.cluster.ok("import ganeti cluster").does_not_say("admin key");
-    repair_size(&site, "rbd1");
-    ["--live ", ""].iter().for_each(|flags| round_trip(&site, flags, "rbd1"));
-    assert_data(&drive);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn an_extstorage_volume_is_adopted_with_its_parameters() {
-    if !storage_lab::is_root() {
-        return;
+    #[test]
+    fn lvm_volumes_and_the_data_volume_of_drbd_are_adopted_at_their_size() {
+        if storage_lab::enter("lvm").is_none() {
+            return;
+        }
+        let site = Site::new(3);
+        plain(&site);
+        drbd(&site);
     }
-    let (dir, site) = (VolumeDir::new(), Site::new(2));
-    let drive = format!("{dir}/ext1.disk0");
-    sh(&format!("truncate -s 12M {drive}; cp -a {}/providers {}/../extstorage", storage_lab::DIR, site.root));
-    fill(&drive);
-    site.start("ext", &drive, &json!({ "dir": dir.to_string() }));
-    // The provider must not be called while Ganeti's guest has the volume.
-    sh(&format!("echo 'test ! -e {}/pid; test $VOL_CNAME = root' >{dir}.attach", site.root));
-    site.cluster.ok("import ganeti cluster");
-    repair_size(&site, "ext1");
-    round_trip(&site, "", "ext1");
-    assert_data(&drive);
 }

@@ -9,18 +9,6 @@ use crate::tools::not_run;
 /// Hosts 4 and 5 are no candidates.
 const HOSTS: u32 = 5;
 
-#[test]
-fn a_master_that_is_cut_off_has_no_effect() {
-    let Some(hosts) = Hosts::up(HOSTS) else {
-        return not_run("hosts that are cut off: this needs root, `ip`, network namespaces and bridges");
-    };
-    from_all(&hosts);
-    from_the_candidates(&hosts);
-    from_nodes_only(&hosts);
-    from_one_candidate_and_a_node(&hosts);
-    hosts.settle();
-}
-
 /// What has effect on a node, asked of a candidate that should not have any: a guest is started, a command is run.
 struct Attempts {
     reason: &'static str,
@@ -138,4 +126,20 @@ fn from_one_candidate_and_a_node(hosts: &Hosts) {
     hosts.network.heal(&[master], &[far, 4]);
     assert_eq!(hosts.master(&others(&[])), master);
     hosts.gnt(&[far], "instance list --no-headers -o name,memory").exits(0).says(&["88M"]);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_master_that_is_cut_off_has_no_effect() {
+        let Some(hosts) = Hosts::up(HOSTS) else {
+            return not_run("hosts that are cut off: this needs root, `ip`, network namespaces and bridges");
+        };
+        from_all(&hosts);
+        from_the_candidates(&hosts);
+        from_nodes_only(&hosts);
+        from_one_candidate_and_a_node(&hosts);
+        hosts.settle();
+    }
 }

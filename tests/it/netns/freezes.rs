@@ -14,21 +14,6 @@ use crate::tools::not_run;
 /// Host 4 is no candidate.
 const HOSTS: u32 = 4;
 
-#[test]
-fn a_master_that_was_frozen_has_no_effect() {
-    let Some(hosts) = Hosts::up(HOSTS) else {
-        return not_run("hosts that freeze: this needs root, `ip`, network namespaces and bridges");
-    };
-    in_a_commit(&hosts);
-    in_a_call(&hosts, "daemon", |hosts, old, signal| {
-        let verb = if signal == Signal::STOP { "pause" } else { "resume" };
-        hosts.cluster.devcluster(&[verb, &daemon(old)]).exits(0);
-    });
-    in_a_call(&hosts, "host", Hosts::signal);
-    with_a_script_on_its_host(&hosts);
-    hosts.settle();
-}
-
 /// When a candidate last wrote its log.
 fn log_written(hosts: &Hosts, host: u32) -> SystemTime {
     let log = hosts.cluster.node_dir(host).join("state/master/log.db-wal");
@@ -106,4 +91,23 @@ fn with_a_script_on_its_host(hosts: &Hosts) {
     hosts.gnt(&[old], &format!("instance modify -m 80M web{old}")).exits(0);
     assert_eq!(guests(&hosts.cluster, old).len(), usize::from(is_started));
     ran_once(&hosts.cluster, "own");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_master_that_was_frozen_has_no_effect() {
+        let Some(hosts) = Hosts::up(HOSTS) else {
+            return not_run("hosts that freeze: this needs root, `ip`, network namespaces and bridges");
+        };
+        in_a_commit(&hosts);
+        in_a_call(&hosts, "daemon", |hosts, old, signal| {
+            let verb = if signal == Signal::STOP { "pause" } else { "resume" };
+            hosts.cluster.devcluster(&[verb, &daemon(old)]).exits(0);
+        });
+        in_a_call(&hosts, "host", Hosts::signal);
+        with_a_script_on_its_host(&hosts);
+        hosts.settle();
+    }
 }

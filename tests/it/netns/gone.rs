@@ -155,92 +155,102 @@ fn clears_up(hosts: &Hosts, shell: &Shell<'_>, is_candidate: bool) {
     assert_eq!(place(), elsewhere);
 }
 
-/// The old master's daemon must keep running when the nodes refuse it, or it can't be made a candidate again.
-#[test]
-fn of_one_candidate_a_backup_is_left() {
-    let Some(hosts) = Hosts::with(3, 2) else { return not_run(WHY) };
-    hosts.cluster.ok("node modify --master-candidate no node2");
-    add_instance(&hosts, 1);
-    let dir = hosts.cluster.dir().display();
-    for (kind, command) in [("backups", "backup"), ("safe", "export-keys")] {
-        fs::create_dir(hosts.cluster.dir().join(kind)).unwrap();
-        let name = if kind == "safe" { "prod-keys" } else { "prod" };
-        hosts.cluster.ok(&format!("cluster {command} {dir}/{kind}/{name}"));
-    }
-    // The nodes know that there was more.
-    for host in [2, 3] {
-        hosts.cluster.ok(&format!("instance add -t diskless -n node{host} -o none --no-start later{host}"));
-    }
-    hosts.cluster.nodes_have_seen(&[2, 3], "later3");
-    lose(&hosts, &[1]);
-    let shell = Shell { hosts: &hosts, here: 2, lost: 1 };
-    let [stop, restore, begin] = block(RESTORE, 0)[..] else { panic!("three commands") };
-    shell.types(stop).exits(0);
-    shell.types(restore).exits(0).says(&["restored cluster dev"]);
-    shell.types(begin).exits(1).says(&["--accept-loss"]);
-    shell.follows(RESTORE, 1);
-    assert_eq!(shell.master(), 2);
-    clears_up(&hosts, &shell, false);
-}
-
-#[test]
-fn of_two_candidates_the_other_one_continues() {
-    let Some(hosts) = Hosts::with(3, 2) else { return not_run(WHY) };
-    add_instance(&hosts, 1);
-    lose(&hosts, &[2]);
-    let shell = Shell { hosts: &hosts, here: 1, lost: 2 };
-    assert_eq!(shell.master(), 1);
-    hosts.gnt(&[1], "instance modify -m 96M web1").exits(0);
-    come_back(&hosts, &[2]);
-    let shell = Shell { hosts: &hosts, here: 2, lost: 1 };
-    assert_eq!(shell.master(), 1);
-
-    lose(&hosts, &[1]);
-    shell.says_why(&[1]);
-    let [take_over] = block(CONTINUE, 0)[..] else { panic!("one command") };
-    let told = shell.types(take_over).exits(0);
-    told.says(&["node2 is now the master", "node1: it is the primary node of web1.", "gnt-node evacuate -p"]);
-    assert_eq!(shell.master(), 2);
-    clears_up(&hosts, &shell, false);
-}
-
-#[test]
-fn of_three_candidates_another_one_takes_over() {
-    let Some(hosts) = Hosts::with(3, 3) else { return not_run(WHY) };
-    add_instance(&hosts, 1);
-    lose(&hosts, &[1]);
-    let master = Shell { hosts: &hosts, here: 2, lost: 1 }.master();
-    let shell = Shell { hosts: &hosts, here: master, lost: 1 };
-    hosts.gnt(&[master], "instance modify -m 96M web1").exits(0);
-    clears_up(&hosts, &shell, true);
-
-    // Two are away: one of them is enough.
-    let [here, other] = if master == 2 { [3, 2] } else { [2, 3] };
-    lose(&hosts, &[1, other]);
-    let shell = Shell { hosts: &hosts, here, lost: other };
-    shell.says_why(&[1, other]);
-    come_back(&hosts, &[1]);
-    assert_ne!(shell.master(), other);
-    come_back(&hosts, &[other]);
-}
-
-#[test]
-fn of_five_candidates_two_may_be_away() {
-    let Some(hosts) = Hosts::with(5, 5) else { return not_run(WHY) };
-    add_instance(&hosts, 2);
-    lose(&hosts, &[1, 2]);
-    let shell = Shell { hosts: &hosts, here: 3, lost: 2 };
-    assert!([3, 4, 5].contains(&shell.master()));
-    hosts.gnt(&[3], "instance modify -m 96M web1").exits(0);
-
-    lose(&hosts, &[4, 5]);
-    shell.says_why(&[1, 2, 4, 5]);
-    shell.follows(CONTINUE, 0);
-    assert_eq!(shell.master(), 3);
-    for lost in [1, 4, 5] {
-        hosts.gnt(&[3], &format!("node modify --offline yes node{lost}")).exits(0);
-    }
-    clears_up(&hosts, &shell, false);
-}
-
 const WHY: &str = "hosts that are lost: this needs root, `ip`, network namespaces and bridges";
+
+mod labs {
+    use super::*;
+
+    /// The old master's daemon must keep running when the nodes refuse it, or it can't be made a candidate again.
+    #[test]
+    fn of_one_candidate_a_backup_is_left() {
+        let Some(hosts) = Hosts::with(3, 2) else { return not_run(WHY) };
+        hosts.cluster.ok("node modify --master-candidate no node2");
+        add_instance(&hosts, 1);
+        let dir = hosts.cluster.dir().display();
+        for (kind, command) in [("backups", "backup"), ("safe", "export-keys")] {
+            fs::create_dir(hosts.cluster.dir().join(kind)).unwrap();
+            let name = if kind == "safe" { "prod-keys" } else { "prod" };
+            hosts.cluster.ok(&format!("cluster {command} {dir}/{kind}/{name}"));
+        }
+        // The nodes know that there was more.
+        for host in [2, 3] {
+            hosts
+                .cluster
+                .ok(&format!("instance add -t diskless -n node{host} -o none --no-start later{host}"));
+        }
+        hosts.cluster.nodes_have_seen(&[2, 3], "later3");
+        lose(&hosts, &[1]);
+        let shell = Shell { hosts: &hosts, here: 2, lost: 1 };
+        let [stop, restore, begin] = block(RESTORE, 0)[..] else { panic!("three commands") };
+        shell.types(stop).exits(0);
+        shell.types(restore).exits(0).says(&["restored cluster dev"]);
+        shell.types(begin).exits(1).says(&["--accept-loss"]);
+        shell.follows(RESTORE, 1);
+        assert_eq!(shell.master(), 2);
+        clears_up(&hosts, &shell, false);
+    }
+
+    #[test]
+    fn of_two_candidates_the_other_one_continues() {
+        let Some(hosts) = Hosts::with(3, 2) else { return not_run(WHY) };
+        add_instance(&hosts, 1);
+        lose(&hosts, &[2]);
+        let shell = Shell { hosts: &hosts, here: 1, lost: 2 };
+        assert_eq!(shell.master(), 1);
+        hosts.gnt(&[1], "instance modify -m 96M web1").exits(0);
+        come_back(&hosts, &[2]);
+        let shell = Shell { hosts: &hosts, here: 2, lost: 1 };
+        assert_eq!(shell.master(), 1);
+
+        lose(&hosts, &[1]);
+        shell.says_why(&[1]);
+        let [take_over] = block(CONTINUE, 0)[..] else { panic!("one command") };
+        let told = shell.types(take_over).exits(0);
+        told.says(&[
+            "node2 is now the master",
+            "node1: it is the primary node of web1.",
+            "gnt-node evacuate -p",
+        ]);
+        assert_eq!(shell.master(), 2);
+        clears_up(&hosts, &shell, false);
+    }
+
+    #[test]
+    fn of_three_candidates_another_one_takes_over() {
+        let Some(hosts) = Hosts::with(3, 3) else { return not_run(WHY) };
+        add_instance(&hosts, 1);
+        lose(&hosts, &[1]);
+        let master = Shell { hosts: &hosts, here: 2, lost: 1 }.master();
+        let shell = Shell { hosts: &hosts, here: master, lost: 1 };
+        hosts.gnt(&[master], "instance modify -m 96M web1").exits(0);
+        clears_up(&hosts, &shell, true);
+
+        // Two are away: one of them is enough.
+        let [here, other] = if master == 2 { [3, 2] } else { [2, 3] };
+        lose(&hosts, &[1, other]);
+        let shell = Shell { hosts: &hosts, here, lost: other };
+        shell.says_why(&[1, other]);
+        come_back(&hosts, &[1]);
+        assert_ne!(shell.master(), other);
+        come_back(&hosts, &[other]);
+    }
+
+    #[test]
+    fn of_five_candidates_two_may_be_away() {
+        let Some(hosts) = Hosts::with(5, 5) else { return not_run(WHY) };
+        add_instance(&hosts, 2);
+        lose(&hosts, &[1, 2]);
+        let shell = Shell { hosts: &hosts, here: 3, lost: 2 };
+        assert!([3, 4, 5].contains(&shell.master()));
+        hosts.gnt(&[3], "instance modify -m 96M web1").exits(0);
+
+        lose(&hosts, &[4, 5]);
+        shell.says_why(&[1, 2, 4, 5]);
+        shell.follows(CONTINUE, 0);
+        assert_eq!(shell.master(), 3);
+        for lost in [1, 4, 5] {
+            hosts.gnt(&[3], &format!("node modify --offline yes node{lost}")).exits(0);
+        }
+        clears_up(&hosts, &shell, false);
+    }
+}

@@ -11,15 +11,6 @@ use crate::tools::not_run;
 /// Several elections would be over by then.
 const ELECTIONS: Duration = Duration::from_secs(5);
 
-#[test]
-fn what_was_answered_outlasts_a_lost_majority_and_a_lost_disk() {
-    let Some(hosts) = Hosts::up(3) else {
-        return not_run("a majority that is cut off: this needs root, `ip`, network namespaces and bridges");
-    };
-    a_majority_is_lost_and_comes_back(&hosts);
-    a_wiped_candidate_makes_no_master_that_lacks_commits(&hosts);
-}
-
 fn memory(hosts: &Hosts, instance: &str) -> String {
     let line = format!("instance list --no-headers -o name,memory {instance}");
     let list = hosts.gnt(&others(&[]), &line).exits(0).stdout;
@@ -106,4 +97,19 @@ fn a_wiped_candidate_makes_no_master_that_lacks_commits(hosts: &Hosts) {
     assert_eq!(memory(hosts, "web1"), "72M");
     hosts.network.plug(master);
     hosts.master(&others(&[]));
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn what_was_answered_outlasts_a_lost_majority_and_a_lost_disk() {
+        let Some(hosts) = Hosts::up(3) else {
+            return not_run(
+                "a majority that is cut off: this needs root, `ip`, network namespaces and bridges",
+            );
+        };
+        a_majority_is_lost_and_comes_back(&hosts);
+        a_wiped_candidate_makes_no_master_that_lacks_commits(&hosts);
+    }
 }

@@ -23,46 +23,6 @@ fn rounds() -> u32 {
     if std::env::var_os("MUSTER_TEST_LONG").is_some() { 50 } else { 3 }
 }
 
-#[test]
-fn what_was_answered_outlasts_random_cuts() {
-    let Some(hosts) = Hosts::up(HOSTS) else {
-        return not_run("random cuts: this needs root, `ip`, network namespaces and bridges");
-    };
-    let seed = std::env::var("MUSTER_SEED").map_or(1, |text| text.parse().expect("MUSTER_SEED is a number"));
-    eprintln!("seed {seed}; for another one set MUSTER_SEED");
-    let is_over = AtomicBool::new(false);
-    let clients: Vec<Client> = thread::scope(|scope| {
-        let clients: Vec<_> = (1..=HOSTS)
-            .map(|host| {
-                let (hosts, is_over) = (&hosts, &is_over);
-                scope.spawn(move || Client::submit(hosts, host, is_over))
-            })
-            .collect();
-        let _end = End(&is_over);
-        let mut random = Random::new(seed);
-        for _ in 0..rounds() {
-            trouble(&hosts, &mut random);
-            thread::sleep(Duration::from_millis(random.below(PAUSE_MS_MAX)));
-        }
-        is_over.store(true, Ordering::SeqCst);
-        clients.into_iter().map(|client| client.join().unwrap()).collect()
-    });
-    let since = Instant::now();
-    hosts.master(&others(&[]));
-    wait_for("all jobs are over", || {
-        let list = hosts.gnt(&others(&[]), "job list --no-headers -o status").exits(0).stdout;
-        list.lines().all(|status| ["success", "error", "canceled"].contains(&status.trim()))
-    });
-    took("all agree and all jobs are over", since);
-    hosts.settle();
-    for client in &clients {
-        client.check(&hosts);
-    }
-    for host in 1..=HOSTS {
-        assert_eq!(guests(&hosts.cluster, host), Vec::<String>::new());
-    }
-}
-
 /// Ends the clients also when the test fails.
 struct End<'a>(&'a AtomicBool);
 
@@ -157,6 +117,51 @@ impl Client {
             if !runs(&hosts.cluster, &reason).is_empty() {
                 ran_once(&hosts.cluster, &reason);
             }
+        }
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn what_was_answered_outlasts_random_cuts() {
+        let Some(hosts) = Hosts::up(HOSTS) else {
+            return not_run("random cuts: this needs root, `ip`, network namespaces and bridges");
+        };
+        let seed =
+            std::env::var("MUSTER_SEED").map_or(1, |text| text.parse().expect("MUSTER_SEED is a number"));
+        eprintln!("seed {seed}; for another one set MUSTER_SEED");
+        let is_over = AtomicBool::new(false);
+        let clients: Vec<Client> = thread::scope(|scope| {
+            let clients: Vec<_> = (1..=HOSTS)
+                .map(|host| {
+                    let (hosts, is_over) = (&hosts, &is_over);
+                    scope.spawn(move || Client::submit(hosts, host, is_over))
+                })
+                .collect();
+            let _end = End(&is_over);
+            let mut random = Random::new(seed);
+            for _ in 0..rounds() {
+                trouble(&hosts, &mut random);
+                thread::sleep(Duration::from_millis(random.below(PAUSE_MS_MAX)));
+            }
+            is_over.store(true, Ordering::SeqCst);
+            clients.into_iter().map(|client| client.join().unwrap()).collect()
+        });
+        let since = Instant::now();
+        hosts.master(&others(&[]));
+        wait_for("all jobs are over", || {
+            let list = hosts.gnt(&others(&[]), "job list --no-headers -o status").exits(0).stdout;
+            list.lines().all(|status| ["success", "error", "canceled"].contains(&status.trim()))
+        });
+        took("all agree and all jobs are over", since);
+        hosts.settle();
+        for client in &clients {
+            client.check(&hosts);
+        }
+        for host in 1..=HOSTS {
+            assert_eq!(guests(&hosts.cluster, host), Vec::<String>::new());
         }
     }
 }

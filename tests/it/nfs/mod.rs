@@ -104,7 +104,11 @@ fn verify_reports_a_missing_share_until_it_is_back() {
     assert_eq!(fs::read_dir(&shared).unwrap().count(), 1, "the probe leaves no file");
 }
 
-#[test]
-fn a_real_server_squashes_root_hangs_and_expires_locks() {
-    lab::run("nfs/server.sh");
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_real_server_squashes_root_hangs_and_expires_locks() {
+        lab::run("nfs/server.sh");
+    }
 }

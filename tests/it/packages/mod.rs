@@ -61,31 +61,39 @@ fn on_hosts(script: &str) {
     finish(command);
 }
 
-#[test]
-fn three_hosts_follow_the_install_page_and_keep_their_guests() {
-    on_hosts("site.sh");
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn the_package_leaves_ganeti_and_a_manual_installation_alone() {
-    on_hosts("ganeti.sh");
-}
-
-#[test]
-fn lintian_reports_no_errors() {
-    let (_dir, packages) = packages();
-    let mut command = Command::new("lintian");
-    command.args(["--allow-root", "--fail-on", "error"]).args(packages);
-    finish(command);
-}
-
-#[test]
-fn cargo_install_gives_programs_that_work_without_the_checkout() {
-    if !is_root() {
-        return;
+    #[test]
+    fn three_hosts_follow_the_install_page_and_keep_their_guests() {
+        on_hosts("site.sh");
     }
-    let dir = tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap();
-    let mut command = Command::new(source("tests/it/packages/cargo_install.sh"));
-    command.arg(dir.path());
-    finish(command).says(&["db1 is not allowed"]);
+
+    #[test]
+    fn lintian_reports_no_errors() {
+        let (_dir, packages) = packages();
+        let mut command = Command::new("lintian");
+        command.args(["--allow-root", "--fail-on", "error"]).args(packages);
+        finish(command);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_package_leaves_ganeti_and_a_manual_installation_alone() {
+        on_hosts("ganeti.sh");
+    }
+
+    #[test]
+    fn cargo_install_gives_programs_that_work_without_the_checkout() {
+        if !is_root() {
+            return;
+        }
+        let dir = tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap();
+        let mut command = Command::new(source("tests/it/packages/cargo_install.sh"));
+        command.arg(dir.path());
+        finish(command).says(&["db1 is not allowed"]);
+    }
 }

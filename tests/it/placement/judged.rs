@@ -75,32 +75,6 @@ fn htools_accept_the_plans_for_small_clusters() {
 }
 
 #[test]
-fn htools_accept_the_plans_for_larger_clusters_with_racks_and_offline_nodes() {
-    let Some(lab) = Lab::new() else { return };
-    for cluster in [
-        "10 100 mirror 73 --racks 3",
-        "10 100 mirror 74 --offline 1 --fill 0.6",
-        "10 100 shared 75",
-        "20 250 mirror 76",
-    ] {
-        lab.balance_for_good(cluster);
-    }
-}
-
-#[test]
-fn htools_accept_plans_that_are_cut_short() {
-    let Some(lab) = Lab::new() else { return };
-    let cluster = "6 40 mirror 77";
-    assert!(lab.balance(cluster, " --max-steps 5")["steps"].as_u64() <= Some(5));
-    let verdict = lab.balance(cluster, " --max-copied 100G");
-    assert!(
-        verdict["disk_gib"].as_u64().unwrap() + verdict["memory_gib"].as_u64().unwrap() <= 100,
-        "{verdict}"
-    );
-    lab.balance(cluster, " --only-violations");
-}
-
-#[test]
 fn capacity_is_at_least_that_of_hspace_in_a_file_that_hbal_wrote() {
     let Some(lab) = Lab::new() else { return };
     lab.balance("6 40 mirror 71 --fill 0.6", "");
@@ -110,4 +84,38 @@ fn capacity_is_at_least_that_of_hspace_in_a_file_that_hbal_wrote() {
         theirs.lines().find_map(|line| line.strip_prefix("HTS_ALLOC_INSTANCES=")).unwrap().parse().unwrap();
     let ours = lab.gnt("capacity --from saved.original")["count"].as_u64().unwrap();
     assert!(theirs > 0 && ours >= theirs, "{ours} against {theirs}");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn htools_accept_plans_that_are_cut_short() {
+        let Some(lab) = Lab::new() else { return };
+        let cluster = "6 40 mirror 77";
+        assert!(lab.balance(cluster, " --max-steps 5")["steps"].as_u64() <= Some(5));
+        let verdict = lab.balance(cluster, " --max-copied 100G");
+        assert!(
+            verdict["disk_gib"].as_u64().unwrap() + verdict["memory_gib"].as_u64().unwrap() <= 100,
+            "{verdict}"
+        );
+        lab.balance(cluster, " --only-violations");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn htools_accept_the_plans_for_larger_clusters_with_racks_and_offline_nodes() {
+        let Some(lab) = Lab::new() else { return };
+        for cluster in [
+            "10 100 mirror 73 --racks 3",
+            "10 100 mirror 74 --offline 1 --fill 0.6",
+            "10 100 shared 75",
+            "20 250 mirror 76",
+        ] {
+            lab.balance_for_good(cluster);
+        }
+    }
 }

@@ -11,36 +11,6 @@ use crate::{
 };
 
 #[test]
-fn a_guest_migrates_grows_and_is_exported() {
-    if !is_root() {
-        return;
-    }
-    let cluster = guests::cluster(2);
-    let dir = loop_pool(&cluster);
-    writer(&cluster, 1, "-t ext -n node1 --disk 0:size=17M,provider=loop");
-    fs::write(format!("{dir}.log"), "").unwrap();
-    cluster.ok("instance migrate -f web1");
-    let calls = "node1 open False,node2 attach,node2 open False,node1 close,node1 detach,node2 open True";
-    assert_eq!(sh(&format!("paste -sd, {dir}.log")), calls);
-    keeps_writing(&cluster, 2);
-    // The provider rounds up, but the guest sees what was asked for.
-    for mib in [21, 24, 25] {
-        cluster.ok(&format!("instance grow-disk --absolute web1 0 {mib}M"));
-        in_guest(&cluster, &format!("until grep -qx {} /sys/block/vda/size; do sleep 1; done", mib * 2048));
-    }
-    cluster.ok("instance modify --disk add:size=3M web1");
-    cluster.ok("backup export --noshutdown -n node1 web1");
-    cluster.ok("instance migrate -f web1");
-    has_every_record(&cluster, 1);
-    assert_eq!(files(&dir), 2, "both volumes are detached");
-    cluster.ok("instance remove -f web1");
-    cluster.ok("backup import -t ext -n node2 --src-node node1 --no-start web1");
-    sh(&format!("grep -qa 'record 3' {}", activate(&cluster)));
-    cluster.ok("instance remove -f web1");
-    assert_eq!(files(&dir), 0);
-}
-
-#[test]
 fn providers_hooks_and_os_scripts_get_ganetis_variables() {
     if !is_root() {
         return;
@@ -129,4 +99,41 @@ fn a_providers_claims_are_checked_and_its_failures_stay_in_its_pool() {
     cluster.gnt("storage remove san").exits(1).says(&["--abandon"]);
     cluster.ok("storage remove --abandon san");
     cluster.ok("cluster verify");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_guest_migrates_grows_and_is_exported() {
+        if !is_root() {
+            return;
+        }
+        let cluster = guests::cluster(2);
+        let dir = loop_pool(&cluster);
+        writer(&cluster, 1, "-t ext -n node1 --disk 0:size=17M,provider=loop");
+        fs::write(format!("{dir}.log"), "").unwrap();
+        cluster.ok("instance migrate -f web1");
+        let calls = "node1 open False,node2 attach,node2 open False,node1 close,node1 detach,node2 open True";
+        assert_eq!(sh(&format!("paste -sd, {dir}.log")), calls);
+        keeps_writing(&cluster, 2);
+        // The provider rounds up, but the guest sees what was asked for.
+        for mib in [21, 24, 25] {
+            cluster.ok(&format!("instance grow-disk --absolute web1 0 {mib}M"));
+            in_guest(
+                &cluster,
+                &format!("until grep -qx {} /sys/block/vda/size; do sleep 1; done", mib * 2048),
+            );
+        }
+        cluster.ok("instance modify --disk add:size=3M web1");
+        cluster.ok("backup export --noshutdown -n node1 web1");
+        cluster.ok("instance migrate -f web1");
+        has_every_record(&cluster, 1);
+        assert_eq!(files(&dir), 2, "both volumes are detached");
+        cluster.ok("instance remove -f web1");
+        cluster.ok("backup import -t ext -n node2 --src-node node1 --no-start web1");
+        sh(&format!("grep -qa 'record 3' {}", activate(&cluster)));
+        cluster.ok("instance remove -f web1");
+        assert_eq!(files(&dir), 0);
+    }
 }

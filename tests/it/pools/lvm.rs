@@ -74,14 +74,18 @@ fn ownership_and_space(cluster: &Cluster) {
     assert_eq!(sh("lvs --noheadings -o lv_name | xargs"), "foreign old orphan pool");
 }
 
-#[test]
-fn a_mirror_gets_in_sync_and_fails_over_and_only_tagged_volumes_are_touched() {
-    if enter("lvm").is_none() {
-        return;
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_mirror_gets_in_sync_and_fails_over_and_only_tagged_volumes_are_touched() {
+        if enter("lvm").is_none() {
+            return;
+        }
+        let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
+        cluster.ok("cluster modify --accel tcg --vg-name muster");
+        cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
+        mirror(&cluster);
+        ownership_and_space(&cluster);
     }
-    let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
-    cluster.ok("cluster modify --accel tcg --vg-name muster");
-    cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
-    mirror(&cluster);
-    ownership_and_space(&cluster);
 }

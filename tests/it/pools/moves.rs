@@ -46,55 +46,62 @@ fn a_running_guest_moves_to_another_pool_and_node_without_losing_a_write() {
     has_every_record(&cluster, 2);
 }
 
-#[test]
-fn a_mirrored_guest_changes_its_pool_and_gets_in_sync_again() {
-    let cluster = guests::cluster(2);
-    let fast = directory_pool(&cluster, "fast", "file");
-    writer(&cluster, 1, "-t drbd -n node1:node2 --disk 0:size=16M --disk 1:size=2M,pool=sharedfile");
-    let process = pid(&cluster, 1, "web1");
-    cluster.ok("instance modify --disk 0:pool=fast web1").says(&["no usable replica until"]);
-    in_sync(&cluster, "web1");
-    assert_eq!(pid(&cluster, 1, "web1"), process);
-    cluster.ok("instance migrate -f web1");
-    cluster.ok("cluster verify");
-    has_every_record(&cluster, 2);
-    sh(&format!("cmp {fast}/*"));
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn a_move_survives_a_full_target_and_kills_around_its_commit() {
-    let cluster = guests::cluster(1);
-    let fast = directory_pool(&cluster, "fast", "file");
-    writer(&cluster, 1, "-t file -s 16M");
-    in_guest(&cluster, "dd if=/dev/urandom of=/dev/vda bs=1M seek=12 count=4 conv=fsync");
-    let process = pid(&cluster, 1, "web1");
-    if let Some(_small) = SmallDisk::mount(fast.to_string().as_ref(), 3) {
-        cluster.gnt("instance modify --ignore-capacity --pool fast web1").exits(1).says(&["No space left"]);
-        assert_eq!(files(&fast), 0);
-        keeps_writing(&cluster, 1);
+    #[test]
+    fn a_mirrored_guest_changes_its_pool_and_gets_in_sync_again() {
+        let cluster = guests::cluster(2);
+        let fast = directory_pool(&cluster, "fast", "file");
+        writer(&cluster, 1, "-t drbd -n node1:node2 --disk 0:size=16M --disk 1:size=2M,pool=sharedfile");
+        let process = pid(&cluster, 1, "web1");
+        cluster.ok("instance modify --disk 0:pool=fast web1").says(&["no usable replica until"]);
+        in_sync(&cluster, "web1");
+        assert_eq!(pid(&cluster, 1, "web1"), process);
+        cluster.ok("instance migrate -f web1");
+        cluster.ok("cluster verify");
+        has_every_record(&cluster, 2);
+        sh(&format!("cmp {fast}/*"));
     }
-    // The delay holds the commit's call back while the guest is paused.
-    cluster.faults(1, "[volume]\ndelay_ms = 3000");
-    for (victim, pool) in [("node1", "fast"), ("master", "file"), ("guest", "fast")] {
-        let job = cluster.submit(&format!("instance modify --ignore-capacity --pool {pool} web1"));
-        wait_for("the commit", || cluster.instance("web1").disks[0].pool == pool);
-        if victim == "guest" {
-            assert_eq!(pid(&cluster, 1, "web1"), process, "the guest has not been restarted");
-            kill_process(process, Signal::KILL).unwrap();
-        } else {
-            for verb in ["kill", "start"] {
-                cluster.devcluster(&[verb, victim]).exits(0);
+
+    #[test]
+    fn a_move_survives_a_full_target_and_kills_around_its_commit() {
+        let cluster = guests::cluster(1);
+        let fast = directory_pool(&cluster, "fast", "file");
+        writer(&cluster, 1, "-t file -s 16M");
+        in_guest(&cluster, "dd if=/dev/urandom of=/dev/vda bs=1M seek=12 count=4 conv=fsync");
+        let process = pid(&cluster, 1, "web1");
+        if let Some(_small) = SmallDisk::mount(fast.to_string().as_ref(), 3) {
+            cluster
+                .gnt("instance modify --ignore-capacity --pool fast web1")
+                .exits(1)
+                .says(&["No space left"]);
+            assert_eq!(files(&fast), 0);
+            keeps_writing(&cluster, 1);
+        }
+        // The delay holds the commit's call back while the guest is paused.
+        cluster.faults(1, "[volume]\ndelay_ms = 3000");
+        for (victim, pool) in [("node1", "fast"), ("master", "file"), ("guest", "fast")] {
+            let job = cluster.submit(&format!("instance modify --ignore-capacity --pool {pool} web1"));
+            wait_for("the commit", || cluster.instance("web1").disks[0].pool == pool);
+            if victim == "guest" {
+                assert_eq!(pid(&cluster, 1, "web1"), process, "the guest has not been restarted");
+                kill_process(process, Signal::KILL).unwrap();
+            } else {
+                for verb in ["kill", "start"] {
+                    cluster.devcluster(&[verb, victim]).exits(0);
+                }
             }
+            cluster.ok(&format!("job wait {job}"));
+            if victim == "guest" {
+                cluster.ok("instance start web1");
+                booted(&cluster, 1, "web1", 1);
+            }
+            has_status(&cluster, "web1", "running");
+            keeps_writing(&cluster, 1);
         }
-        cluster.ok(&format!("job wait {job}"));
-        if victim == "guest" {
-            cluster.ok("instance start web1");
-            booted(&cluster, 1, "web1", 1);
-        }
-        has_status(&cluster, "web1", "running");
-        keeps_writing(&cluster, 1);
+        cluster.faults(1, "");
+        has_every_record(&cluster, 1);
+        cluster.ok("cluster verify");
     }
-    cluster.faults(1, "");
-    has_every_record(&cluster, 1);
-    cluster.ok("cluster verify");
 }

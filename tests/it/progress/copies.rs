@@ -79,36 +79,40 @@ fn break_mirror(cluster: &Cluster) {
     }
 }
 
-#[test]
-fn sync_mirrors_waits_for_a_resync_and_does_not_restart_it() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 1G -m 96M -B on_failure=none -o tiny web1");
-    booted(&cluster, 1, "web1", 1);
-    in_sync(&cluster, "web1");
-    cluster.ok("instance sync-mirrors --wait web1").says(&["the replicas of web1 are in sync"]);
-    cluster.gnt("instance sync-mirrors --wait --submit web1").exits(2);
-    fill(&cluster);
-    ask(&cluster, "web1", "record on\n", "ACK 1");
-    let guest = pid(&cluster, 1, "web1");
-    let jobs = || cluster.ok("job list").stdout.matches("MIRRORS_SYNC").count();
+mod labs {
+    use super::*;
 
-    let brake = Brake::on(guest);
-    break_mirror(&cluster);
-    wait_for("the master has started a resync", || mirror(&cluster) == MirrorStatus::Syncing);
-    let jobs_before = jobs();
-    let waiting = OnTerminal::start(&cluster, "xterm", "instance sync-mirrors --wait web1");
-    waiting.bars(1);
-    drop(brake);
-    assert!(waiting.exits(0).contains("a resync of web1 is already running"));
-    assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "consistent");
-    assert_eq!(jobs(), jobs_before);
+    #[test]
+    fn sync_mirrors_waits_for_a_resync_and_does_not_restart_it() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 1G -m 96M -B on_failure=none -o tiny web1");
+        booted(&cluster, 1, "web1", 1);
+        in_sync(&cluster, "web1");
+        cluster.ok("instance sync-mirrors --wait web1").says(&["the replicas of web1 are in sync"]);
+        cluster.gnt("instance sync-mirrors --wait --submit web1").exits(2);
+        fill(&cluster);
+        ask(&cluster, "web1", "record on\n", "ACK 1");
+        let guest = pid(&cluster, 1, "web1");
+        let jobs = || cluster.ok("job list").stdout.matches("MIRRORS_SYNC").count();
 
-    let _brake = Brake::on(guest);
-    break_mirror(&cluster);
-    wait_for("the mirror has failed", || mirror(&cluster) != MirrorStatus::Ready);
-    let waiting = OnTerminal::start(&cluster, "xterm", "instance sync-mirrors --wait web1");
-    waiting.bars(1);
-    kill_process(guest, Signal::KILL).unwrap();
-    let output = waiting.exits(1);
-    assert!(output.contains("error: the resync of web1 "), "{output:?}");
+        let brake = Brake::on(guest);
+        break_mirror(&cluster);
+        wait_for("the master has started a resync", || mirror(&cluster) == MirrorStatus::Syncing);
+        let jobs_before = jobs();
+        let waiting = OnTerminal::start(&cluster, "xterm", "instance sync-mirrors --wait web1");
+        waiting.bars(1);
+        drop(brake);
+        assert!(waiting.exits(0).contains("a resync of web1 is already running"));
+        assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "consistent");
+        assert_eq!(jobs(), jobs_before);
+
+        let _brake = Brake::on(guest);
+        break_mirror(&cluster);
+        wait_for("the mirror has failed", || mirror(&cluster) != MirrorStatus::Ready);
+        let waiting = OnTerminal::start(&cluster, "xterm", "instance sync-mirrors --wait web1");
+        waiting.bars(1);
+        kill_process(guest, Signal::KILL).unwrap();
+        let output = waiting.exits(1);
+        assert!(output.contains("error: the resync of web1 "), "{output:?}");
+    }
 }

@@ -55,86 +55,90 @@ fn writes_wait_until_the_masters_have_committed_a_permit() {
     copies_are_identical(&cluster, "web1");
 }
 
-#[test]
-fn a_permit_needs_no_lock_and_survives_the_commit_of_the_job_that_holds_it() {
-    let cluster = with_guest(GUARDED);
-    is_protected(&cluster, "web1");
-    ask(&cluster, "web1", "record on\n", "ACK 3");
-    let gate = Gate::new(&cluster, &[1], "instance-modify-pre.d");
-    let modify = cluster.begin("instance modify -B start_priority=7 web1");
-    gate.is_reached();
-    cluster.ok("cluster queue drain");
-    stop_secondary(&cluster);
-    keeps_writing(&cluster, 2);
-    gate.open();
-    modify.finish().exits(0);
-    cluster.ok("instance list -o recovery").says(&["is stale"]);
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn trimmed_and_zeroed_ranges_read_the_same_on_both_sides() {
-    let cluster = with_guest(GUARDED);
-    is_protected(&cluster, "web1");
-    write_mib(&cluster, "vda", 8, 8);
-    let trim =
-        |start| in_guest(&cluster, &format!("blkdiscard -o $(({start} << 20)) -l $((2 << 20)) /dev/vda"));
-    trim(8);
-    in_guest(&cluster, "dd if=/dev/zero of=/dev/vda bs=1M seek=14 count=1 conv=fsync");
-    copies_are_identical(&cluster, "web1");
-    thread::sleep(super::resync::BITMAP_LAG);
-    stop_secondary(&cluster);
-    write_mib(&cluster, "vda", 20, 1);
-    shows(&cluster, "instance info web1", "stale");
-    trim(11);
-    cluster.devcluster(&["start", "node3"]).exits(0);
-    is_protected(&cluster, "web1");
-    copies_are_identical(&cluster, "web1");
-}
-
-#[test]
-fn operations_keep_an_instance_protected() {
-    let cluster = with_guest("-s 16M");
-    ask(&cluster, "web1", "record on\n", "ACK 3");
-    for (line, node) in [
-        ("modify -B on_failure=recover web1", 2),
-        ("migrate -f web1", 3),
-        ("grow-disk web1 0 8M", 3),
-        ("modify --hotplug --disk add:size=8M web1", 3),
-        ("replace-disks -n node1 web1", 3),
-        ("modify --hotplug --disk 1:remove web1", 3),
-        ("failover -f web1", 1),
-        ("reboot --type full web1", 1),
-    ] {
-        cluster.ok(&format!("instance {line}"));
+    #[test]
+    fn a_permit_needs_no_lock_and_survives_the_commit_of_the_job_that_holds_it() {
+        let cluster = with_guest(GUARDED);
         is_protected(&cluster, "web1");
-        keeps_writing(&cluster, node);
+        ask(&cluster, "web1", "record on\n", "ACK 3");
+        let gate = Gate::new(&cluster, &[1], "instance-modify-pre.d");
+        let modify = cluster.begin("instance modify -B start_priority=7 web1");
+        gate.is_reached();
+        cluster.ok("cluster queue drain");
+        stop_secondary(&cluster);
+        keeps_writing(&cluster, 2);
+        gate.open();
+        modify.finish().exits(0);
+        cluster.ok("instance list -o recovery").says(&["is stale"]);
     }
-    kill_process(pid(&cluster, 1, "web1"), Signal::KILL).unwrap();
-    shows(&cluster, "job list", "INSTANCE_START");
-    crate::restarts::is_back(&cluster, "web1");
-    booted(&cluster, 1, "web1", 1);
-    cluster.ok("instance sync-mirrors web1");
-    is_protected(&cluster, "web1");
-    in_guest(&cluster, "record off; sleep 1");
-    copies_are_identical(&cluster, "web1");
-    cluster.ok("instance modify -B on_failure=restart web1");
-    cluster.ok("instance modify -t file web1");
-    write_mib(&cluster, "vda", 8, 1);
-    cluster.ok("cluster verify");
-}
 
-#[test]
-fn a_guest_with_held_writes_stops_and_starts_without_its_secondary() {
-    let cluster = with_guest(GUARDED);
-    is_protected(&cluster, "web1");
-    ask(&cluster, "web1", "record on\n", "ACK 3");
-    let gate = Gate::new(&cluster, &[1], "instance-shutdown-pre.d");
-    let stop = cluster.begin("instance shutdown web1");
-    gate.is_reached();
-    stop_secondary(&cluster);
-    gate.open();
-    stop.finish().exits(0);
-    cluster.ok("instance start web1");
-    keeps_writing(&cluster, 2);
-    cluster.ok("instance list -o recovery").says(&["not possible"]);
+    #[test]
+    fn trimmed_and_zeroed_ranges_read_the_same_on_both_sides() {
+        let cluster = with_guest(GUARDED);
+        is_protected(&cluster, "web1");
+        write_mib(&cluster, "vda", 8, 8);
+        let trim =
+            |start| in_guest(&cluster, &format!("blkdiscard -o $(({start} << 20)) -l $((2 << 20)) /dev/vda"));
+        trim(8);
+        in_guest(&cluster, "dd if=/dev/zero of=/dev/vda bs=1M seek=14 count=1 conv=fsync");
+        copies_are_identical(&cluster, "web1");
+        thread::sleep(super::super::resync::BITMAP_LAG);
+        stop_secondary(&cluster);
+        write_mib(&cluster, "vda", 20, 1);
+        shows(&cluster, "instance info web1", "stale");
+        trim(11);
+        cluster.devcluster(&["start", "node3"]).exits(0);
+        is_protected(&cluster, "web1");
+        copies_are_identical(&cluster, "web1");
+    }
+
+    #[test]
+    fn operations_keep_an_instance_protected() {
+        let cluster = with_guest("-s 16M");
+        ask(&cluster, "web1", "record on\n", "ACK 3");
+        for (line, node) in [
+            ("modify -B on_failure=recover web1", 2),
+            ("migrate -f web1", 3),
+            ("grow-disk web1 0 8M", 3),
+            ("modify --hotplug --disk add:size=8M web1", 3),
+            ("replace-disks -n node1 web1", 3),
+            ("modify --hotplug --disk 1:remove web1", 3),
+            ("failover -f web1", 1),
+            ("reboot --type full web1", 1),
+        ] {
+            cluster.ok(&format!("instance {line}"));
+            is_protected(&cluster, "web1");
+            keeps_writing(&cluster, node);
+        }
+        kill_process(pid(&cluster, 1, "web1"), Signal::KILL).unwrap();
+        shows(&cluster, "job list", "INSTANCE_START");
+        crate::restarts::is_back(&cluster, "web1");
+        booted(&cluster, 1, "web1", 1);
+        cluster.ok("instance sync-mirrors web1");
+        is_protected(&cluster, "web1");
+        in_guest(&cluster, "record off; sleep 1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("instance modify -B on_failure=restart web1");
+        cluster.ok("instance modify -t file web1");
+        write_mib(&cluster, "vda", 8, 1);
+        cluster.ok("cluster verify");
+    }
+
+    #[test]
+    fn a_guest_with_held_writes_stops_and_starts_without_its_secondary() {
+        let cluster = with_guest(GUARDED);
+        is_protected(&cluster, "web1");
+        ask(&cluster, "web1", "record on\n", "ACK 3");
+        let gate = Gate::new(&cluster, &[1], "instance-shutdown-pre.d");
+        let stop = cluster.begin("instance shutdown web1");
+        gate.is_reached();
+        stop_secondary(&cluster);
+        gate.open();
+        stop.finish().exits(0);
+        cluster.ok("instance start web1");
+        keeps_writing(&cluster, 2);
+        cluster.ok("instance list -o recovery").says(&["not possible"]);
+    }
 }

@@ -73,16 +73,6 @@ fn outages(options: &str) {
 }
 
 #[test]
-fn an_outage_of_the_secondary_costs_only_the_changed_chunks() {
-    outages("-s 64M");
-}
-
-#[test]
-fn guarded_replicas_are_resynced_from_the_bitmap_too() {
-    outages("-s 64M -B on_failure=recover");
-}
-
-#[test]
 fn a_crash_of_the_primary_costs_only_the_blocks_that_differ() {
     let cluster = with_guest("-s 64M -B on_failure=none");
     write_mib(&cluster, "vda", 8, 12);
@@ -103,51 +93,65 @@ fn a_crash_of_the_primary_costs_only_the_blocks_that_differ() {
     copies_are_identical(&cluster, "web1");
 }
 
-#[test]
-fn interrupted_resyncs_under_load_end_identical() {
-    let cluster = with_guest("-s 64M -B on_failure=recover");
-    let replica = pairs(&cluster, "web1").remove(0).1;
-    // Starts the secondary, and stops its server once the replica has grown by a MiB.
-    let stall_resync = || {
-        let used = || fs::metadata(&replica).unwrap().blocks() * 512;
-        let (before, since) = (used(), Instant::now());
-        cluster.devcluster(&["start", "node3"]).exits(0);
-        while used() < before + MIB {
-            assert!(since.elapsed() < BOOT_LIMIT, "no resync begins");
-            thread::sleep(Duration::from_millis(2));
-        }
-        signal_servers(&cluster, Signal::STOP);
-    };
-    ask(&cluster, "web1", "record on\n", "ACK 3");
-    stop_secondary(&cluster);
-    write_mib(&cluster, "vda", 8, 32);
-    stall_resync();
-    stop_secondary(&cluster);
-    write_mib(&cluster, "vda", 36, 24);
-    stall_resync();
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    signal_servers(&cluster, Signal::CONT);
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    write_mib(&cluster, "vda", 19, 2);
-    in_sync(&cluster, "web1");
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
-}
+mod labs {
+    use super::*;
 
-#[test]
-fn replaced_or_damaged_replicas_are_not_trusted_to_the_bitmap() {
-    let cluster = with_guest("-s 64M");
-    write_mib(&cluster, "vda", 8, 4);
-    thread::sleep(BITMAP_LAG);
-    let replica = pairs(&cluster, "web1").remove(0).1;
-    stop_secondary(&cluster);
-    fs::remove_file(&replica).unwrap();
-    fs::File::create(&replica).unwrap().set_len(64 * MIB).unwrap();
-    write_mib(&cluster, "vda", 20, 1);
-    shows(&cluster, "instance info web1", "stale");
-    cluster.devcluster(&["start", "node3"]).exits(0);
-    assert_eq!(space(&cluster), (5, 5));
-    fs::File::options().write(true).open(&replica).unwrap().write_all_at(b"!", 9 * MIB).unwrap();
-    cluster.ok("instance replace-disks -s web1");
-    assert_eq!(space(&cluster), (5, 5));
+    #[test]
+    fn an_outage_of_the_secondary_costs_only_the_changed_chunks() {
+        outages("-s 64M");
+    }
+
+    #[test]
+    fn guarded_replicas_are_resynced_from_the_bitmap_too() {
+        outages("-s 64M -B on_failure=recover");
+    }
+
+    #[test]
+    fn interrupted_resyncs_under_load_end_identical() {
+        let cluster = with_guest("-s 64M -B on_failure=recover");
+        let replica = pairs(&cluster, "web1").remove(0).1;
+        // Starts the secondary, and stops its server once the replica has grown by a MiB.
+        let stall_resync = || {
+            let used = || fs::metadata(&replica).unwrap().blocks() * 512;
+            let (before, since) = (used(), Instant::now());
+            cluster.devcluster(&["start", "node3"]).exits(0);
+            while used() < before + MIB {
+                assert!(since.elapsed() < BOOT_LIMIT, "no resync begins");
+                thread::sleep(Duration::from_millis(2));
+            }
+            signal_servers(&cluster, Signal::STOP);
+        };
+        ask(&cluster, "web1", "record on\n", "ACK 3");
+        stop_secondary(&cluster);
+        write_mib(&cluster, "vda", 8, 32);
+        stall_resync();
+        stop_secondary(&cluster);
+        write_mib(&cluster, "vda", 36, 24);
+        stall_resync();
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        signal_servers(&cluster, Signal::CONT);
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        write_mib(&cluster, "vda", 19, 2);
+        in_sync(&cluster, "web1");
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+    }
+
+    #[test]
+    fn replaced_or_damaged_replicas_are_not_trusted_to_the_bitmap() {
+        let cluster = with_guest("-s 64M");
+        write_mib(&cluster, "vda", 8, 4);
+        thread::sleep(BITMAP_LAG);
+        let replica = pairs(&cluster, "web1").remove(0).1;
+        stop_secondary(&cluster);
+        fs::remove_file(&replica).unwrap();
+        fs::File::create(&replica).unwrap().set_len(64 * MIB).unwrap();
+        write_mib(&cluster, "vda", 20, 1);
+        shows(&cluster, "instance info web1", "stale");
+        cluster.devcluster(&["start", "node3"]).exits(0);
+        assert_eq!(space(&cluster), (5, 5));
+        fs::File::options().write(true).open(&replica).unwrap().write_all_at(b"!", 9 * MIB).unwrap();
+        cluster.ok("instance replace-disks -s web1");
+        assert_eq!(space(&cluster), (5, 5));
+    }
 }

@@ -68,21 +68,28 @@ fn a_killed_guest_comes_back_with_growing_pauses_unless_it_is_to_stay_down() {
     assert!(restarted(&cluster).iter().all(|name| name == "web1"));
 }
 
-#[test]
-fn a_replica_is_resynced_only_after_the_restarted_guest_has_run_for_a_minute() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
-    in_sync(&cluster, "web1");
-    kill_and_wait(&cluster, "web1");
-    assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "stale");
-    cluster.ok("instance sync-mirrors web1");
-    in_sync(&cluster, "web1");
+mod labs {
+    use super::*;
 
-    let restart = kill_and_wait(&cluster, "web1");
-    in_sync(&cluster, "web1");
-    let mut resyncs = cluster.jobs();
-    resyncs.retain(|job| job.summary.contains("MIRRORS_SYNC") && job.id > restart.id);
-    assert!(!resyncs.is_empty() && resyncs.iter().all(|job| gap_ms(&restart, job) >= 59_990), "{resyncs:#?}");
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
+    #[test]
+    fn a_replica_is_resynced_only_after_the_restarted_guest_has_run_for_a_minute() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
+        in_sync(&cluster, "web1");
+        kill_and_wait(&cluster, "web1");
+        assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "stale");
+        cluster.ok("instance sync-mirrors web1");
+        in_sync(&cluster, "web1");
+
+        let restart = kill_and_wait(&cluster, "web1");
+        in_sync(&cluster, "web1");
+        let mut resyncs = cluster.jobs();
+        resyncs.retain(|job| job.summary.contains("MIRRORS_SYNC") && job.id > restart.id);
+        assert!(
+            !resyncs.is_empty() && resyncs.iter().all(|job| gap_ms(&restart, job) >= 59_990),
+            "{resyncs:#?}"
+        );
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+    }
 }

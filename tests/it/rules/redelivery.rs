@@ -145,42 +145,6 @@ fn b4_a_late_run_that_fails_is_logged_with_its_output_and_not_repeated() {
 }
 
 #[test]
-fn b5_the_backlog_is_bounded_and_verify_and_the_metrics_show_it() {
-    let cluster = cluster_that_redelivers();
-    cluster.devcluster(&["kill", "node3"]).exits(0);
-    let masters = Masters::new([cluster.socket()]);
-    let submit = |number: usize| {
-        let memory_mib = Some(65 + u64::try_from(number).unwrap());
-        let change = v1::InstanceModify { instance: "web1".to_owned(), memory_mib, ..Default::default() };
-        let operation = v1::Operation { operation: Some(v1::operation::Operation::InstanceModify(change)) };
-        let id = masters.submit(&format!("change-{number}"), &operation, false);
-        assert_eq!(masters.follow(id).status(), v1::JobStatus::Success);
-        id
-    };
-    let ids: Vec<u64> = (0..BACKLOG_RUNS_MAX + 2).map(submit).collect();
-    let dropped = format!("of job {}, was dropped", ids[1]);
-    cluster.gnt("cluster verify").says(&[
-        "ENODEHOOKBACKLOG",
-        "1000 post hook runs waiting",
-        "never get 2 post",
-        &dropped,
-    ]);
-    let page = checked_metrics(&serve(&cluster, ""));
-    for line in [
-        "muster_node_hook_backlog{node=\"node3\"} 1000",
-        "muster_node_hook_backlog_dropped_total{node=\"node3\"} 2",
-    ] {
-        assert!(page.contains(line), "{page}");
-    }
-    cluster.devcluster(&["start", "node3"]).exits(0);
-    wait_for("half of the delivery", || backlog(&cluster).0 < 500);
-    wait_for("the delivery", || backlog(&cluster) == (0, 2));
-    let got: Vec<u64> =
-        lines(&cluster, "got").iter().map(|line| line.split(' ').next().unwrap().parse().unwrap()).collect();
-    assert_eq!(got, ids[2..]);
-}
-
-#[test]
 fn b5_turning_the_policy_off_discards_the_backlog() {
     let cluster = cluster_that_redelivers();
     cluster.devcluster(&["kill", "node3"]).exits(0);
@@ -190,4 +154,47 @@ fn b5_turning_the_policy_off_discards_the_backlog() {
     cluster.ok(&format!("hooks policy reset {POST}"));
     assert_eq!(backlog(&cluster), (0, 0));
     cluster.gnt("cluster verify").does_not_say("ENODEHOOKBACKLOG");
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn b5_the_backlog_is_bounded_and_verify_and_the_metrics_show_it() {
+        let cluster = cluster_that_redelivers();
+        cluster.devcluster(&["kill", "node3"]).exits(0);
+        let masters = Masters::new([cluster.socket()]);
+        let submit = |number: usize| {
+            let memory_mib = Some(65 + u64::try_from(number).unwrap());
+            let change = v1::InstanceModify { instance: "web1".to_owned(), memory_mib, ..Default::default() };
+            let operation =
+                v1::Operation { operation: Some(v1::operation::Operation::InstanceModify(change)) };
+            let id = masters.submit(&format!("change-{number}"), &operation, false);
+            assert_eq!(masters.follow(id).status(), v1::JobStatus::Success);
+            id
+        };
+        let ids: Vec<u64> = (0..BACKLOG_RUNS_MAX + 2).map(submit).collect();
+        let dropped = format!("of job {}, was dropped", ids[1]);
+        cluster.gnt("cluster verify").says(&[
+            "ENODEHOOKBACKLOG",
+            "1000 post hook runs waiting",
+            "never get 2 post",
+            &dropped,
+        ]);
+        let page = checked_metrics(&serve(&cluster, ""));
+        for line in [
+            "muster_node_hook_backlog{node=\"node3\"} 1000",
+            "muster_node_hook_backlog_dropped_total{node=\"node3\"} 2",
+        ] {
+            assert!(page.contains(line), "{page}");
+        }
+        cluster.devcluster(&["start", "node3"]).exits(0);
+        wait_for("half of the delivery", || backlog(&cluster).0 < 500);
+        wait_for("the delivery", || backlog(&cluster) == (0, 2));
+        let got: Vec<u64> = lines(&cluster, "got")
+            .iter()
+            .map(|line| line.split(' ').next().unwrap().parse().unwrap())
+            .collect();
+        assert_eq!(got, ids[2..]);
+    }
 }

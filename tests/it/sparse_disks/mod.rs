@@ -29,38 +29,6 @@ pub(crate) fn in_guest(cluster: &Cluster, command: &str) {
 }
 
 #[test]
-fn trim_and_zeros_free_space_and_replicas_stay_sparse() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t file -n node1 -s 64M -m 96M -o tiny web1");
-    booted(&cluster, 1, "web1", 1);
-    let disk = disk_file(&cluster, "node1", &cluster.instance("web1").disks[0].uuid);
-    // Long lines: under emulation, `yes` takes most of a minute to fill 8 MiB with its default of two bytes.
-    in_guest(&cluster, "yes $(seq -s- 999) | dd of=/dev/vda bs=1M seek=8 count=8 iflag=fullblock conv=fsync");
-    assert_eq!(used_mib(&disk), 8);
-    in_guest(&cluster, "blkdiscard -o $((8 << 20)) -l $((2 << 20)) /dev/vda");
-    assert_eq!(used_mib(&disk), 6);
-
-    cluster.ok("instance modify -t mirror -n node2 web1");
-    assert_eq!(space(&cluster), (6, 6));
-    let trim = "blkdiscard -o $((10 << 20)) -l $((2 << 20)) /dev/vda";
-    in_guest(&cluster, trim);
-    assert_eq!(space(&cluster), (6, 6), "QEMU's mirror drops TRIM");
-    in_guest(&cluster, "dd if=/dev/zero of=/dev/vda bs=1M seek=14 count=2 conv=fsync");
-    assert_eq!(space(&cluster), (4, 4));
-
-    // The documented way to TRIM a mirrored disk.
-    cluster.ok("instance modify -t file web1");
-    in_guest(&cluster, trim);
-    cluster.ok("instance modify -t mirror -n node2 web1");
-    assert_eq!(space(&cluster), (2, 2));
-
-    cluster.ok("instance shutdown web1");
-    cluster.ok("instance replace-disks -s web1");
-    copies_are_identical(&cluster, "web1");
-    assert_eq!(used_mib(&pairs(&cluster, "web1")[0].1), 2, "after an offline copy");
-}
-
-#[test]
 fn auto_falls_back_without_direct_io_and_without_io_uring() {
     if !rustix::process::geteuid().is_root() {
         return not_run("fallbacks of disk I/O: these need root");
@@ -84,4 +52,43 @@ fn auto_falls_back_without_direct_io_and_without_io_uring() {
     cluster.ok("instance migrate -f web1");
     in_sync(&cluster, "web1");
     cluster.ok("instance info --live web1").says(&["writeback, threads"]);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn trim_and_zeros_free_space_and_replicas_stay_sparse() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t file -n node1 -s 64M -m 96M -o tiny web1");
+        booted(&cluster, 1, "web1", 1);
+        let disk = disk_file(&cluster, "node1", &cluster.instance("web1").disks[0].uuid);
+        // Long lines: under emulation, `yes` takes most of a minute to fill 8 MiB with its default of two bytes.
+        in_guest(
+            &cluster,
+            "yes $(seq -s- 999) | dd of=/dev/vda bs=1M seek=8 count=8 iflag=fullblock conv=fsync",
+        );
+        assert_eq!(used_mib(&disk), 8);
+        in_guest(&cluster, "blkdiscard -o $((8 << 20)) -l $((2 << 20)) /dev/vda");
+        assert_eq!(used_mib(&disk), 6);
+
+        cluster.ok("instance modify -t mirror -n node2 web1");
+        assert_eq!(space(&cluster), (6, 6));
+        let trim = "blkdiscard -o $((10 << 20)) -l $((2 << 20)) /dev/vda";
+        in_guest(&cluster, trim);
+        assert_eq!(space(&cluster), (6, 6), "QEMU's mirror drops TRIM");
+        in_guest(&cluster, "dd if=/dev/zero of=/dev/vda bs=1M seek=14 count=2 conv=fsync");
+        assert_eq!(space(&cluster), (4, 4));
+
+        // The documented way to TRIM a mirrored disk.
+        cluster.ok("instance modify -t file web1");
+        in_guest(&cluster, trim);
+        cluster.ok("instance modify -t mirror -n node2 web1");
+        assert_eq!(space(&cluster), (2, 2));
+
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance replace-disks -s web1");
+        copies_are_identical(&cluster, "web1");
+        assert_eq!(used_mib(&pairs(&cluster, "web1")[0].1), 2, "after an offline copy");
+    }
 }

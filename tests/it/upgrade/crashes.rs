@@ -21,35 +21,6 @@ const POINTS_DAILY: usize = 12;
 
 type Content = BTreeMap<String, Vec<u8>>;
 
-#[test]
-fn the_store_of_5759b74_survives_kills_during_its_migration() {
-    survives_kills(BEFORE_RAFT, "master", store);
-}
-
-#[test]
-fn the_store_of_8560023_survives_kills_during_its_migration() {
-    survives_kills(FIRST_RAFT, "master", store);
-}
-
-#[test]
-fn the_store_of_f737f81d_survives_kills_during_its_migration() {
-    survives_kills(V0_2_0, "master", store);
-}
-
-#[test]
-fn a_node_of_5759b74_survives_kills_during_its_migration() {
-    survives_kills(BEFORE_RAFT, "node", |directory| {
-        let mut files = files(directory);
-        // A write that was cut short leaves its temporary file.
-        files.retain(|name, _| !name.ends_with(".new"));
-        // A journal ends with zeros until it is opened again.
-        for (_, bytes) in files.iter_mut().filter(|(name, _)| name.ends_with("journal")) {
-            bytes.retain(|byte| *byte != 0);
-        }
-        files
-    });
-}
-
 fn survives_kills(release: &str, daemon: &'static str, content: fn(&Path) -> Content) {
     let host = Host::new(release, daemon);
     host.reset();
@@ -171,5 +142,38 @@ impl Host {
         let status = child.wait().unwrap();
         assert_eq!(status.signal(), Some(libc::SIGKILL), "{}", fs::read_to_string(self.path("log")).unwrap());
         !listens
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn the_store_of_5759b74_survives_kills_during_its_migration() {
+        survives_kills(BEFORE_RAFT, "master", store);
+    }
+
+    #[test]
+    fn the_store_of_8560023_survives_kills_during_its_migration() {
+        survives_kills(FIRST_RAFT, "master", store);
+    }
+
+    #[test]
+    fn the_store_of_f737f81d_survives_kills_during_its_migration() {
+        survives_kills(V0_2_0, "master", store);
+    }
+
+    #[test]
+    fn a_node_of_5759b74_survives_kills_during_its_migration() {
+        survives_kills(BEFORE_RAFT, "node", |directory| {
+            let mut files = files(directory);
+            // A write that was cut short leaves its temporary file.
+            files.retain(|name, _| !name.ends_with(".new"));
+            // A journal ends with zeros until it is opened again.
+            for (_, bytes) in files.iter_mut().filter(|(name, _)| name.ends_with("journal")) {
+                bytes.retain(|byte| *byte != 0);
+            }
+            files
+        });
     }
 }

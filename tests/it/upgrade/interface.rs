@@ -28,33 +28,6 @@ fn current_interface() -> String {
 }
 
 #[test]
-fn nothing_of_a_released_interface_is_gone() {
-    let current = current_interface();
-    let current: BTreeSet<&str> = current.lines().collect();
-    let conflicts = read("tests/releases/conflicts.txt");
-    let conflicts: Vec<&str> =
-        conflicts.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    let (mut findings, mut unused) = (Vec::new(), BTreeSet::from_iter(conflicts.iter().copied()));
-    for (release, conflicts) in [(BEFORE_RAFT, &conflicts[..]), (FIRST_RAFT, &[]), (V0_2_0, &[])] {
-        let released = fs::read_to_string(release_dir(release).join("interface.txt")).unwrap();
-        for kind in ["verb", "flag", "json", "field", "column", "protobuf", "rpc", "key", "hook"] {
-            assert!(
-                released.contains(&format!("\n{kind} ")) || released.starts_with(kind),
-                "{release} has no {kind}"
-            );
-        }
-        for item in released.lines().filter(|item| !current.contains(item)) {
-            match conflicts.iter().find(|conflict| item.starts_with(**conflict)) {
-                Some(conflict) => drop(unused.remove(conflict)),
-                None => findings.push(format!("gone since {release}: {item}")),
-            }
-        }
-    }
-    findings.extend(unused.iter().map(|conflict| format!("no conflict any more: {conflict}")));
-    nothing_found(&findings);
-}
-
-#[test]
 fn standby_and_resume_are_accepted_without_effect() {
     let cluster = Cluster::up(1);
     for flag in ["--standby", "--resume"] {
@@ -80,5 +53,36 @@ fn every_program_names_its_version_and_commit() {
             commit.is_some_and(|commit| u32::from_str_radix(commit, 16).is_ok()) || !is_checkout,
             "{line}"
         );
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn nothing_of_a_released_interface_is_gone() {
+        let current = current_interface();
+        let current: BTreeSet<&str> = current.lines().collect();
+        let conflicts = read("tests/releases/conflicts.txt");
+        let conflicts: Vec<&str> =
+            conflicts.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        let (mut findings, mut unused) = (Vec::new(), BTreeSet::from_iter(conflicts.iter().copied()));
+        for (release, conflicts) in [(BEFORE_RAFT, &conflicts[..]), (FIRST_RAFT, &[]), (V0_2_0, &[])] {
+            let released = fs::read_to_string(release_dir(release).join("interface.txt")).unwrap();
+            for kind in ["verb", "flag", "json", "field", "column", "protobuf", "rpc", "key", "hook"] {
+                assert!(
+                    released.contains(&format!("\n{kind} ")) || released.starts_with(kind),
+                    "{release} has no {kind}"
+                );
+            }
+            for item in released.lines().filter(|item| !current.contains(item)) {
+                match conflicts.iter().find(|conflict| item.starts_with(**conflict)) {
+                    Some(conflict) => drop(unused.remove(conflict)),
+                    None => findings.push(format!("gone since {release}: {item}")),
+                }
+            }
+        }
+        findings.extend(unused.iter().map(|conflict| format!("no conflict any more: {conflict}")));
+        nothing_found(&findings);
     }
 }

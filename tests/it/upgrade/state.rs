@@ -147,16 +147,6 @@ fn the_export_is_imported(cluster: &Cluster) {
     cluster.ok("instance remove -f copy3");
 }
 
-#[test]
-fn a_cluster_of_5759b74_opens_whole_after_its_certificates_have_expired() {
-    opens_after_expiry(BEFORE_RAFT);
-}
-
-#[test]
-fn a_cluster_of_8560023_opens_whole_after_its_certificates_have_expired() {
-    opens_after_expiry(FIRST_RAFT);
-}
-
 fn opens_after_expiry(release: &'static str) {
     let recorded = Recorded::unpack(release, AFTER_ALL_CERTIFICATES_S);
     recorded.start_all();
@@ -170,16 +160,6 @@ fn opens_after_expiry(release: &'static str) {
         |command| !command.starts_with("node pending"),
         &["fingerprints", "certificate_fingerprint"],
     );
-}
-
-#[test]
-fn a_backup_of_5759b74_is_restored() {
-    backup_is_restored(BEFORE_RAFT);
-}
-
-#[test]
-fn a_backup_of_8560023_is_restored() {
-    backup_is_restored(FIRST_RAFT);
 }
 
 #[test]
@@ -214,4 +194,28 @@ fn backup_is_restored(release: &'static str) {
     recorded.wait_for_nodes();
     compare(&recorded, |_| true, &[]);
     recorded.remote("clients/ci", "instance reboot db1").exits(0);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn a_cluster_of_5759b74_opens_whole_after_its_certificates_have_expired() {
+        opens_after_expiry(BEFORE_RAFT);
+    }
+
+    #[test]
+    fn a_cluster_of_8560023_opens_whole_after_its_certificates_have_expired() {
+        opens_after_expiry(FIRST_RAFT);
+    }
+
+    #[test]
+    fn a_backup_of_5759b74_is_restored() {
+        backup_is_restored(BEFORE_RAFT);
+    }
+
+    #[test]
+    fn a_backup_of_8560023_is_restored() {
+        backup_is_restored(FIRST_RAFT);
+    }
 }

@@ -93,15 +93,19 @@ fn a_reader_finds_no_button_that_would_be_refused_and_markup_stays_text() {
     assert_eq!(Vec::from_iter(crawl(&browser, &typed)), ["Back", "Hook runs", "Log out"]);
 }
 
-#[test]
-fn every_button_of_an_admin_leads_to_its_form() {
-    let cluster = untidy_cluster();
-    let web = serve(&cluster, "");
-    let Some(browser) = Browser::logged_in(&web, "admin") else { return };
-    let buttons = crawl(&browser, &[String::new()]);
-    for title in
-        ["Create instance", "Migrate", "Fail over", "Evacuate", "Restore", "Remove image", "Retry now"]
-    {
-        assert!(buttons.contains(title), "{title}: {buttons:?}");
+mod labs {
+    use super::*;
+
+    #[test]
+    fn every_button_of_an_admin_leads_to_its_form() {
+        let cluster = untidy_cluster();
+        let web = serve(&cluster, "");
+        let Some(browser) = Browser::logged_in(&web, "admin") else { return };
+        let buttons = crawl(&browser, &[String::new()]);
+        for title in
+            ["Create instance", "Migrate", "Fail over", "Evacuate", "Restore", "Remove image", "Retry now"]
+        {
+            assert!(buttons.contains(title), "{title}: {buttons:?}");
+        }
     }
 }

@@ -67,34 +67,38 @@ fn check_exported(web: &Web) {
     }
 }
 
-#[test]
-fn ganetis_tools_balance_the_cluster() {
-    let Some(ganeti) = ganeti() else { return };
-    let cluster = Cluster::up(3);
-    cluster.ok("instance add -t mirror -s 64M -n node1:node2 -o none --no-start web1");
-    cluster.ok("instance add -t mirror -s 64M -n node1:node2 -o none --no-start web2");
-    let web = serve(&cluster, "open_reads = true");
-    check_exported(&web);
-    for (name, word) in [("hinfo", "N+1 happy"), ("hcheck", "score"), ("hspace", "HTS_OK")] {
-        let mut command = tool(&ganeti, name, &web);
-        if name == "hspace" {
-            command.arg("--machine-readable");
+mod labs {
+    use super::*;
+
+    #[test]
+    fn ganetis_tools_balance_the_cluster() {
+        let Some(ganeti) = ganeti() else { return };
+        let cluster = Cluster::up(3);
+        cluster.ok("instance add -t mirror -s 64M -n node1:node2 -o none --no-start web1");
+        cluster.ok("instance add -t mirror -s 64M -n node1:node2 -o none --no-start web2");
+        let web = serve(&cluster, "open_reads = true");
+        check_exported(&web);
+        for (name, word) in [("hinfo", "N+1 happy"), ("hcheck", "score"), ("hspace", "HTS_OK")] {
+            let mut command = tool(&ganeti, name, &web);
+            if name == "hspace" {
+                command.arg("--machine-readable");
+            }
+            run(command).says(&[word]);
         }
-        run(command).says(&[word]);
+        let script = cluster.dir().join("balance.sh");
+        // The nodes report this machine's free memory and disk space, which change by themselves: tiny gains don't count.
+        let hbal = || {
+            let mut command = tool(&ganeti, "hbal", &web);
+            command.args(["--min-gain=0.1", "--min-gain-limit=100"]);
+            command
+        };
+        let mut balance = hbal();
+        balance.arg(format!("-C{}", script.display()));
+        run(balance).exits(0).says(&["Cluster score improved"]);
+        let path = format!("{}:/usr/bin:/bin", cluster.dir().join("bin").display());
+        let mut commands = Command::new("sh");
+        commands.arg(&script).env("PATH", path).env("MUSTER_SOCKET", cluster.socket());
+        run(commands).exits(0);
+        run(hbal()).exits(0).says(&["No solution found"]);
     }
-    let script = cluster.dir().join("balance.sh");
-    // The nodes report this machine's free memory and disk space, which change by themselves: tiny gains don't count.
-    let hbal = || {
-        let mut command = tool(&ganeti, "hbal", &web);
-        command.args(["--min-gain=0.1", "--min-gain-limit=100"]);
-        command
-    };
-    let mut balance = hbal();
-    balance.arg(format!("-C{}", script.display()));
-    run(balance).exits(0).says(&["Cluster score improved"]);
-    let path = format!("{}:/usr/bin:/bin", cluster.dir().join("bin").display());
-    let mut commands = Command::new("sh");
-    commands.arg(&script).env("PATH", path).env("MUSTER_SOCKET", cluster.socket());
-    run(commands).exits(0);
-    run(hbal()).exits(0).says(&["No solution found"]);
 }

@@ -68,30 +68,35 @@ impl Service<http::Request<Body>> for Between {
     }
 }
 
-#[test]
-fn two_hundred_windows_watch_the_master_once() {
-    let cluster = Cluster::up(1);
-    cluster.ok("instance add -t diskless -n node1 -o none web1");
-    let (socket, watching) = (cluster.dir().join("between.sock"), Arc::new(AtomicU32::new(0)));
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (listener, master) = runtime.block_on(async {
-        let master = muster_proto::transport::connect_unix(&cluster.socket()).await.unwrap();
-        (UnixListener::bind(&socket).unwrap(), master)
-    });
-    let routes = Routes::new(Between { master, watching: watching.clone() });
-    let serving = Server::builder().add_routes(routes);
-    runtime.spawn(serving.serve_with_incoming(UnixListenerStream::new(listener)));
+mod labs {
+    use super::*;
 
-    let web = serve_as(&cluster, "web", &socket.display().to_string(), "");
-    let mut windows = Command::new(python());
-    windows.arg(tests_dir().join("python/console_windows.py")).args([&web.address, &WINDOWS.to_string()]);
-    run(windows).exits(0).says(&["200 windows"]);
-    assert_eq!(watching.load(Ordering::SeqCst), 1);
+    #[test]
+    fn two_hundred_windows_watch_the_master_once() {
+        let cluster = Cluster::up(1);
+        cluster.ok("instance add -t diskless -n node1 -o none web1");
+        let (socket, watching) = (cluster.dir().join("between.sock"), Arc::new(AtomicU32::new(0)));
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let (listener, master) = runtime.block_on(async {
+            let master = muster_proto::transport::connect_unix(&cluster.socket()).await.unwrap();
+            (UnixListener::bind(&socket).unwrap(), master)
+        });
+        let routes = Routes::new(Between { master, watching: watching.clone() });
+        let serving = Server::builder().add_routes(routes);
+        runtime.spawn(serving.serve_with_incoming(UnixListenerStream::new(listener)));
 
-    for (path, shown) in
-        [("instances", "web1"), ("nodes", "up, master"), ("instances/web1", "Creation of web1")]
-    {
-        let (_, page) = pages(&web, "reader", &[serde_json::json!([format!("/console/{path}")])]).remove(0);
-        assert!(page.contains(shown) && !page.contains("/console/jobs/1\""), "{page}");
+        let web = serve_as(&cluster, "web", &socket.display().to_string(), "");
+        let mut windows = Command::new(python());
+        windows.arg(tests_dir().join("python/console_windows.py")).args([&web.address, &WINDOWS.to_string()]);
+        run(windows).exits(0).says(&["200 windows"]);
+        assert_eq!(watching.load(Ordering::SeqCst), 1);
+
+        for (path, shown) in
+            [("instances", "web1"), ("nodes", "up, master"), ("instances/web1", "Creation of web1")]
+        {
+            let (_, page) =
+                pages(&web, "reader", &[serde_json::json!([format!("/console/{path}")])]).remove(0);
+            assert!(page.contains(shown) && !page.contains("/console/jobs/1\""), "{page}");
+        }
     }
 }

@@ -109,23 +109,6 @@ struct Counts {
     runs_of_all_orders: usize,
 }
 
-#[test]
-fn no_difference_is_missed_and_none_is_made_up() {
-    let mut counts = Counts::default();
-    for seed in 0..SEEDS {
-        let mut random = Random(seed);
-        let ground = random.ground();
-        let programs = (0..2 + random.below(4)).map(|_| random.program(2)).collect();
-        let mut rehearsal = Rehearsal::new(Machine::new(ground, programs));
-        try_orders(seed, &mut rehearsal, &mut counts);
-        try_second_run(seed, &mut rehearsal, &mut counts);
-        counts.runs += rehearsal.scratch().runs_total();
-    }
-    println!("{SEEDS} sets of programs: {counts:?}");
-    assert!(counts.with_difference > 500, "enough of them matter: {counts:?}");
-    assert!(counts.repaired_later * 50 < counts.with_difference, "{counts:?}");
-}
-
 fn try_orders(seed: u64, rehearsal: &mut Rehearsal<Machine>, counts: &mut Counts) {
     let (ground, programs) = (rehearsal.scratch().ground.clone(), rehearsal.scratch().programs.clone());
     let scripts: Vec<ScriptId> = (0..programs.len()).map(ScriptId).collect();
@@ -175,4 +158,25 @@ fn try_second_run(seed: u64, rehearsal: &mut Rehearsal<Machine>, counts: &mut Co
     assert!(differs || !is_fault, "seed {seed}: made up: {findings:?}, {ground:?}, {programs:?}");
     assert!(!differs || !findings.is_empty(), "seed {seed}: missed: {ground:?}, {programs:?}");
     counts.with_second_change += usize::from(differs);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn no_difference_is_missed_and_none_is_made_up() {
+        let mut counts = Counts::default();
+        for seed in 0..SEEDS {
+            let mut random = Random(seed);
+            let ground = random.ground();
+            let programs = (0..2 + random.below(4)).map(|_| random.program(2)).collect();
+            let mut rehearsal = Rehearsal::new(Machine::new(ground, programs));
+            try_orders(seed, &mut rehearsal, &mut counts);
+            try_second_run(seed, &mut rehearsal, &mut counts);
+            counts.runs += rehearsal.scratch().runs_total();
+        }
+        println!("{SEEDS} sets of programs: {counts:?}");
+        assert!(counts.with_difference > 500, "enough of them matter: {counts:?}");
+        assert!(counts.repaired_later * 50 < counts.with_difference, "{counts:?}");
+    }
 }

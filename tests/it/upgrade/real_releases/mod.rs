@@ -132,40 +132,6 @@ fn upgrade_host(cluster: &Cluster, node: u32, still_old: &str) {
     });
 }
 
-#[test]
-fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes() {
-    let old = programs(FIRST_RAFT);
-    let cluster = with_writer(&old, "3");
-    let (boot, qemus) = (boot_id(&cluster), processes(&cluster));
-
-    // An upgraded candidate follows the old master, and can't take over.
-    upgrade_host(&cluster, 3, "node1, node2");
-    cluster.gnt_at(3, "cluster watcher info").exits(1).says(&["no watcher", "upgrade"]);
-    cluster.gnt_at(3, "cluster verify").exits(0).says(&["still need the upgrade", ": node1, node2"]);
-    cluster.gnt_at(3, "cluster master-failover -f").exits(1).says(&["older release: node1, node2"]);
-    // With an upgraded majority it can, and the old candidate is left behind.
-    upgrade_host(&cluster, 1, "node2");
-    wait_for("node3 is the master", || cluster.gnt_at(3, "cluster master-failover -f").status.success());
-    cluster.ok("cluster add-tags mixed");
-    wait_for("verify names the old host", || {
-        let findings = cluster.gnt("cluster verify").stdout;
-        findings.contains("node2: ENODEVERSION: muster-noded runs version 0.1.0")
-            && findings.contains("until muster-masterd is upgraded")
-    });
-    cluster.script(2, "instance-shutdown-pre.d", "10-busy", "echo 'it is busy'; exit 1");
-    cluster.gnt("instance shutdown web1").exits(1).says(&["it is busy"]);
-    cluster.unscript(2, "instance-shutdown-pre.d", "10-busy");
-    upgrade_host(&cluster, 2, "");
-
-    cluster.gnt_at(2, "cluster master-failover -f").exits(0);
-    assert_eq!(cluster.ok("cluster list-tags").stdout, "after1\nafter2\nafter3\nmixed\n");
-    assert_eq!(processes(&cluster), qemus, "the guest and the server of its mirror were adopted");
-    assert!(cluster.jobs().iter().all(|job| !job.summary.contains("MIRRORS")), "the mirror never broke");
-    assert_eq!(boot_id(&cluster), boot);
-    old_gnt(&cluster, &old, "instance list").exits(0).says(&["web1"]);
-    migrates_and_has_lost_nothing(&cluster, &boot);
-}
-
 /// Returns the guest's PCI devices with their IDs, and the PCI address of each disk and NIC by its name in the guest.
 fn devices(cluster: &Cluster) -> Vec<String> {
     let script = "echo \"from\"=$(for d in /sys/bus/pci/devices/*; do echo ${d##*/}/$(cat $d/device); done; \
@@ -193,108 +159,6 @@ fn old_node_refuses_images_seeds_and_logs(cluster: &Cluster) {
     cluster.ok("os remove cloud");
     cluster.gnt("cluster verify").does_not_say("ECLEANUP");
     cluster.gnt("instance console --vnc web1").exits(1).says(&["has no screen"]);
-}
-
-#[test]
-fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_after_a_restart() {
-    let old = programs(FIRST_RAFT);
-    let args = ["--nodes", "2", "--hypervisor", "qemu"];
-    let cluster = Cluster::of_build(&old, &args, |cluster| give_guest(cluster, 2));
-    old_gnt(&cluster, &old, "cluster modify --accel tcg").exits(0);
-    let add = "instance add -t mirror -n node1:node2 -s 16M --swap-size 4M -m 96M -o tiny web1";
-    old_gnt(&cluster, &old, add).exits(0);
-    booted(&cluster, 1, "web1", 1);
-    let (boot, before) = (boot_id(&cluster), devices(&cluster));
-    assert!(
-        before.iter().any(|path| path.contains("0000:00:07.0/") && path.ends_with("/eth0")),
-        "{before:?}"
-    );
-
-    upgrade(&cluster, "node1");
-    upgrade(&cluster, "master");
-    wait_for("both nodes report", || cluster.nodes().iter().all(|node| node.not_reached.is_none()));
-    in_sync(&cluster, "web1");
-    cluster.gnt("instance migrate -f web1").exits(1).says(&["node2", "upgrade"]);
-    cluster.gnt("instance add -t diskless -n node2 -o tiny web2").exits(1).says(&["node2", "upgrade"]);
-    old_node_refuses_images_seeds_and_logs(&cluster);
-    upgrade(&cluster, "node2");
-    wait_for("node2 is upgraded", || {
-        let verified = cluster.gnt("cluster verify");
-        verified.status.success() && !verified.stdout.contains("ENODEVERSION")
-    });
-    in_sync(&cluster, "web1");
-
-    cluster.ok("instance modify -B memory=112 -H disk_discard=ignore web1");
-    cluster.ok("instance migrate -f web1");
-    assert_eq!((boot_id(&cluster), devices(&cluster)), (boot.clone(), before.clone()));
-    cluster.ok("instance info web1").says(&["be/maxmem", "hv/disk_discard"]);
-
-    cluster.ok("instance shutdown web1");
-    cluster.ok("instance start web1");
-    booted(&cluster, 2, "web1", 1);
-    assert_ne!(boot_id(&cluster), boot);
-    let (kept, new): (Vec<_>, Vec<_>) = devices(&cluster).into_iter().partition(|line| before.contains(line));
-    assert_eq!((kept, new.len()), (before, 2), "only the VGA adapter and the agent's port are new: {new:?}");
-    cluster.ok("instance info web1").does_not_say("be/maxmem");
-    let disk = cluster.ok("instance list --no-headers -o disk.uuid/1 web1").stdout.replace('-', "");
-    let serial = guests::ask(&cluster, "web1", "echo $(cat /sys/block/vdb/serial)=\"end\"\n", "=end");
-    assert!(serial.contains(&disk.trim()[..20]), "{serial}");
-}
-
-#[test]
-fn guests_and_jobs_of_5759b74_outlast_its_upgrade() {
-    let old = programs(BEFORE_RAFT);
-    let cluster = with_writer(&old, "1");
-    let boot = boot_id(&cluster);
-    for _ in 0..2 {
-        old_gnt(&cluster, &old, "instance migrate -f web1").exits(0);
-        in_sync(&cluster, "web1");
-    }
-    let jobs = ask::jobs(&cluster.socket());
-    let daemons = ["node1", "node2", "node3", "master"];
-    daemons.iter().rev().for_each(|daemon| stop(&cluster, daemon));
-    daemons.iter().for_each(|daemon| drop(cluster.devcluster(&["start", daemon]).exits(0)));
-    keeps_writing(&cluster, 1);
-    for job in jobs {
-        assert_eq!((cluster.job(job.id).summary, cluster.job(job.id).status), (job.summary, job.status));
-    }
-    migrates_and_has_lost_nothing(&cluster, &boot);
-}
-
-#[test]
-fn r3_daemons_of_5759b74_and_of_this_release_skip_no_guard_of_each_other() {
-    let old = programs(BEFORE_RAFT);
-    let cluster = Cluster::of_build(&old, &["--nodes", "3"], |_| {});
-    cluster.ok("cluster modify --hooks-version 2");
-    cluster.ok(&format!("cluster client-cert sign --role reader --out {} ci", cluster.dir().display()));
-    run(remote(&cluster, 1, "ci", "node list")).exits(0).says(&["node3"]);
-
-    upgrade(&cluster, "node3");
-    old_gnt(&cluster, &old, "node modify --drained yes node3").exits(1).says(&["upgrade the master"]);
-    upgrade(&cluster, "master");
-    // The master reaches its own node by a socket, without TLS.
-    cluster.gnt("cluster add-tags new").exits(1).says(&["node1 runs release 5759b74"]);
-    upgrade(&cluster, "node1");
-    wait_for("node1 is back", || cluster.nodes()[0].not_reached.is_none());
-    is_refused_and_named(&cluster);
-    upgrade(&cluster, "node2");
-    wait_for("the cluster is whole", || cluster.gnt("cluster verify").status.success());
-    old_gnt(&cluster, &old, "node modify --drained yes node2").exits(0);
-}
-
-#[test]
-fn the_way_back_to_f737f81d_works_as_documented() {
-    the_way_back(V0_2_0, 3);
-}
-
-#[test]
-fn the_way_back_to_8560023_works_as_documented() {
-    the_way_back(FIRST_RAFT, 3);
-}
-
-#[test]
-fn the_way_back_to_5759b74_works_as_documented() {
-    the_way_back(BEFORE_RAFT, 1);
 }
 
 fn the_way_back(release: &str, masters: u32) {
@@ -336,4 +200,149 @@ fn the_way_back(release: &str, masters: u32) {
     stop(&cluster, "master");
     start_old(&cluster, &old, &["master"]);
     wait_for("the cluster is whole", || old_gnt(&cluster, &old, "cluster verify").status.success());
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_cluster_of_8560023_is_upgraded_host_by_host_while_a_mirrored_guest_writes() {
+        let old = programs(FIRST_RAFT);
+        let cluster = with_writer(&old, "3");
+        let (boot, qemus) = (boot_id(&cluster), processes(&cluster));
+
+        // An upgraded candidate follows the old master, and can't take over.
+        upgrade_host(&cluster, 3, "node1, node2");
+        cluster.gnt_at(3, "cluster watcher info").exits(1).says(&["no watcher", "upgrade"]);
+        cluster.gnt_at(3, "cluster verify").exits(0).says(&["still need the upgrade", ": node1, node2"]);
+        cluster.gnt_at(3, "cluster master-failover -f").exits(1).says(&["older release: node1, node2"]);
+        // With an upgraded majority it can, and the old candidate is left behind.
+        upgrade_host(&cluster, 1, "node2");
+        wait_for("node3 is the master", || cluster.gnt_at(3, "cluster master-failover -f").status.success());
+        cluster.ok("cluster add-tags mixed");
+        wait_for("verify names the old host", || {
+            let findings = cluster.gnt("cluster verify").stdout;
+            findings.contains("node2: ENODEVERSION: muster-noded runs version 0.1.0")
+                && findings.contains("until muster-masterd is upgraded")
+        });
+        cluster.script(2, "instance-shutdown-pre.d", "10-busy", "echo 'it is busy'; exit 1");
+        cluster.gnt("instance shutdown web1").exits(1).says(&["it is busy"]);
+        cluster.unscript(2, "instance-shutdown-pre.d", "10-busy");
+        upgrade_host(&cluster, 2, "");
+
+        cluster.gnt_at(2, "cluster master-failover -f").exits(0);
+        assert_eq!(cluster.ok("cluster list-tags").stdout, "after1\nafter2\nafter3\nmixed\n");
+        assert_eq!(processes(&cluster), qemus, "the guest and the server of its mirror were adopted");
+        assert!(cluster.jobs().iter().all(|job| !job.summary.contains("MIRRORS")), "the mirror never broke");
+        assert_eq!(boot_id(&cluster), boot);
+        old_gnt(&cluster, &old, "instance list").exits(0).says(&["web1"]);
+        migrates_and_has_lost_nothing(&cluster, &boot);
+    }
+
+    #[test]
+    fn a_guest_of_8560023_migrates_with_pending_changes_and_keeps_its_addresses_after_a_restart() {
+        let old = programs(FIRST_RAFT);
+        let args = ["--nodes", "2", "--hypervisor", "qemu"];
+        let cluster = Cluster::of_build(&old, &args, |cluster| give_guest(cluster, 2));
+        old_gnt(&cluster, &old, "cluster modify --accel tcg").exits(0);
+        let add = "instance add -t mirror -n node1:node2 -s 16M --swap-size 4M -m 96M -o tiny web1";
+        old_gnt(&cluster, &old, add).exits(0);
+        booted(&cluster, 1, "web1", 1);
+        let (boot, before) = (boot_id(&cluster), devices(&cluster));
+        assert!(
+            before.iter().any(|path| path.contains("0000:00:07.0/") && path.ends_with("/eth0")),
+            "{before:?}"
+        );
+
+        upgrade(&cluster, "node1");
+        upgrade(&cluster, "master");
+        wait_for("both nodes report", || cluster.nodes().iter().all(|node| node.not_reached.is_none()));
+        in_sync(&cluster, "web1");
+        cluster.gnt("instance migrate -f web1").exits(1).says(&["node2", "upgrade"]);
+        cluster.gnt("instance add -t diskless -n node2 -o tiny web2").exits(1).says(&["node2", "upgrade"]);
+        old_node_refuses_images_seeds_and_logs(&cluster);
+        upgrade(&cluster, "node2");
+        wait_for("node2 is upgraded", || {
+            let verified = cluster.gnt("cluster verify");
+            verified.status.success() && !verified.stdout.contains("ENODEVERSION")
+        });
+        in_sync(&cluster, "web1");
+
+        cluster.ok("instance modify -B memory=112 -H disk_discard=ignore web1");
+        cluster.ok("instance migrate -f web1");
+        assert_eq!((boot_id(&cluster), devices(&cluster)), (boot.clone(), before.clone()));
+        cluster.ok("instance info web1").says(&["be/maxmem", "hv/disk_discard"]);
+
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance start web1");
+        booted(&cluster, 2, "web1", 1);
+        assert_ne!(boot_id(&cluster), boot);
+        let (kept, new): (Vec<_>, Vec<_>) =
+            devices(&cluster).into_iter().partition(|line| before.contains(line));
+        assert_eq!(
+            (kept, new.len()),
+            (before, 2),
+            "only the VGA adapter and the agent's port are new: {new:?}"
+        );
+        cluster.ok("instance info web1").does_not_say("be/maxmem");
+        let disk = cluster.ok("instance list --no-headers -o disk.uuid/1 web1").stdout.replace('-', "");
+        let serial = guests::ask(&cluster, "web1", "echo $(cat /sys/block/vdb/serial)=\"end\"\n", "=end");
+        assert!(serial.contains(&disk.trim()[..20]), "{serial}");
+    }
+
+    #[test]
+    fn guests_and_jobs_of_5759b74_outlast_its_upgrade() {
+        let old = programs(BEFORE_RAFT);
+        let cluster = with_writer(&old, "1");
+        let boot = boot_id(&cluster);
+        for _ in 0..2 {
+            old_gnt(&cluster, &old, "instance migrate -f web1").exits(0);
+            in_sync(&cluster, "web1");
+        }
+        let jobs = ask::jobs(&cluster.socket());
+        let daemons = ["node1", "node2", "node3", "master"];
+        daemons.iter().rev().for_each(|daemon| stop(&cluster, daemon));
+        daemons.iter().for_each(|daemon| drop(cluster.devcluster(&["start", daemon]).exits(0)));
+        keeps_writing(&cluster, 1);
+        for job in jobs {
+            assert_eq!((cluster.job(job.id).summary, cluster.job(job.id).status), (job.summary, job.status));
+        }
+        migrates_and_has_lost_nothing(&cluster, &boot);
+    }
+
+    #[test]
+    fn r3_daemons_of_5759b74_and_of_this_release_skip_no_guard_of_each_other() {
+        let old = programs(BEFORE_RAFT);
+        let cluster = Cluster::of_build(&old, &["--nodes", "3"], |_| {});
+        cluster.ok("cluster modify --hooks-version 2");
+        cluster.ok(&format!("cluster client-cert sign --role reader --out {} ci", cluster.dir().display()));
+        run(remote(&cluster, 1, "ci", "node list")).exits(0).says(&["node3"]);
+
+        upgrade(&cluster, "node3");
+        old_gnt(&cluster, &old, "node modify --drained yes node3").exits(1).says(&["upgrade the master"]);
+        upgrade(&cluster, "master");
+        // The master reaches its own node by a socket, without TLS.
+        cluster.gnt("cluster add-tags new").exits(1).says(&["node1 runs release 5759b74"]);
+        upgrade(&cluster, "node1");
+        wait_for("node1 is back", || cluster.nodes()[0].not_reached.is_none());
+        is_refused_and_named(&cluster);
+        upgrade(&cluster, "node2");
+        wait_for("the cluster is whole", || cluster.gnt("cluster verify").status.success());
+        old_gnt(&cluster, &old, "node modify --drained yes node2").exits(0);
+    }
+
+    #[test]
+    fn the_way_back_to_f737f81d_works_as_documented() {
+        the_way_back(V0_2_0, 3);
+    }
+
+    #[test]
+    fn the_way_back_to_8560023_works_as_documented() {
+        the_way_back(FIRST_RAFT, 3);
+    }
+
+    #[test]
+    fn the_way_back_to_5759b74_works_as_documented() {
+        the_way_back(BEFORE_RAFT, 1);
+    }
 }
