@@ -161,7 +161,7 @@ fn routed_guests_reach_each_other_and_leave_no_route_or_rule() {
 }
 
 #[test]
-fn vlans_and_vhost_net_work_or_say_what_the_node_lacks() {
+fn vlans_and_vhost_net_say_what_the_node_lacks() {
     if !may_make_networks() {
         return not_run("VLANs: this needs root, `ip`, network namespaces and /dev/net/tun");
     }
@@ -173,25 +173,9 @@ fn vlans_and_vhost_net_work_or_say_what_the_node_lacks() {
     assert_eq!(taps(&cluster), "");
 
     cluster.ok("instance modify --net 1:remove -H vhost_net=true web0");
-    if Path::new("/dev/vhost-net").exists() {
-        cluster.ok("instance start web0");
-        cluster.ok("instance shutdown --timeout 0 web0");
-    } else {
+    if !Path::new("/dev/vhost-net").exists() {
         cluster.gnt("instance start web0").exits(1).says(&["modprobe vhost_net"]);
     }
-
-    // Some kernels are built without VLAN filtering.
-    if on_node(&cluster, &format!("{advice} && echo filters || true")).is_empty() {
-        return;
-    }
-    for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
-        cluster.ok(&format!("{add} --net 0:link=br0,vlan={vlan} {name}"));
-        cluster.ok(&format!("instance start {name}"));
-        booted(&cluster, 1, name, 1);
-    }
-    guests_reach_each_other(&cluster);
-    let vlans = on_node(&cluster, "bridge -json vlan show");
-    assert!(vlans.contains(r#"[{"vlan":20},{"vlan":100,"flags":["PVID","Egress Untagged"]}]"#), "{vlans}");
 }
 
 #[test]
@@ -231,5 +215,41 @@ fn the_site_script_sets_up_the_tap_device_instead() {
                     IP=10.9.8.1,MODE=bridged,LINK=br7,BRIDGE=br7,VLAN=.100:20";
     for variable in expected.split(',') {
         assert!(env.lines().any(|line| line == variable), "{variable} is not in {env}");
+    }
+}
+
+/// These need features that some kernels are built without.
+mod long {
+    use super::*;
+
+    const ADD: &str = "instance add -t diskless -n node1 -m 96M -o tiny";
+
+    #[test]
+    fn a_guest_boots_with_vhost_net() {
+        if !may_make_networks() || !Path::new("/dev/vhost-net").exists() {
+            return not_run("vhost-net: this needs root, network namespaces and /dev/vhost-net");
+        }
+        let cluster = isolated_cluster(1, BRIDGE);
+        cluster.ok(&format!("{ADD} --net 0:link=br0 -H vhost_net=true web1"));
+        booted(&cluster, 1, "web1", 1);
+    }
+
+    #[test]
+    fn guests_in_one_vlan_reach_each_other() {
+        if !may_make_networks() {
+            return not_run("VLANs: this needs root, `ip`, network namespaces and /dev/net/tun");
+        }
+        let cluster = isolated_cluster(1, BRIDGE);
+        if on_node(&cluster, "ip link set br0 type bridge vlan_filtering 1 && echo on || true").is_empty() {
+            return not_run("VLANs: this needs a kernel with CONFIG_BRIDGE_VLAN_FILTERING");
+        }
+        for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
+            cluster.ok(&format!("{ADD} --net 0:link=br0,vlan={vlan} {name}"));
+            booted(&cluster, 1, name, 1);
+        }
+        guests_reach_each_other(&cluster);
+        let vlans = on_node(&cluster, "bridge -json vlan show");
+        let trunk = r#"[{"vlan":20},{"vlan":100,"flags":["PVID","Egress Untagged"]}]"#;
+        assert!(vlans.contains(trunk), "{vlans}");
     }
 }
