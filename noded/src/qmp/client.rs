@@ -26,6 +26,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     COMMAND_LIMIT, CONNECT_LIMIT, Event, QmpError, URGENT_LIMIT,
+    command::Command,
     wire::{Failure, Greeting, Line, Request},
 };
 
@@ -133,7 +134,13 @@ impl Qmp {
         Ok(client)
     }
 
-    /// Executes a command within [`COMMAND_LIMIT`].
+    /// Executes a command within [`COMMAND_LIMIT`], and decodes its reply.
+    pub(crate) async fn run<R>(&self, mut command: Command<R>) -> Result<R, QmpError> {
+        let reply = self.execute(command.name, command.arguments.take()).await?;
+        command.decode(reply)
+    }
+
+    /// Executes a command by name within [`COMMAND_LIMIT`], and returns its raw reply.
     ///
     /// # Errors
     /// When QEMU refuses it, or does not answer.
@@ -145,38 +152,34 @@ impl Qmp {
     ///
     /// # Errors
     /// As [`Qmp::execute`].
-    pub async fn execute_out_of_band(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
-        self.send(command, arguments, true, None).await
+    pub(crate) async fn run_out_of_band(&self, command: Command) -> Result<(), QmpError> {
+        self.send(command.name, command.arguments, true, None).await.map(drop)
     }
 
     /// Executes a command in the main loop if that responds, and otherwise out of band. It may run twice.
     ///
     /// # Errors
     /// As [`Qmp::execute`].
-    pub async fn execute_urgently(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
+    pub(crate) async fn run_urgently(&self, command: Command) -> Result<(), QmpError> {
         if !self.shared.is_overdue()
-            && let Ok(answer) = timeout(URGENT_LIMIT, self.execute(command, arguments.clone())).await
+            && let Ok(answer) =
+                timeout(URGENT_LIMIT, self.execute(command.name, command.arguments.clone())).await
         {
-            return answer;
+            return answer.map(drop);
         }
-        self.execute_out_of_band(command, arguments).await
+        self.run_out_of_band(command).await
     }
 
     /// Passes QEMU a descriptor, and executes a command that takes it as the argument `fdname`.
     ///
     /// # Errors
     /// As [`Qmp::execute`].
-    pub async fn execute_with_fd(
-        &self,
-        command: &str,
-        mut arguments: Value,
-        fd: BorrowedFd<'_>,
-    ) -> Result<Value, QmpError> {
-        let silent = |_| QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT };
+    pub(crate) async fn run_with_fd(&self, mut command: Command, fd: BorrowedFd<'_>) -> Result<(), QmpError> {
+        let silent = |_| QmpError::Silent { what: command.name.to_owned(), limit: COMMAND_LIMIT };
         let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
         self.send("getfd", json!({ "fdname": FD_NAME }), false, Some(fd)).await?;
-        arguments["fdname"] = FD_NAME.into();
-        self.execute(command, arguments).await
+        command.arguments["fdname"] = FD_NAME.into();
+        self.run(command).await
     }
 
     /// Passes QEMU a descriptor, which it keeps under this name until a command uses it or `closefd` closes it.

@@ -5,7 +5,9 @@
 //! version works.
 
 mod client;
+pub(crate) mod command;
 pub(crate) mod objects;
+pub(crate) mod reply;
 #[cfg(test)]
 mod tests;
 mod wire;

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    Qmp, QmpError,
+    Qmp, QmpError, command,
     wire::{Event, Failure, Line},
 };
 
@@ -149,6 +149,6 @@ async fn abandoned_commands_do_not_keep_an_out_of_band_one_from_a_blocked_qemu()
             .unwrap_err();
     }
     // A storage daemon may lack the command, but a refusal is an answer too.
-    let answer = client.execute_out_of_band("query-yank", Value::Null).await;
+    let answer = client.run_out_of_band(command::Command::action("query-yank", Value::Null)).await;
     assert!(matches!(answer, Ok(_) | Err(QmpError::Refused { .. })), "{answer:?}");
 }

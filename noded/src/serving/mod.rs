@@ -24,7 +24,6 @@ use muster_host::{
 };
 use muster_proto::transport::Fingerprint;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::{
     runtime::Handle,
     time::{sleep, timeout},
@@ -36,7 +35,7 @@ use crate::{
     guest_users::{GuestProgram, GuestUserError, GuestUsers, listen},
     process,
     program_log::{self, tail},
-    qmp::Qmp,
+    qmp::{Qmp, command},
     storage::{DiskAddress, DiskStores, StorageError, file_uuid, names},
 };
 
@@ -406,7 +405,7 @@ impl Serving {
         self.runtime.block_on(async {
             let quit = async {
                 if let Ok(client) = Qmp::connect(&files.control).await {
-                    let _ends_before_it_answers = client.execute("quit", Value::Null).await;
+                    let _ends_before_it_answers = client.run(command::quit()).await;
                 }
                 gone.await;
             };
@@ -471,7 +470,7 @@ async fn enable_discard(copy: Uuid, files: &Files) {
     }
     let reopened = async {
         let client = Qmp::connect(&files.control).await?;
-        client.execute("blockdev-reopen", json!({ "options": [node] })).await
+        client.run(command::blockdev_reopen(&[node])).await
     };
     if let Err(error) = reopened.await {
         tracing::warn!(%copy, %error, "cannot enable discard on a replica; a resync may allocate all of it");

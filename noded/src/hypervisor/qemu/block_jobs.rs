@@ -1,12 +1,19 @@
-//! Lists, pauses and ends block jobs.
+//! Lists, awaits, pauses and ends block jobs. [`wait`] is the only loop that waits for one.
 
-use std::time::Duration;
+use std::{future::ready, time::Duration};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{ask, graph::items, guest::Guest};
-use crate::{hypervisor::HypervisorError, qmp::Qmp};
+use super::{ask, guest::Guest};
+use crate::{
+    hypervisor::HypervisorError,
+    qmp::{
+        Qmp,
+        command::{self, Command},
+        reply::{BlockJob, JobStatus},
+    },
+};
 
 /// Between two looks at jobs.
 pub(super) const LOOK_PERIOD: Duration = Duration::from_millis(100);
@@ -15,35 +22,69 @@ const PAUSE_PERIOD: Duration = Duration::from_millis(10);
 /// The time for one request to a busy disk, for which a job waits before it ends.
 pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(30);
 
-pub(super) async fn list(guest: &Guest, client: &Qmp, prefix: &str) -> Result<Vec<Value>, HypervisorError> {
-    let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
-    Ok(items(&jobs)
-        .filter(|job| job["device"].as_str().is_some_and(|id| id.starts_with(prefix)))
-        .cloned()
-        .collect())
+/// The timeout of a wait.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Limit {
+    Total(Duration),
+    /// Counts from the jobs' last progress.
+    Stall(Duration),
 }
 
-/// Returns the error with which a listed job has ended or paused.
-pub(super) fn error(job: &Value) -> Option<&str> {
-    job["error"].as_str().or(match job["io-status"].as_str() {
-        None | Some("ok") => None,
-        Some("nospace") => Some("No space left on device"),
-        Some(_) => Some("Input/output error"),
-    })
+/// Lists the jobs whose IDs have a prefix.
+pub(super) async fn list(
+    guest: &Guest,
+    client: &Qmp,
+    prefix: &str,
+) -> Result<Vec<BlockJob>, HypervisorError> {
+    let mut jobs: Vec<BlockJob> = ask(guest, client, Command::query("query-block-jobs", Value::Null)).await?;
+    jobs.retain(|job| job.id.starts_with(prefix));
+    Ok(jobs)
+}
+
+/// Returns the bytes that jobs have copied, and their total.
+pub(super) fn progress(jobs: &[BlockJob]) -> (u64, u64) {
+    jobs.iter()
+        .fold((0, 0), |(done, total), job| (job.offset.saturating_add(done), job.len.saturating_add(total)))
+}
+
+/// Passes the jobs whose IDs have a prefix to `check` once in each period, until that returns an outcome.
+/// Returns `None` at the limit.
+pub(super) async fn wait<T, F: Future<Output = Option<T>>>(
+    guest: &Guest,
+    client: &Qmp,
+    prefix: &str,
+    period: Duration,
+    limit: Limit,
+    mut check: impl FnMut(Vec<BlockJob>) -> F,
+) -> Result<Option<T>, HypervisorError> {
+    let (mut since, mut done_before) = (Instant::now(), 0);
+    loop {
+        let jobs = list(guest, client, prefix).await?;
+        let ((done, _), waited) = (progress(&jobs), since.elapsed());
+        if let Some(outcome) = check(jobs).await {
+            return Ok(Some(outcome));
+        }
+        match limit {
+            Limit::Stall(_) if done != done_before => (since, done_before) = (Instant::now(), done),
+            Limit::Total(limit) | Limit::Stall(limit) if waited > limit => return Ok(None),
+            Limit::Total(_) | Limit::Stall(_) => {}
+        }
+        sleep(period).await;
+    }
 }
 
 /// Pauses a job. Returns false if it has ended instead.
 pub(super) async fn pause(guest: &Guest, client: &Qmp, id: &str) -> Result<bool, HypervisorError> {
-    let _refused_if_paused_or_ended = client.execute("job-pause", json!({ "id": id })).await;
-    let deadline = Instant::now() + REQUEST_LIMIT;
-    loop {
-        match list(guest, client, id).await?.first().and_then(|job| job["status"].as_str()) {
-            Some("paused" | "standby") => return Ok(true),
-            Some("concluded") | None => return Ok(false),
-            Some(_) if Instant::now() > deadline => return Err(does_not_stop(guest)),
-            Some(_) => sleep(PAUSE_PERIOD).await,
-        }
-    }
+    let _refused_if_paused_or_ended = client.run(command::job_pause(id)).await;
+    let check = |jobs: Vec<BlockJob>| {
+        ready(match jobs.first().map(|job| job.status) {
+            Some(JobStatus::Paused | JobStatus::Standby) => Some(true),
+            Some(JobStatus::Concluded) | None => Some(false),
+            Some(_) => None,
+        })
+    };
+    let paused = wait(guest, client, id, PAUSE_PERIOD, Limit::Total(REQUEST_LIMIT), check).await?;
+    paused.ok_or_else(|| does_not_stop(guest))
 }
 
 fn does_not_stop(guest: &Guest) -> HypervisorError {
@@ -53,24 +94,16 @@ fn does_not_stop(guest: &Guest) -> HypervisorError {
 
 /// Cancels and dismisses the jobs whose IDs have a prefix. Mirrors among them must have been detached.
 pub(super) async fn end(guest: &Guest, client: &Qmp, prefix: &str) -> Result<(), HypervisorError> {
-    let deadline = Instant::now() + REQUEST_LIMIT;
-    loop {
-        let jobs = list(guest, client, prefix).await?;
-        if jobs.is_empty() {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            return Err(does_not_stop(guest));
-        }
-        let mut is_ending = false;
+    let end_each = |jobs: Vec<BlockJob>| async move {
+        let mut are_gone = true;
         for job in jobs {
-            let is_over = job["status"] == "concluded";
-            let command = if is_over { "job-dismiss" } else { "job-cancel" };
+            let is_over = job.status == JobStatus::Concluded;
+            let command = if is_over { command::job_dismiss(&job.id) } else { command::job_cancel(&job.id) };
             // One that ends at this moment is seen in the next round.
-            is_ending |= client.execute(command, json!({ "id": job["device"] })).await.is_err() || !is_over;
+            are_gone &= client.run(command).await.is_ok() && is_over;
         }
-        if is_ending {
-            sleep(LOOK_PERIOD).await;
-        }
-    }
+        are_gone.then_some(())
+    };
+    let ended = wait(guest, client, prefix, LOOK_PERIOD, Limit::Total(REQUEST_LIMIT), end_each).await?;
+    ended.ok_or_else(|| does_not_stop(guest))
 }

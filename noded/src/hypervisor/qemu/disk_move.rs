@@ -9,27 +9,33 @@
 //! QEMU could switch by itself without a pause. But if its answer were lost, the master could not tell which volumes hold
 //! the guest's writes.
 
-use std::time::{Duration, Instant};
+use std::{
+    future::ready,
+    time::{Duration, Instant},
+};
 
 use muster_core::{calls::DiskMove, spec::DiskSpec, storage::VolumeRef};
-use serde_json::{Value, json};
-use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::{
     Qemu, ask,
-    block_jobs::{self, LOOK_PERIOD, REQUEST_LIMIT},
+    block_jobs::{self, LOOK_PERIOD, Limit, REQUEST_LIMIT},
     file_error, gone,
     graph::{self, DiskKey, DiskNode},
     guest::Guest,
     record::{Moving, read_record, write_record},
+    run_state,
     stack::Stack,
 };
 use crate::{
     cancel::Cancel,
     hypervisor::{DiskMoves, HotplugError, HypervisorError, MoveEnd},
     progress::{ProgressFn, copied},
-    qmp::Qmp,
+    qmp::{
+        Qmp,
+        command::{self, InitialCopy, MirrorOptions},
+        reply::{BlockJob, JobStatus},
+    },
     storage::StorageError,
 };
 
@@ -61,13 +67,22 @@ fn node_of(open: &[DiskNode], volume: Uuid) -> Result<&DiskNode, HypervisorError
     Ok(open.iter().find(|node| node.is(volume)).ok_or(HotplugError::NotOpen(volume))?)
 }
 
-/// Lists the jobs, and fails if one has.
-async fn jobs(guest: &Guest, client: &Qmp, count: usize) -> Result<Vec<Value>, HypervisorError> {
-    let jobs = block_jobs::list(guest, client, JOB).await?;
-    match jobs.iter().find_map(block_jobs::error).or((jobs.len() != count).then_some("a block job is gone")) {
-        Some(error) => Err(failed(guest, format!("the copy failed: {error}"))),
-        None => Ok(jobs),
-    }
+/// Fails if one of so many jobs has.
+fn check_jobs(guest: &Guest, jobs: &[BlockJob], count: usize) -> Result<(), HypervisorError> {
+    let error =
+        jobs.iter().find_map(BlockJob::failure).or((jobs.len() != count).then_some("a block job is gone"));
+    error.map_or(Ok(()), |error| Err(failed(guest, format!("the copy failed: {error}"))))
+}
+
+/// Returns the result of a wait, once a job has failed or all have this status.
+fn outcome(
+    guest: &Guest,
+    jobs: &[BlockJob],
+    count: usize,
+    goal: JobStatus,
+) -> Option<Result<(), HypervisorError>> {
+    let checked = check_jobs(guest, jobs, count);
+    (checked.is_err() || jobs.iter().all(|job| job.status == goal)).then_some(checked)
 }
 
 async fn wait_until_ready(
@@ -77,25 +92,19 @@ async fn wait_until_ready(
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
     let begun = Instant::now();
-    let (mut reported, mut advanced) = (begun, (begun, 0));
-    loop {
-        let jobs = jobs(guest, client, count).await?;
-        if jobs.iter().all(|job| job["status"] == "ready") {
-            return Ok(());
-        }
-        let [done, total] = ["offset", "len"]
-            .map(|key| jobs.iter().filter_map(|job| job[key].as_u64()).fold(0, u64::saturating_add));
-        if done != advanced.1 {
-            advanced = (Instant::now(), done);
-        } else if advanced.0.elapsed() > STALL_LIMIT {
-            return Err(failed(guest, format!("the copy made no progress for {} s", STALL_LIMIT.as_secs())));
-        }
+    let mut reported = begun;
+    let check = |jobs: Vec<BlockJob>| {
         if reported.elapsed() > REPORT_PERIOD {
             reported = Instant::now();
+            let (done, total) = block_jobs::progress(&jobs);
             tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
         }
-        sleep(LOOK_PERIOD).await;
-    }
+        ready(outcome(guest, &jobs, count, JobStatus::Ready))
+    };
+    let stalled = || failed(guest, format!("the copy made no progress for {} s", STALL_LIMIT.as_secs()));
+    block_jobs::wait(guest, client, JOB, LOOK_PERIOD, Limit::Stall(STALL_LIMIT), check)
+        .await?
+        .ok_or_else(stalled)?
 }
 
 /// Pauses the guest, completes the copies, and connects its devices to them.
@@ -103,28 +112,25 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     save(guest, &Moving { targets: targets(disks), paused: true })?;
     // This waits for a retry that began before the record.
     guest.io_errors.suspend_retries().await;
-    ask(guest, client, "stop", Value::Null).await?;
+    ask(guest, client, run_state::stop()).await?;
     let stack = Stack::lock(guest, client).await;
-    let (count, begun) = (disks.volumes.len(), Instant::now());
-    for job in jobs(guest, client, count).await? {
+    let (count, jobs) = (disks.volumes.len(), block_jobs::list(guest, client, JOB).await?);
+    check_jobs(guest, &jobs, count)?;
+    for job in jobs {
         // A job that is ready then completes its copy, and ends without an error.
-        ask(guest, client, "block-job-cancel", json!({ "device": job["device"] })).await?;
+        ask(guest, client, command::block_job_cancel(&job.id)).await?;
     }
-    while jobs(guest, client, count).await?.iter().any(|job| job["status"] != "concluded") {
-        if begun.elapsed() > REQUEST_LIMIT {
-            return Err(failed(
-                guest,
-                format!("the copy did not complete within {} s", REQUEST_LIMIT.as_secs()),
-            ));
-        }
-        sleep(PAUSED_PERIOD).await;
-    }
+    let check = |jobs: Vec<BlockJob>| ready(outcome(guest, &jobs, count, JobStatus::Concluded));
+    let late = || failed(guest, format!("the copy did not complete within {} s", REQUEST_LIMIT.as_secs()));
+    block_jobs::wait(guest, client, JOB, PAUSED_PERIOD, Limit::Total(REQUEST_LIMIT), check)
+        .await?
+        .ok_or_else(late)??;
     let open = graph::disks(guest, client).await?;
     for (old, new) in &disks.volumes {
         stack.set_top(node_of(&open, *old)?, &DiskKey::of(new.name).node()).await?;
     }
     // It flushes all volumes, also in a paused guest.
-    ask(guest, client, "stop", Value::Null).await.map(drop)
+    ask(guest, client, run_state::stop()).await
 }
 
 impl Qemu {
@@ -146,13 +152,18 @@ impl Qemu {
             self.remove_mirrors_of(guest, old).await?;
             self.allow_writes(guest, &disk).await?;
             graph::inherit_device(guest, source, new.name)?;
-            ask(guest, client, "blockdev-add", self.block_node(guest, &disk).await?).await?;
+            ask(guest, client, command::blockdev_add(self.block_node(guest, &disk).await?)).await?;
         }
         if block_jobs::list(guest, client, &job).await?.is_empty() {
-            let arguments = json!({
-                "job-id": job, "device": source.key.node(), "target": key.node(), "sync": "full",
-            });
-            Stack::lock(guest, client).await.start_mirror(arguments).await?;
+            let options = MirrorOptions {
+                job_id: job,
+                device: source.key.node(),
+                target: key.node(),
+                sync: InitialCopy::Full,
+                filter_node_name: None,
+                granularity: None,
+            };
+            Stack::lock(guest, client).await.start_mirror(&options).await?;
         }
         Ok(())
     }
@@ -180,9 +191,8 @@ impl Qemu {
             let Ok(closed) = node_of(&open, closed) else { continue };
             let kept = node_of(&open, kept)?;
             stack.set_top(kept, &kept.key.node()).await?;
-            ask(guest, &client, "blockdev-del", json!({ "node-name": closed.key.node() })).await?;
-            let _separate_before_0_2_0 =
-                client.execute("blockdev-del", json!({ "node-name": closed.key.file_node() })).await;
+            ask(guest, &client, command::blockdev_del(&closed.key.node())).await?;
+            let _separate_before_0_2_0 = client.run(command::blockdev_del(&closed.key.file_node())).await;
         }
         drop(stack);
         if end == MoveEnd::Commit {
@@ -190,7 +200,7 @@ impl Qemu {
         }
         if moving.paused {
             guest.io_errors.allow_retries();
-            ask(guest, &client, "cont", Value::Null).await?;
+            ask(guest, &client, run_state::cont()).await?;
         }
         gone(std::fs::remove_file(&guest.files.moving))
             .map_err(|source| file_error("remove", &guest.files.moving, source))

@@ -4,16 +4,21 @@
 //! a crash between them.
 
 use muster_core::spec::{DiskSpec, GuestSpec};
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
-    super::{HotplugError, HypervisorError},
     Qemu, argv, ask, file_error,
     graph::{self, DiskKey},
     guest::Guest,
 };
-use crate::{guest_users::raise_file_limit, process, storage::DiskAddress};
+use crate::{
+    guest_users::raise_file_limit,
+    hypervisor::{HotplugError, HypervisorError},
+    process,
+    qmp::command,
+    storage::DiskAddress,
+};
 
 impl Qemu {
     /// Gives a disk's volume to the guest's user. Returns its address and its size in bytes.
@@ -57,7 +62,7 @@ impl Qemu {
                 let error = muster_host::error_chain(&error);
                 tracing::debug!(guest = %guest.instance, error, "a guest cannot write to a new disk");
             }
-            ask(guest, &client, "blockdev-add", node).await?;
+            ask(guest, &client, command::blockdev_add(node)).await?;
         }
         self.change_spec(guest, |spec| {
             if spec.disks.iter().all(|open| open.volume.name != disk.volume.name) {
@@ -73,7 +78,7 @@ impl Qemu {
                 return Err(HypervisorError::DiskInUse { volume });
             }
             self.remove_mirrors_of(guest, volume).await?;
-            ask(guest, &client, "blockdev-del", json!({ "node-name": disk.key.node() })).await?;
+            ask(guest, &client, command::blockdev_del(&disk.key.node())).await?;
         }
         self.change_spec(guest, |spec| spec.disks.retain(|disk| disk.volume.name != volume))
     }

@@ -3,16 +3,20 @@
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
-    super::HypervisorError,
     ask, file_error,
     guest::Guest,
     record::{read_record, write_record},
 };
-use crate::qmp::Qmp;
+use crate::{
+    hypervisor::HypervisorError,
+    qmp::{
+        Qmp, command,
+        reply::{BlockGraph, BlockNode, Property},
+    },
+};
 
 /// The QOM path of the devices that have an id.
 const DEVICES: &str = "/machine/peripheral";
@@ -85,21 +89,16 @@ impl DiskNode {
     }
 }
 
-/// The items of a list.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 /// All block nodes.
-pub(super) async fn nodes(guest: &Guest, client: &Qmp) -> Result<Value, HypervisorError> {
-    ask(guest, client, "query-named-block-nodes", json!({ "flat": true })).await
+pub(super) async fn nodes(guest: &Guest, client: &Qmp) -> Result<Vec<BlockNode>, HypervisorError> {
+    ask(guest, client, command::query_named_block_nodes()).await
 }
 
 /// Returns the size of a block node, in bytes. It is that of the last resize, even if the file has grown since.
 pub(super) async fn size(guest: &Guest, client: &Qmp, name: &str) -> Result<u64, HypervisorError> {
     let nodes = nodes(guest, client).await?;
-    let node = items(&nodes).find(|node| node["node-name"] == name);
-    node.and_then(|node| node["image"]["virtual-size"].as_u64()).ok_or_else(|| HypervisorError::Control {
+    let node = nodes.iter().find(|node| node.node_name == name);
+    node.map(|node| node.image.virtual_size).ok_or_else(|| HypervisorError::Control {
         instance: guest.instance,
         words: format!("QEMU does not report the size of block node {name}"),
     })
@@ -107,7 +106,7 @@ pub(super) async fn size(guest: &Guest, client: &Qmp, name: &str) -> Result<u64,
 
 /// Lists the disks that QEMU has open.
 pub(super) async fn disks(guest: &Guest, client: &Qmp) -> Result<Vec<DiskNode>, HypervisorError> {
-    let devices = ask(guest, client, "qom-list", json!({ "path": DEVICES })).await?;
+    let devices = ask(guest, client, command::qom_list(DEVICES)).await?;
     let mut disks = parse_disks(
         &nodes(guest, client).await?,
         &devices,
@@ -133,12 +132,11 @@ pub(super) fn inherit_device(guest: &Guest, from: &DiskNode, to: Uuid) -> Result
     write_record(&guest.files.moved, &moved).map_err(|source| file_error("write", &guest.files.moved, source))
 }
 
-fn parse_disks(nodes: &Value, devices: &Value, moved: &Moved) -> Vec<DiskNode> {
-    let disk = |node: &Value| {
-        let key =
-            DiskKey(node["node-name"].as_str()?.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
+fn parse_disks(nodes: &[BlockNode], devices: &[Property], moved: &Moved) -> Vec<DiskNode> {
+    let disk = |node: &BlockNode| {
+        let key = DiskKey(node.node_name.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
         let exists =
-            |key: &DiskKey| key.is_flash() || items(devices).any(|device| device["name"] == key.device());
+            |key: &DiskKey| key.is_flash() || devices.iter().any(|device| device.name == key.device());
         let device = moved
             .devices
             .get(&key.0)
@@ -146,40 +144,36 @@ fn parse_disks(nodes: &Value, devices: &Value, moved: &Moved) -> Vec<DiskNode> {
             .map(DiskKey)
             .filter(exists)
             .unwrap_or_else(|| DiskKey(key.0.clone()));
-        Some(DiskNode {
-            key,
-            has_device: exists(&device),
-            device,
-            address: node["file"].as_str()?.to_owned(),
-        })
+        Some(DiskNode { key, has_device: exists(&device), device, address: node.file.clone() })
     };
-    items(nodes).filter_map(disk).collect()
+    nodes.iter().filter_map(disk).collect()
 }
 
-/// Returns the QOM property that holds the block node of a disk's device.
-pub(super) fn drive(disk: &DiskNode) -> Value {
-    let path = if disk.device.is_flash() {
+/// Returns the QOM path of a disk's device.
+pub(super) fn device_path(disk: &DiskNode) -> String {
+    if disk.device.is_flash() {
         FLASH_DEVICE.to_owned()
     } else {
         format!("{DEVICES}/{}", disk.device.device())
-    };
-    json!({ "path": path, "property": "drive" })
+    }
 }
 
 /// The links between block nodes, jobs and devices at one moment.
-pub(super) struct Graph(Value);
+pub(super) struct Graph(BlockGraph);
 
 impl Graph {
     pub(super) async fn query(guest: &Guest, client: &Qmp) -> Result<Self, HypervisorError> {
-        ask(guest, client, "x-debug-query-block-graph", Value::Null).await.map(Graph)
+        ask(guest, client, command::query_block_graph()).await.map(Graph)
     }
 
     /// Iterates over the edges with one of these roles, as the names of parent and child.
     fn edges(&self, roles: &'static [&'static str]) -> impl Iterator<Item = (&str, &str)> {
-        let name = |id: &Value| items(&self.0["nodes"]).find(|node| node["id"] == *id)?["name"].as_str();
-        items(&self.0["edges"])
-            .filter(|edge| roles.iter().any(|role| edge["name"] == *role))
-            .filter_map(move |edge| Some((name(&edge["parent"])?, name(&edge["child"])?)))
+        let name = |id: u64| Some(self.0.nodes.iter().find(|node| node.id == id)?.name.as_str());
+        self.0
+            .edges
+            .iter()
+            .filter(|edge| roles.contains(&edge.name.as_str()))
+            .filter_map(move |edge| Some((name(edge.parent)?, name(edge.child)?)))
     }
 
     /// Iterates over the edges that pass on the guest's requests.
@@ -199,7 +193,7 @@ impl Graph {
     /// Lists all nodes above one, the nearest first.
     pub(super) fn stacked_on(&self, node: &str) -> Vec<&str> {
         let mut found = self.above(node);
-        for index in 0..items(&self.0["nodes"]).count() {
+        for index in 0..self.0.nodes.len() {
             let Some(next) = found.get(index) else { break };
             found.extend(self.above(next));
         }
@@ -218,19 +212,25 @@ impl Graph {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
+
+    fn node(name: &str, file: &str) -> BlockNode {
+        BlockNode { node_name: name.to_owned(), file: file.to_owned(), ..BlockNode::default() }
+    }
 
     #[test]
     fn disks_are_found_by_their_nodes() {
         let (one, other) = (Uuid::from_u128(1), Uuid::from_u128(2));
-        let nodes = json!([
-            { "node-name": "snap-file0", "file": "/s/x.raw" },
-            { "node-name": "disk1", "file": format!("/s/{one}.raw") },
-            { "node-name": DiskKey::of(other).file_node(), "file": format!("/s/{other}.raw") },
-            { "node-name": "disk1-file", "file": format!("/s/{one}.raw") },
-        ]);
-        let disks =
-            parse_disks(&nodes, &json!([{ "name": "vd-disk1" }, { "name": "rp0" }]), &Moved::default());
+        let nodes = [
+            node("snap-file0", "/s/x.raw"),
+            node("disk1", &format!("/s/{one}.raw")),
+            node(&DiskKey::of(other).file_node(), &format!("/s/{other}.raw")),
+            node("disk1-file", &format!("/s/{one}.raw")),
+        ];
+        let devices = ["vd-disk1", "rp0"].map(|name| Property { name: name.to_owned() });
+        let disks = parse_disks(&nodes, &devices, &Moved::default());
         let found: Vec<_> = disks.iter().map(|disk| (disk.key.node(), disk.has_device)).collect();
         assert_eq!(found, [("disk00000000000000000002".to_owned(), false), ("disk1".to_owned(), true)]);
         assert!(disks[0].is(other) && disks[1].is(one) && !disks[1].is(other));
@@ -239,10 +239,10 @@ mod tests {
     #[test]
     fn the_variable_store_is_a_disk_and_media_are_not() {
         let nodes = ["seed", "cdrom0", "ovmf-code", "ovmf-vars", "#block123", "diskefivars-file"]
-            .map(|name| json!({ "node-name": name, "file": "/s/x" }));
-        let disks = parse_disks(&json!(nodes), &json!([]), &Moved::default());
+            .map(|name| node(name, "/s/x"));
+        let disks = parse_disks(&nodes, &[], &Moved::default());
         assert_eq!((disks.len(), disks[0].has_device), (1, true));
-        assert_eq!(drive(&disks[0])["path"], FLASH_DEVICE);
+        assert_eq!(device_path(&disks[0]), FLASH_DEVICE);
     }
 
     #[test]
@@ -258,7 +258,7 @@ mod tests {
             (5, "file", 2),
         ]
         .map(|(parent, role, child)| json!({ "parent": parent, "name": role, "child": child }));
-        let graph = Graph(json!({ "nodes": nodes, "edges": edges }));
+        let graph = Graph(from_value(json!({ "nodes": nodes, "edges": edges })).unwrap());
         assert_eq!(graph.stacked_on("disk0"), ["filter", "root"]);
         assert_eq!(["disk0", "disk1"].map(|disk| graph.topmost(disk)), ["root", "disk1"]);
         assert_eq!(

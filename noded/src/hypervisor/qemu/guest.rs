@@ -4,6 +4,7 @@
 //! requested to quit; or, if the guest is to reboot, it is reset and resumed.
 
 use std::{
+    error::Error,
     fs, io,
     sync::{
         Arc, Mutex,
@@ -13,8 +14,7 @@ use std::{
 };
 
 use muster_core::spec::GuestSpec;
-use muster_host::lock;
-use serde_json::Value;
+use muster_host::{error_chain, lock};
 use tokio::{
     sync::{
         broadcast::{
@@ -36,12 +36,13 @@ use super::{
     mirror::{self, GuestMirrors, Records},
     reboot,
     record::{Ended, Record},
-    released,
+    released, run_state,
     stats::Sample,
 };
 use crate::{
+    hypervisor::HypervisorError,
     process,
-    qmp::{Event, Qmp, QmpError},
+    qmp::{Event, Qmp, QmpError, command, reply::VmStatus},
 };
 
 /// Between two tries to connect to a QEMU that lives and does not answer.
@@ -182,6 +183,10 @@ impl Guest {
         Ok(())
     }
 
+    pub(super) fn control_error(&self, error: &dyn Error) -> HypervisorError {
+        HypervisorError::Control { instance: self.instance, words: error_chain(error) }
+    }
+
     pub(crate) fn state(&self) -> State {
         *self.state.borrow()
     }
@@ -261,13 +266,13 @@ impl Guest {
         self.io_errors.listen_to(client).await;
         let (mut is_first, mut has_failed) = (true, false);
         loop {
-            let status = match client.execute("query-status", Value::Null).await {
+            let status = match run_state::query(client).await {
                 // Only this connection can free a held write: a new one would need QEMU's main loop.
                 Err(QmpError::Silent { .. }) if self.mirrors.is_guarded(self) => continue,
                 status => status?,
             };
-            match status.get("status").and_then(Value::as_str) {
-                Some("running") => {
+            match status {
+                VmStatus::Running => {
                     if is_first {
                         // A reboot that an earlier daemon began is carried out again by whoever wants it.
                         self.end_reboot();
@@ -279,22 +284,29 @@ impl Guest {
                         io_errors::refresh(self, client).await?;
                     }
                 }
-                Some("shutdown") if self.is_rebooting() => {
-                    client.execute("system_reset", Value::Null).await?;
+                VmStatus::Shutdown if self.is_rebooting() => {
+                    client.run(command::system_reset()).await?;
                 }
-                Some("prelaunch") if self.is_rebooting() => {
-                    client.execute("cont", Value::Null).await?;
+                VmStatus::Prelaunch if self.is_rebooting() => {
+                    client.run(run_state::cont()).await?;
                     self.restarts.send_modify(|restarts| *restarts += 1);
                 }
-                Some("shutdown") => {
+                VmStatus::Shutdown => {
                     self.has_halted.store(true, Ordering::SeqCst);
                     self.mirrors.end_in_order(self, client).await;
                     // Before the end itself: a daemon that comes later finds the one or the other.
                     self.record_end(Ended::ShutDown);
-                    client.execute("quit", Value::Null).await?;
+                    client.run(command::quit()).await?;
                     return Ok(Ended::ShutDown);
                 }
-                Some(_) | None => {
+                VmStatus::Paused
+                | VmStatus::Prelaunch
+                | VmStatus::Inmigrate
+                | VmStatus::FinishMigrate
+                | VmStatus::Postmigrate
+                | VmStatus::IoError
+                | VmStatus::Suspended
+                | VmStatus::Other => {
                     // First, so that the pause is never reported without its cause.
                     io_errors::refresh(self, client).await?;
                     self.set(State::Paused, changed);
@@ -356,7 +368,7 @@ impl Guest {
 
     fn trim(&self) {
         if let Err(error) = logs::rotate(&self.files) {
-            let error = muster_host::error_chain(&error);
+            let error = error_chain(&error);
             tracing::warn!(guest = %self.instance, error, "could not truncate a guest's logs");
         }
     }

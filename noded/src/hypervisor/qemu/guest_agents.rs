@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use serde_json::Value;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
@@ -11,7 +10,10 @@ use super::{
     Qemu,
     guest::{Guest, State},
 };
-use crate::hypervisor::{AgentError, GuestAgents, GuestInterface};
+use crate::{
+    hypervisor::{AgentError, GuestAgents, GuestInterface},
+    qmp::command,
+};
 
 /// The ID of the agent's character device on QEMU's command line.
 const CHARDEV: &str = "agent";
@@ -21,15 +23,15 @@ const QUERY_LIMIT: Duration = Duration::from_secs(3);
 /// Checks with QEMU that a program in the guest has the agent port open and can answer. Returns `None` if the guest is down
 /// or has no such port.
 pub(super) async fn check_port(guest: &Guest, limit: Duration) -> Option<Result<(), AgentError>> {
-    let query = async { guest.qmp().await?.execute("query-chardev", Value::Null).await.ok() };
+    let query = async { guest.qmp().await?.run(command::query_chardev()).await.ok() };
     let Ok(Some(chardevs)) = timeout(limit, query).await else {
         let has_port = guest.spec().is_none_or(|spec| spec.hv.use_guest_agent);
         return (has_port && !guest.has_ended()).then_some(Err(AgentError::Unresponsive));
     };
-    let port = chardevs.as_array()?.iter().find(|chardev| chardev["label"] == CHARDEV)?;
+    let port = chardevs.iter().find(|chardev| chardev.label == CHARDEV)?;
     Some(if guest.state() == State::Paused {
         Err(AgentError::Paused)
-    } else if port["frontend-open"] == true {
+    } else if port.frontend_open {
         Ok(())
     } else {
         Err(AgentError::NotRunning)

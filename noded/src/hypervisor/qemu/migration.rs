@@ -1,10 +1,16 @@
 //! The limits of a migration, and its progress as reported by QEMU.
 
 use muster_core::calls::MigrationLimits;
-use serde_json::{Value, json};
 
-use super::{super::HypervisorError, ask, guest::Guest, status};
-use crate::qmp::Qmp;
+use super::{ask, guest::Guest, status};
+use crate::{
+    hypervisor::HypervisorError,
+    qmp::{
+        Qmp,
+        command::{self, Command},
+        reply::{MigrationInfo, MigrationStatus, VmStatus},
+    },
+};
 
 /// QEMU's default for the longest pause.
 const DOWNTIME_DEFAULT_MS: u32 = 300;
@@ -16,11 +22,11 @@ pub(super) fn downtime_ms(limits: MigrationLimits) -> u32 {
     if limits.downtime_ms == 0 { DOWNTIME_DEFAULT_MS } else { limits.downtime_ms }
 }
 
-/// Returns the arguments of `migrate-set-parameters`. Both are always set, because QEMU keeps the limits of a failed
+/// Returns the command that sets the limits. Both are always set, because QEMU keeps the limits of a failed
 /// attempt.
-pub(super) fn parameters(limits: MigrationLimits) -> Value {
+pub(super) fn set_limits(limits: MigrationLimits) -> Command {
     let mib_s = if limits.bandwidth_mib_s == 0 { UNLIMITED_MIB_S } else { limits.bandwidth_mib_s };
-    json!({ "max-bandwidth": u64::from(mib_s) << 20, "downtime-limit": downtime_ms(limits) })
+    command::migrate_set_limits(u64::from(mib_s) << 20, downtime_ms(limits))
 }
 
 /// The stage of a migration, derived from QEMU's status.
@@ -56,36 +62,33 @@ pub(super) struct Migration {
 }
 
 impl Migration {
-    fn parse(value: &Value) -> Self {
-        let stage = match value.get("status").and_then(Value::as_str) {
-            None | Some("none") => Stage::None,
-            Some("setup" | "active" | "wait-unplug") => Stage::Going,
-            Some("pre-switchover") => Stage::Ready,
-            Some("completed") => Stage::Completed,
-            Some("failed" | "cancelled") => Stage::Over,
+    pub(super) fn of(info: MigrationInfo) -> Self {
+        let stage = match info.status.unwrap_or(MigrationStatus::None) {
+            MigrationStatus::None => Stage::None,
+            MigrationStatus::Setup | MigrationStatus::Active | MigrationStatus::WaitUnplug => Stage::Going,
+            MigrationStatus::PreSwitchover => Stage::Ready,
+            MigrationStatus::Completed => Stage::Completed,
+            MigrationStatus::Failed | MigrationStatus::Cancelled => Stage::Over,
             // Also while it is being given up: that is over soon.
-            Some(_) => Stage::Leaving,
+            MigrationStatus::Other => Stage::Leaving,
         };
-        let ram = |name: &str| value["ram"][name].as_u64().unwrap_or_default();
-        let words = value.get("error-desc").and_then(Value::as_str).unwrap_or("QEMU reported no reason");
-        let (sent, remaining, total) = (ram("transferred"), ram("remaining"), ram("total"));
         Migration {
             stage,
-            sent,
-            remaining,
-            total,
-            syncs: ram("dirty-sync-count"),
-            throttle_percent: value["cpu-throttle-percentage"].as_u64().unwrap_or_default(),
-            dirty_bytes_per_second: ram("dirty-pages-rate").saturating_mul(ram("page-size")),
-            words: words.to_owned(),
+            sent: info.ram.transferred,
+            remaining: info.ram.remaining,
+            total: info.ram.total,
+            syncs: info.ram.dirty_sync_count,
+            throttle_percent: info.cpu_throttle_percentage,
+            dirty_bytes_per_second: info.ram.dirty_pages_rate.saturating_mul(info.ram.page_size),
+            words: info.error_desc.unwrap_or_else(|| "QEMU reported no reason".to_owned()),
         }
     }
 
     pub(super) async fn look(guest: &Guest, client: &Qmp) -> Result<Self, HypervisorError> {
-        let mut migration = Self::parse(&ask(guest, client, "query-migrate", Value::Null).await?);
+        let mut migration = Self::of(ask(guest, client, command::query_migrate()).await?);
         // A guest that arrived here says so for as long as it is not sent on.
-        let is_sent = |status: &str| matches!(status, "finish-migrate" | "postmigrate");
-        if migration.stage == Stage::Completed && !is_sent(&status(guest, client).await?) {
+        let is_sent = |status| matches!(status, VmStatus::FinishMigrate | VmStatus::Postmigrate);
+        if migration.stage == Stage::Completed && !is_sent(status(guest, client).await?) {
             migration.stage = Stage::None;
         }
         Ok(migration)
@@ -94,6 +97,8 @@ impl Migration {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
 
     #[test]
@@ -109,9 +114,10 @@ mod tests {
             (json!({ "status": "cancelled" }), Stage::Over),
             (json!({ "status": "failed" }), Stage::Over),
             (json!({ "status": "completed" }), Stage::Completed),
+            (json!({ "status": "completed", "ram": { "remaining": -1 } }), Stage::Completed),
         ];
         for (told, expected) in stages {
-            assert_eq!(Migration::parse(&told).stage, expected, "{told}");
+            assert_eq!(Migration::of(from_value(told.clone()).unwrap()).stage, expected, "{told}");
         }
         let told = json!({
             "status": "active", "error-desc": "no route", "cpu-throttle-percentage": 20,
@@ -127,6 +133,6 @@ mod tests {
             dirty_bytes_per_second: 8192,
             words: "no route".to_owned(),
         };
-        assert_eq!(Migration::parse(&told), expected);
+        assert_eq!(Migration::of(from_value(told).unwrap()), expected);
     }
 }

@@ -29,6 +29,7 @@ mod reboot;
 mod record;
 mod released;
 mod resume;
+mod run_state;
 mod screen;
 mod shutdown;
 mod snapshot;
@@ -46,7 +47,6 @@ use std::{
 
 use muster_core::{calls::HotplugChange, spec::DiskSpec};
 use muster_host::{FileError, error_chain};
-use serde_json::Value;
 use tokio::{
     runtime::Handle,
     time::{Instant, timeout, timeout_at},
@@ -62,15 +62,14 @@ use self::{
     record::{Ended, Record},
 };
 use super::{
-    Consoles, DiskMoves, GuestAgents, GuestLog, GuestReport, Hypervisor, HypervisorError, HypervisorKind,
-    LiveMigration, Logs, Mirrors, RunState, Screens, StartRequest, all::HypervisorPaths,
+    Captures, Consoles, DiskMoves, GuestAgents, GuestLog, GuestReport, Hypervisor, HypervisorError,
+    HypervisorKind, LiveMigration, Logs, Mirrors, RunState, Screens, StartRequest, all::HypervisorPaths,
 };
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
-    hypervisor::Captures,
     program_log::tail,
-    qmp::{Qmp, QmpError},
+    qmp::{Qmp, command::Command, reply::VmStatus},
     storage::{DiskStores, file_uuid, names},
 };
 
@@ -263,11 +262,11 @@ impl Qemu {
         }
         let client = Self::control(guest).await?;
         let status = status(guest, &client).await?;
-        if status == "shutdown" {
+        if status == VmStatus::Shutdown {
             // Its mirrors are being ended in order.
             let _forced_where_late = timeout(MIRRORS_LIMIT, guest.ended()).await;
         }
-        Ok(!matches!(status.as_str(), "inmigrate" | "shutdown"))
+        Ok(!matches!(status, VmStatus::Inmigrate | VmStatus::Shutdown))
     }
 
     /// The control connection of a guest that is up.
@@ -311,16 +310,13 @@ impl Qemu {
 }
 
 /// Executes a command; what QEMU refuses is told as the guest's.
-async fn ask(guest: &Guest, client: &Qmp, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
-    let instance = guest.instance;
-    let failed = |error: QmpError| HypervisorError::Control { instance, words: error.to_string() };
-    client.execute(command, arguments).await.map_err(failed)
+async fn ask<R>(guest: &Guest, client: &Qmp, command: Command<R>) -> Result<R, HypervisorError> {
+    client.run(command).await.map_err(|error| guest.control_error(&error))
 }
 
-/// What QEMU says that a guest does, for example `running`.
-async fn status(guest: &Guest, client: &Qmp) -> Result<String, HypervisorError> {
-    let status = ask(guest, client, "query-status", Value::Null).await?;
-    Ok(status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned())
+/// Queries a guest's run state.
+async fn status(guest: &Guest, client: &Qmp) -> Result<VmStatus, HypervisorError> {
+    run_state::query(client).await.map_err(|error| guest.control_error(&error))
 }
 
 fn gone(removed: io::Result<()>) -> io::Result<()> {

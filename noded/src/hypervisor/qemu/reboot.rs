@@ -8,19 +8,21 @@
 use std::time::Duration;
 
 use muster_core::params::RebootBehavior;
-use serde_json::{Value, json};
 use tokio::{
     sync::broadcast::Receiver,
     time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{
-    super::HypervisorError, Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, io_errors,
-    shutdown,
+    Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, io_errors, run_state, shutdown,
 };
 use crate::{
     cancel::Cancel,
-    qmp::{Event, Qmp, QmpError},
+    hypervisor::HypervisorError,
+    qmp::{
+        Event, Qmp, QmpError,
+        command::{self, Command},
+    },
 };
 
 /// SeaBIOS answers a reset with a varying number of its own, some tenths of a second apart on a busy node. It is taken to
@@ -33,14 +35,14 @@ fn exits_on_reboot(guest: &Guest) -> bool {
     guest.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
 }
 
-fn action(behavior: RebootBehavior) -> Value {
-    json!({ "reboot": reboot_action(behavior) })
+fn set_action(behavior: RebootBehavior) -> Command {
+    command::set_reboot_action(reboot_action(behavior))
 }
 
 /// Restores the action of `reboot_behavior=exit`, which a reboot may have left suspended.
 pub(super) async fn restore_action(guest: &Guest, client: &Qmp) -> Result<(), QmpError> {
     if exits_on_reboot(guest) {
-        client.execute("set-action", action(RebootBehavior::Exit)).await?;
+        client.run(set_action(RebootBehavior::Exit)).await?;
     }
     Ok(())
 }
@@ -56,7 +58,7 @@ pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
         if !exits_on_reboot(guest) {
             return restart(guest, &client, limit).await;
         }
-        ask(guest, &client, "set-action", action(RebootBehavior::Reboot)).await?;
+        ask(guest, &client, set_action(RebootBehavior::Reboot)).await?;
         restart(guest, &client, limit).await?;
         let _keeps_resetting = timeout(FIRMWARE_LIMIT, firmware_resets(client.events())).await;
         Ok(())
@@ -83,9 +85,9 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
             () = sleep(limit) => {}
         }
     }
-    ask(guest, client, "system_reset", Value::Null).await?;
+    ask(guest, client, command::system_reset()).await?;
     // Also resumes a guest that was paused.
-    ask(guest, client, "cont", Value::Null).await.map(drop)
+    ask(guest, client, run_state::cont()).await
 }
 
 /// Waits until the firmware has stopped resetting the machine.

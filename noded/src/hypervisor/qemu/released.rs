@@ -14,7 +14,7 @@ use muster_core::{
     spec::{DiskSpec, GuestSpec, Machine, NicSpec},
 };
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     process,
-    qmp::{Qmp, QmpError},
+    qmp::{Qmp, QmpError, command},
     storage::file_uuid,
 };
 
@@ -98,8 +98,8 @@ pub(super) async fn pin_machine_type(guest: &Guest, client: &Qmp) -> Result<(), 
     if !guest.spec().is_some_and(|spec| spec.machine.as_ref().is_some_and(is_alias)) {
         return Ok(());
     }
-    let class = client.execute("qom-get", json!({ "path": "/machine", "property": "type" })).await?;
-    if let Some(machine_type) = class.as_str().and_then(|class| class.strip_suffix("-machine")) {
+    let class = client.run(command::qom_get("/machine", "type")).await?;
+    if let Some(machine_type) = class.strip_suffix("-machine") {
         guest.pin_machine_type(machine_type);
     }
     Ok(())
@@ -195,6 +195,8 @@ fn machine(arguments: &[String]) -> Option<Machine> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn check(nic: Value, line: &str) -> GuestSpec {

@@ -3,18 +3,21 @@
 use std::{fs, time::Duration};
 
 use muster_host::error_chain;
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    super::HypervisorError,
     Qemu, ask, file_error, gone,
     guest::Guest,
     io_errors, live_migration,
     migration::{Migration, Stage},
-    status,
+    run_state, status,
 };
-use crate::{cancel::Cancel, network::add_deferred_routes, qmp::Qmp};
+use crate::{
+    cancel::Cancel,
+    hypervisor::HypervisorError,
+    network::add_deferred_routes,
+    qmp::{Qmp, command, reply::VmStatus},
+};
 
 /// QEMU wakes a guest in the next round of its main loop.
 const WAKE_LIMIT: Duration = Duration::from_secs(10);
@@ -48,16 +51,16 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
     let client = Qemu::control(guest).await?;
     let before = status(guest, &client).await?;
     let resume = async {
-        match before.as_str() {
-            "running" | "inmigrate" => {}
-            "suspended" => wake(guest, &client).await?,
-            _ => leave_migration(guest, &client, &before).await?,
+        if before == VmStatus::Suspended {
+            wake(guest, &client).await?;
+        } else if !matches!(before, VmStatus::Running | VmStatus::Inmigrate) {
+            leave_migration(guest, &client, before).await?;
         }
         guest.io_errors.allow_retries();
         live_migration::resume(guest).await
     };
     // A migration hides the run state that the guest had before.
-    if matches!(before.as_str(), io_errors::STATUS | "inmigrate" | "postmigrate")
+    if matches!(before, VmStatus::IoError | VmStatus::Inmigrate | VmStatus::Postmigrate)
         || guest.io_errors.cause().is_some()
     {
         io_errors::confirm(guest, &client, resume).await
@@ -67,9 +70,9 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
 }
 
 /// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
-async fn leave_migration(guest: &Guest, client: &Qmp, status: &str) -> Result<(), HypervisorError> {
+async fn leave_migration(guest: &Guest, client: &Qmp, status: VmStatus) -> Result<(), HypervisorError> {
     let sending = &guest.files.sending;
-    if status != "postmigrate" && !sending.exists() {
+    if status != VmStatus::Postmigrate && !sending.exists() {
         return Ok(());
     }
     match Migration::look(guest, client).await?.stage {
@@ -80,17 +83,17 @@ async fn leave_migration(guest: &Guest, client: &Qmp, status: &str) -> Result<()
         }
     }
     gone(fs::remove_file(sending)).map_err(|source| file_error("remove", sending, source))?;
-    if status == "postmigrate" {
-        ask(guest, client, "cont", Value::Null).await?;
+    if status == VmStatus::Postmigrate {
+        ask(guest, client, run_state::cont()).await?;
     }
     Ok(())
 }
 
 /// Wakes a guest that has suspended itself to RAM. QEMU accepts `cont` for such a guest and ignores it.
 async fn wake(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    ask(guest, client, "system_wakeup", Value::Null).await?;
+    ask(guest, client, command::system_wakeup()).await?;
     let deadline = Instant::now() + WAKE_LIMIT;
-    while status(guest, client).await? == "suspended" {
+    while status(guest, client).await? == VmStatus::Suspended {
         if Instant::now() > deadline {
             let words = format!("it is suspended and did not wake up within {} s", WAKE_LIMIT.as_secs());
             return Err(HypervisorError::Control { instance: guest.instance, words });

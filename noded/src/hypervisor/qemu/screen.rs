@@ -4,11 +4,13 @@
 
 use std::os::{fd::AsFd, unix::net::UnixStream};
 
-use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{Qemu, ask, guest::Guest};
-use crate::hypervisor::{HypervisorError, Screens};
+use crate::{
+    hypervisor::{HypervisorError, Screens},
+    qmp::command,
+};
 
 impl Screens for Qemu {
     fn screen(&self, instance: Uuid) -> Result<UnixStream, HypervisorError> {
@@ -21,15 +23,14 @@ async fn connect(guest: &Guest) -> Result<UnixStream, HypervisorError> {
     let instance = guest.instance;
     let client = Qemu::control(guest).await?;
     // Without a VNC server, `add_client` succeeds and the connection stays silent.
-    let servers = ask(guest, &client, "query-vnc-servers", Value::Null).await?;
-    if servers.as_array().is_none_or(Vec::is_empty) {
+    let servers = ask(guest, &client, command::query_vnc_servers()).await?;
+    if servers.is_empty() {
         return Err(HypervisorError::NoDisplay(instance));
     }
     let failed = |words: String| HypervisorError::Control { instance, words };
     let (ours, theirs) =
         UnixStream::pair().map_err(|error| failed(format!("cannot create a socket pair: {error}")))?;
-    let arguments = json!({ "protocol": "vnc", "skipauth": true });
-    let added = client.execute_with_fd("add_client", arguments, theirs.as_fd()).await;
+    let added = client.run_with_fd(command::add_vnc_client(), theirs.as_fd()).await;
     added.map_err(|error| failed(error.to_string()))?;
     Ok(ours)
 }

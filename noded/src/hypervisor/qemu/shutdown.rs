@@ -3,18 +3,15 @@
 
 use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-use super::{
-    super::{HypervisorError, IoError},
-    MIRRORS_LIMIT, Qemu,
-    guest::Guest,
-    guest_agents::check_port,
-    io_errors, status,
+use super::{MIRRORS_LIMIT, Qemu, guest::Guest, guest_agents::check_port, io_errors, run_state, status};
+use crate::{
+    hypervisor::{HypervisorError, IoError},
+    process,
+    qmp::{command, reply::VmStatus},
 };
-use crate::process;
 
 /// The interval between requests: a guest that is still booting misses them.
 const REQUEST_AGAIN: Duration = Duration::from_secs(5);
@@ -32,7 +29,7 @@ pub(super) async fn request(guest: &Guest, limit: Duration) -> Infallible {
     loop {
         is_sent = is_sent || request_by_agent(guest, AGENT_LIMIT.min(limit / 4)).await;
         if let Some(client) = guest.qmp().await {
-            let _refused_where_it_is_down = client.execute("system_powerdown", Value::Null).await;
+            let _refused_where_it_is_down = client.run(command::system_powerdown()).await;
         }
         sleep(REQUEST_AGAIN).await;
     }
@@ -90,7 +87,9 @@ impl Qemu {
     /// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
     pub(super) async fn can_follow(guest: &Guest) -> bool {
         let asked = async { status(guest, &*Self::control(guest).await?).await };
-        asked.await.is_ok_and(|status| !matches!(status.as_str(), "prelaunch" | "inmigrate" | "postmigrate"))
+        asked.await.is_ok_and(|status| {
+            !matches!(status, VmStatus::Prelaunch | VmStatus::Inmigrate | VmStatus::Postmigrate)
+        })
     }
 
     /// Pauses a guest that is about to be forced off and ends its mirrors, so that its replicas count as identical.
@@ -103,7 +102,7 @@ impl Qemu {
             return;
         }
         if let Some(client) = guest.qmp().await
-            && client.execute("stop", Value::Null).await.is_ok()
+            && client.run(run_state::stop()).await.is_ok()
             && matches!(io_errors::refresh(guest, &client).await, Ok(None))
         {
             guest.has_halted.store(true, Ordering::SeqCst);
@@ -119,7 +118,7 @@ impl Qemu {
     pub(super) async fn force(guest: &Guest) -> Result<(), HypervisorError> {
         let quit = async {
             if let Some(client) = guest.qmp().await {
-                let _ends_before_it_answers = client.execute("quit", Value::Null).await;
+                let _ends_before_it_answers = client.run(command::quit()).await;
             }
             guest.ended().await;
         };

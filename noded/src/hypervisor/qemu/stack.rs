@@ -13,12 +13,18 @@ use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
 use super::{
-    super::HypervisorError,
     ask, block_jobs,
-    graph::{self, DiskNode, Graph, items},
+    graph::{self, DiskNode, Graph},
     guest::Guest,
 };
-use crate::qmp::Qmp;
+use crate::{
+    hypervisor::HypervisorError,
+    qmp::{
+        Qmp,
+        command::{self, Command, MirrorOptions},
+        reply::Property,
+    },
+};
 
 /// The prefix of the root of a mirror or a resync.
 pub(super) const JOB_ROOT: &str = "r-";
@@ -53,8 +59,8 @@ impl<'a> Stack<'a> {
         Stack { guest, client, _turn: guest.stack_turn.lock().await }
     }
 
-    pub(super) async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
-        ask(self.guest, self.client, command, arguments).await
+    pub(super) async fn ask<R>(&self, command: Command<R>) -> Result<R, HypervisorError> {
+        ask(self.guest, self.client, command).await
     }
 
     async fn graph(&self) -> Result<Graph, HypervisorError> {
@@ -66,7 +72,7 @@ impl<'a> Stack<'a> {
         if !disk.has_device {
             return Ok(self.graph().await?.topmost(&disk.key.node()).to_owned());
         }
-        Ok(self.ask("qom-get", graph::drive(disk)).await?.as_str().unwrap_or_default().to_owned())
+        self.ask(command::qom_get(&graph::device_path(disk), "drive")).await
     }
 
     /// Connects a disk's device, if it has one, to a node. QEMU first completes the requests in flight.
@@ -75,15 +81,13 @@ impl<'a> Stack<'a> {
         if !disk.has_device || self.top(disk).await? == node {
             return Ok(());
         }
-        let mut arguments = graph::drive(disk);
-        arguments["value"] = json!(node);
-        self.ask("qom-set", arguments).await.map(drop)
+        self.ask(command::qom_set(&graph::device_path(disk), "drive", node)).await
     }
 
     /// Puts a root on top of a disk's stack.
     pub(super) async fn push_root(&self, disk: &DiskNode, root: &str) -> Result<(), HypervisorError> {
-        self.ask("object-add", json!({ "qom-type": "throttle-group", "id": group_of(root) })).await?;
-        self.ask("blockdev-add", root_options(root, &self.top(disk).await?)).await?;
+        self.ask(command::object_add(json!({ "qom-type": "throttle-group", "id": group_of(root) }))).await?;
+        self.ask(command::blockdev_add(root_options(root, &self.top(disk).await?))).await?;
         self.set_top(disk, root).await
     }
 
@@ -94,7 +98,7 @@ impl<'a> Stack<'a> {
             return Ok(());
         }
         let options = Vec::from_iter(moves.iter().map(|(root, below)| root_options(root, below)));
-        self.ask("blockdev-reopen", json!({ "options": options })).await.map(drop)
+        self.ask(command::blockdev_reopen(&options)).await
     }
 
     /// Connects the device or the root above a node to the node below it. Returns whether the node exists.
@@ -112,7 +116,7 @@ impl<'a> Stack<'a> {
     /// Removes a node that belongs to no job from any position in a stack, if it exists.
     pub(super) async fn remove(&self, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
         if self.bypass(disk, node).await? {
-            self.ask("blockdev-del", json!({ "node-name": node })).await?;
+            self.ask(command::blockdev_del(node)).await?;
         }
         Ok(())
     }
@@ -131,24 +135,19 @@ impl<'a> Stack<'a> {
     /// Removes the throttle groups that have no root.
     pub(super) async fn remove_idle_groups(&self) -> Result<(), HypervisorError> {
         let nodes = graph::nodes(self.guest, self.client).await?;
-        let used = Vec::from_iter(items(&nodes).filter_map(|node| group_of(node["node-name"].as_str()?)));
-        let objects = self.ask("qom-list", json!({ "path": "/objects" })).await?;
-        for name in Vec::from_iter(items(&objects).filter_map(|object| object["name"].as_str())) {
+        let used = Vec::from_iter(nodes.iter().filter_map(|node| group_of(&node.node_name)));
+        let objects = self.ask(command::qom_list("/objects")).await?;
+        for Property { name } in &objects {
             if GROUPS.iter().any(|(_, group)| name.starts_with(group)) && used.iter().all(|it| it != name) {
-                self.ask("object-del", json!({ "id": name })).await?;
+                self.ask(command::object_del(name)).await?;
             }
         }
         Ok(())
     }
 
-    /// Starts a synchronous mirror. `options` are the arguments of `blockdev-mirror` that differ between its uses.
-    pub(super) async fn start_mirror(&self, mut options: Value) -> Result<(), HypervisorError> {
-        options["copy-mode"] = json!("write-blocking");
-        options["auto-dismiss"] = json!(false);
-        // These pause the job, not the guest.
-        options["on-source-error"] = json!("stop");
-        options["on-target-error"] = json!("stop");
-        self.ask("blockdev-mirror", options).await.map(drop)
+    /// Starts a synchronous mirror, which pauses if it fails.
+    pub(super) async fn start_mirror(&self, options: &MirrorOptions) -> Result<(), HypervisorError> {
+        self.ask(command::blockdev_mirror(options)).await
     }
 
     /// Takes a mirror out of the path of the guest's writes, after which it can be aborted. QEMU does not notice that

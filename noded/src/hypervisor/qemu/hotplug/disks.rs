@@ -1,22 +1,25 @@
 //! Plugs, unplugs and grows disks whose volumes QEMU has open.
 
 use muster_core::{calls::HotplugChange, spec::DiskSpec};
-use serde_json::{Value, json};
+use serde_json::json;
 use uuid::Uuid;
 
-use super::{
-    super::{
-        super::{HotplugError, HypervisorError, hotplug_rules::disk_label},
-        Qemu,
-        argv::{self, layout},
-        graph::{self, DiskNode},
-        stack::Stack,
+use super::{Devices, reconcile::forget_missing, release::release};
+use crate::{
+    cancel::Cancel,
+    hypervisor::{
+        HotplugError, HypervisorError,
+        hotplug_rules::disk_label,
+        qemu::{
+            Qemu,
+            argv::{self, layout},
+            graph::{self, DiskNode},
+            run_state,
+            stack::Stack,
+        },
     },
-    Devices,
-    reconcile::forget_missing,
-    release::release,
+    qmp::command,
 };
-use crate::cancel::Cancel;
 
 const MIB: u64 = 1024 * 1024;
 
@@ -43,7 +46,7 @@ impl Qemu {
         // Writes to the disk's own node would bypass its mirror.
         let stack = Stack::lock(devices.guest, devices.client).await;
         device["drive"] = json!(stack.top(&node).await?);
-        devices.ask("device_add", device).await.map(drop)
+        devices.ask(command::device_add(device)).await
     }
 
     /// Grows a disk whose volume may be larger than the disk. QEMU notifies the guest only of a resize, and cannot resize a
@@ -60,15 +63,15 @@ impl Qemu {
         let mut unlimited = limited.clone();
         let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
         let resize = async {
-            devices.ask("blockdev-reopen", json!({ "options": [unlimited] })).await?;
-            devices.ask("block_resize", json!({ "node-name": top, "size": whole })).await.map(drop)
+            devices.ask(command::blockdev_reopen(&[unlimited])).await?;
+            devices.ask(command::block_resize(top, whole)).await
         };
         if !has_limit {
             return resize.await;
         }
-        devices.ask("stop", Value::Null).await?;
-        let resized = resize.await.and(devices.ask("blockdev-reopen", json!({ "options": [limited] })).await);
-        resized.and(devices.ask("cont", Value::Null).await).map(drop)
+        devices.ask(run_state::stop()).await?;
+        let resized = resize.await.and(devices.ask(command::blockdev_reopen(&[limited])).await);
+        resized.and(devices.ask(run_state::cont()).await)
     }
 
     pub(super) async fn grow_disk(
@@ -90,7 +93,7 @@ impl Qemu {
             return self.grow_within_volume(devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
         }
         // QEMU truncates the file to the size that it is given, so that is the file's own.
-        devices.ask("block_resize", json!({ "node-name": top, "size": bytes })).await.map(drop)
+        devices.ask(command::block_resize(&top, bytes)).await
     }
 }
 

@@ -18,19 +18,22 @@ use std::{
 };
 
 use muster_core::{calls::HotplugChange, spec::GuestSpec};
-use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
-pub(super) use self::reconcile::watch;
-use super::{
-    super::{HotplugError, HypervisorError, hotplug_rules::Action},
-    Qemu, ask, file_error,
-    graph::items,
-    guest::Guest,
-    status,
+use super::{Qemu, ask, file_error, guest::Guest, status};
+use crate::{
+    cancel::Cancel,
+    hypervisor::{HotplugError, HypervisorError, hotplug_rules::Action},
+    qmp::{
+        Qmp,
+        command::{self, Command},
+        reply::VmStatus,
+    },
+    seed,
 };
-use crate::{cancel::Cancel, qmp::Qmp, seed};
+
+pub(super) use self::reconcile::watch;
 
 /// Exclusive access to a guest's devices.
 struct Devices<'a> {
@@ -45,14 +48,14 @@ impl<'a> Devices<'a> {
         Devices { guest, client, _locked: guest.devices_turn.lock().await }
     }
 
-    async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
-        ask(self.guest, self.client, command, arguments).await
+    async fn ask<R>(&self, command: Command<R>) -> Result<R, HypervisorError> {
+        ask(self.guest, self.client, command).await
     }
 
     /// Lists the ids of QEMU's devices.
     async fn ids(&self) -> Result<Vec<String>, HypervisorError> {
-        let listed = self.ask("qom-list", json!({ "path": "/machine/peripheral" })).await?;
-        Ok(items(&listed).filter_map(|device| device["name"].as_str()).map(str::to_owned).collect())
+        let listed = self.ask(command::qom_list("/machine/peripheral")).await?;
+        Ok(listed.into_iter().map(|device| device.name).collect())
     }
 
     fn spec(&self) -> Result<Arc<GuestSpec>, HotplugError> {
@@ -111,7 +114,7 @@ impl Qemu {
             return Ok(());
         }
         let action = Action::of(&spec, change)?;
-        if action.involves_guest() && status(devices.guest, devices.client).await? != "running" {
+        if action.involves_guest() && status(devices.guest, devices.client).await? != VmStatus::Running {
             return Err(HotplugError::Paused.into());
         }
         match action {

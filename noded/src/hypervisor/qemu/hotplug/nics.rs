@@ -7,16 +7,8 @@ use muster_core::{
     spec::{GuestSpec, NicSpec, Placement},
 };
 use muster_host::error_chain;
-use serde_json::json;
 
 use super::{
-    super::{
-        super::{HotplugError, HypervisorError, hotplug_rules::nic_label},
-        argv::{
-            layout,
-            nics::{self, TapFds},
-        },
-    },
     Devices,
     reconcile::forget_missing,
     release::release,
@@ -24,8 +16,16 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    hypervisor::{
+        HotplugError, HypervisorError,
+        hotplug_rules::nic_label,
+        qemu::argv::{
+            layout,
+            nics::{self, TapFds},
+        },
+    },
     network::{self, Routing, Tap},
-    qmp::QmpError,
+    qmp::{QmpError, command},
 };
 
 /// The parts of the names under which QEMU receives descriptors.
@@ -34,10 +34,6 @@ const VHOST: &str = "vhost";
 
 fn fd_name(placement: Placement, kind: &str, number: u32) -> String {
     format!("{}-{kind}{number}", nics::backend_id(placement))
-}
-
-fn control_error(devices: &Devices<'_>, error: &QmpError) -> HypervisorError {
-    HypervisorError::Control { instance: devices.guest.instance, words: error.to_string() }
 }
 
 /// Creates and connects the tap device of a NIC, if it has one.
@@ -85,8 +81,8 @@ async fn add(
         }),
         None => None,
     };
-    devices.ask("netdev_add", nics::backend(nic, placement, fds.as_ref())).await?;
-    devices.ask("device_add", nics::device(&spec, nic, placement, fds.as_ref())).await.map(drop)
+    devices.ask(command::netdev_add(nics::backend(nic, placement, fds.as_ref()))).await?;
+    devices.ask(command::device_add(nics::device(&spec, nic, placement, fds.as_ref()))).await
 }
 
 /// Passes descriptors to QEMU, and returns their names.
@@ -99,7 +95,11 @@ async fn pass(
     let mut names = Vec::new();
     for (fd, number) in fds.iter().zip(0..) {
         let name = fd_name(placement, kind, number);
-        devices.client.pass_fd(&name, fd.as_fd()).await.map_err(|error| control_error(devices, &error))?;
+        devices
+            .client
+            .pass_fd(&name, fd.as_fd())
+            .await
+            .map_err(|error| devices.guest.control_error(&error))?;
         names.push(name);
     }
     Ok(names)
@@ -113,12 +113,12 @@ pub(super) async fn delete_backend(
 ) -> Result<(), HypervisorError> {
     let names =
         (0..nics::queues(&guest.hv)).flat_map(|n| [QUEUE, VHOST].map(|kind| fd_name(placement, kind, n)));
-    let mut commands: Vec<_> = names.map(|name| ("closefd", json!({ "fdname": name }))).collect();
-    commands.push(("netdev_del", json!({ "id": nics::backend_id(placement) })));
-    for (command, arguments) in commands {
-        match devices.client.execute(command, arguments).await {
+    let mut commands: Vec<_> = names.map(|name| command::closefd(&name)).collect();
+    commands.push(command::netdev_del(&nics::backend_id(placement)));
+    for command in commands {
+        match devices.client.run(command).await {
             Ok(_) | Err(QmpError::Refused { .. }) => {}
-            Err(error) => return Err(control_error(devices, &error)),
+            Err(error) => return Err(devices.guest.control_error(&error)),
         }
     }
     Ok(())

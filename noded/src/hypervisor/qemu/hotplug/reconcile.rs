@@ -3,24 +3,27 @@
 use std::{sync::Arc, time::Duration};
 
 use muster_host::error_chain;
-use serde_json::json;
 use tokio::{
     sync::broadcast::{Receiver, error::RecvError},
     time::sleep,
 };
 
 use super::{
-    super::{
-        super::HypervisorError,
-        argv::{self, layout},
-        graph,
-        guest::Guest,
-    },
     Devices, nics,
     release::DELETED,
     requests::{self, Request},
 };
-use crate::qmp::{Event, Qmp};
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            argv::{self, layout},
+            graph,
+            guest::Guest,
+        },
+    },
+    qmp::{Event, Qmp, command},
+};
 
 /// Pause after a failure, and before the next connection is awaited.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -100,7 +103,7 @@ pub(super) async fn forget_missing(devices: &Devices<'_>) -> Result<(), Hypervis
     let spec = devices.spec()?;
     let mut layout = layout::of(&spec);
     for (_, id) in argv::nics::gaps(&spec, &layout) {
-        let _deleted_before = devices.client.execute("netdev_del", json!({ "id": id })).await;
+        let _deleted_before = devices.client.run(command::netdev_del(&id)).await;
     }
     let (ids, open) = (devices.ids().await?, graph::disks(devices.guest, devices.client).await?);
     let lacks_device = |volume| open.iter().any(|node| node.is(volume) && !node.has_device);

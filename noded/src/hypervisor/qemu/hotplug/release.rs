@@ -2,19 +2,16 @@
 
 use std::time::Duration;
 
-use serde_json::json;
 use tokio::{
     sync::broadcast::{Receiver, error::RecvError},
     time::{sleep, timeout},
 };
 
-use super::{
-    super::super::{HotplugError, HypervisorError, hotplug_rules::RELEASE_TIMEOUT},
-    Devices,
-};
+use super::Devices;
 use crate::{
     cancel::Cancel,
-    qmp::{Event, QmpError},
+    hypervisor::{HotplugError, HypervisorError, hotplug_rules::RELEASE_TIMEOUT},
+    qmp::{Event, QmpError, command},
 };
 
 pub(super) const DELETED: &str = "DEVICE_DELETED";
@@ -58,7 +55,7 @@ async fn deleted(mut events: Receiver<Event>, id: &str) {
 
 async fn request_until_gone(devices: &Devices<'_>, id: &str) -> Result<(), HypervisorError> {
     loop {
-        let is_gone = match devices.client.execute("device_del", json!({ "id": id })).await {
+        let is_gone = match devices.client.run(command::device_del(id)).await {
             Ok(_) => false,
             Err(QmpError::Refused { class, .. }) if class == "DeviceNotFound" => true,
             Err(QmpError::Refused { description, .. }) if is_in_progress(&description) => false,

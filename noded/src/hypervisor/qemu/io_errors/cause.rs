@@ -1,10 +1,15 @@
 //! Derives the cause of a pause from QEMU's `BLOCK_IO_ERROR` events, or from its block devices if those were missed.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
 
-use super::super::{super::IoError, graph::items};
-use crate::{hypervisor::qemu::graph::DiskKey, qmp::Event};
+use crate::{
+    hypervisor::{IoError, qemu::graph::DiskKey},
+    qmp::{
+        Event,
+        reply::{BlockDevice, IoStatus, Medium},
+    },
+};
 
 /// The C library's texts for ENOSPC and EDQUOT. QEMU counts only the first as a lack of space.
 const NO_SPACE: &str = "No space left on device";
@@ -54,13 +59,15 @@ impl Failures {
     /// Returns the latest failure, or that of the `known` volume if it is among them. `devices` is from `query-block`.
     pub(super) fn cause(
         &self,
-        devices: &Value,
+        devices: &[BlockDevice],
         volumes: &[Uuid],
         known: Option<&IoError>,
     ) -> Option<IoError> {
         let known = known.and_then(|known| known.volume);
         let error = |Failure { node, no_space, reason }: &Failure| {
-            let device = items(devices).find(|device| device["inserted"]["node-name"] == node.as_str());
+            let device = devices
+                .iter()
+                .find(|device| device.inserted.as_ref().is_some_and(|it| it.node_name == *node));
             // The device has another node if a mirror or a snapshot has begun or ended since.
             let volume = device.map_or(known, |device| volume_of(device, volumes));
             IoError { volume, no_space: *no_space, reason: reason.clone() }
@@ -71,45 +78,46 @@ impl Failures {
 
 /// Guesses the cause from the answer to `query-block`. `cont` does not reset the `io-status` of a device that was defined
 /// with `-blockdev`, so this is the device's first error, which need not be the present one.
-pub(super) fn from_io_status(devices: &Value, volumes: &[Uuid]) -> IoError {
-    let failed =
-        items(devices).find(|device| device["io-status"].as_str().is_some_and(|status| status != "ok"));
-    let no_space = failed.is_some_and(|device| device["io-status"] == "nospace");
+pub(super) fn from_io_status(devices: &[BlockDevice], volumes: &[Uuid]) -> IoError {
+    let failed = devices.iter().find(|device| device.io_status.is_some_and(|status| status != IoStatus::Ok));
+    let no_space = failed.is_some_and(|device| device.io_status == Some(IoStatus::Nospace));
     let reason = if no_space { NO_SPACE } else { UNKNOWN }.to_owned();
     IoError { volume: failed.and_then(|device| volume_of(device, volumes)), no_space, reason }
 }
 
 /// Substitutes for the answer to `query-block`: a device directly on each volume.
-pub(super) fn assumed_devices(volumes: &[Uuid]) -> Value {
-    let device =
-        |volume: &Uuid| json!({ "inserted": { "node-name": DiskKey::of(*volume).node(), "file": volume } });
+pub(super) fn assumed_devices(volumes: &[Uuid]) -> Vec<BlockDevice> {
+    let device = |volume: &Uuid| BlockDevice {
+        qdev: String::new(),
+        io_status: None,
+        inserted: Some(Medium { node_name: DiskKey::of(*volume).node(), file: volume.to_string() }),
+    };
     volumes.iter().map(device).collect()
 }
 
-fn volume_of(device: &Value, volumes: &[Uuid]) -> Option<Uuid> {
-    // With filters on the disk, this is a description of the graph that contains the path.
-    let file = device["inserted"]["file"].as_str()?;
+fn volume_of(device: &BlockDevice, volumes: &[Uuid]) -> Option<Uuid> {
+    // With filters on the disk, `file` is a description of the graph that contains the path.
+    let Medium { file, node_name } = device.inserted.as_ref()?;
     volumes.iter().copied().find(|volume| {
         let key = DiskKey::of(*volume).node();
-        file.contains(&volume.to_string())
-            || [&device["qdev"], &device["inserted"]["node-name"]]
-                .iter()
-                .any(|name| name.as_str().is_some_and(|it| it.contains(&key)))
+        file.contains(&volume.to_string()) || device.qdev.contains(&key) || node_name.contains(&key)
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     const VOLUMES: [Uuid; 2] = [Uuid::from_u128(1), Uuid::from_u128(2)];
 
-    fn devices(statuses: [&str; 2]) -> Value {
+    fn devices(statuses: [&str; 2]) -> Vec<BlockDevice> {
         let device = |index: usize| {
             let file = format!(r#"json:{{"file": {{"filename": "/s/{}.raw"}}}}"#, VOLUMES[index]);
             json!({ "io-status": statuses[index], "inserted": { "node-name": format!("disk{index}"), "file": file } })
         };
-        json!([{ "qdev": "/machine/system.flash0" }, device(0), device(1)])
+        serde_json::from_value(json!([{ "qdev": "/machine/system.flash0" }, device(0), device(1)])).unwrap()
     }
 
     fn failure(action: &str, node: &str, reason: &str) -> Value {

@@ -15,7 +15,6 @@ use std::{
     time::Duration,
 };
 
-use serde_json::{Value, json};
 use tokio::{
     sync::{
         Mutex,
@@ -26,22 +25,25 @@ use tokio::{
 };
 use uuid::Uuid;
 
-pub(super) use self::auto_resume::auto_resume;
 use self::cause::Failures;
-pub(super) use self::cause::is_pause_event;
 use super::{
-    super::{HypervisorError, IoError},
     ask,
-    graph::items,
     guest::Guest,
     migration::{Migration, Stage},
     record::{Moving, read_record},
-    status,
+    run_state, status,
 };
-use crate::qmp::{Event, Qmp, QmpError};
+use crate::{
+    hypervisor::{HypervisorError, IoError},
+    qmp::{
+        Event, Qmp, QmpError, command,
+        reply::{BlockDevice, VmStatus},
+    },
+};
 
-/// QEMU's run state of a guest that it has paused for an I/O error.
-pub(super) const STATUS: &str = "io-error";
+pub(super) use self::auto_resume::auto_resume;
+pub(super) use self::cause::is_pause_event;
+
 /// The least interval between the retries of [`stays_paused`].
 const RETRY_AGAIN: Duration = Duration::from_millis(200);
 
@@ -131,52 +133,56 @@ pub(super) async fn refresh(guest: &Guest, client: &Qmp) -> Result<Option<IoErro
 }
 
 async fn update(listener: &mut Listener, guest: &Guest, client: &Qmp) -> Result<Option<IoError>, QmpError> {
-    let mut status = client.execute("query-status", Value::Null).await?;
+    let mut status = run_state::query(client).await?;
     let volumes: Vec<Uuid> =
         guest.spec().iter().flat_map(|spec| &spec.disks).map(|disk| disk.volume.name).collect();
-    let devices = match client.execute("query-block", Value::Null).await {
+    let devices = match client.run(command::query_block()).await {
         // It asks the storage for sizes and snapshots, which fails for a blocklisted Ceph client, for example.
         Err(QmpError::Refused { .. }) => cause::assumed_devices(&volumes),
         devices => devices?,
     };
     listener.catch_up();
-    if status["status"] == "running" {
+    if status == VmStatus::Running {
         drain(client, &devices).await?;
         // QEMU pauses the guest for a failed request before it executes the next command.
-        status = client.execute("query-status", Value::Null).await?;
+        status = run_state::query(client).await?;
     }
     let known = guest.io_errors.cause();
     // If it runs, an event from now on belongs to a new pause and must be kept.
-    if status["status"] != "running" {
+    if status != VmStatus::Running {
         listener.catch_up();
     }
     let reported = listener.failures.cause(&devices, &volumes, known.as_ref());
-    let found = match status["status"].as_str() {
-        Some("running") => {
+    let found = match status {
+        VmStatus::Running => {
             // QEMU 10 delays events that follow each other closely, even beyond a resume.
             listener.failures = Failures::default();
             None
         }
         // A guest that has arrived by migration has the run state of its source, but nothing has failed here yet.
-        Some(STATUS) if guest.files.incoming.exists() => reported,
-        Some(STATUS) => reported.or(known).or_else(|| Some(cause::from_io_status(&devices, &volumes))),
-        Some("finish-migrate" | "postmigrate") => reported.or(known),
+        VmStatus::IoError if guest.files.incoming.exists() => reported,
+        VmStatus::IoError => reported.or(known).or_else(|| Some(cause::from_io_status(&devices, &volumes))),
+        VmStatus::FinishMigrate | VmStatus::Postmigrate => reported.or(known),
         // A request may fail while the guest is being paused for another reason.
-        Some(_) | None => reported,
+        VmStatus::Paused
+        | VmStatus::Prelaunch
+        | VmStatus::Inmigrate
+        | VmStatus::Suspended
+        | VmStatus::Shutdown
+        | VmStatus::Other => reported,
     };
     guest.io_errors.set(guest.instance, found.clone());
     Ok(found)
 }
 
 /// Waits until the requests in flight on all disks have completed or failed.
-async fn drain(client: &Qmp, devices: &Value) -> Result<(), QmpError> {
-    let Some(node) = items(devices).find_map(|device| device["inserted"]["node-name"].as_str()) else {
+async fn drain(client: &Qmp, devices: &[BlockDevice]) -> Result<(), QmpError> {
+    let Some(medium) = devices.iter().find_map(|device| device.inserted.as_ref()) else {
         return Ok(());
     };
     // QMP's only such command is `stop`, after which a daemon that dies would leave the guest paused without a cause.
     // `aio_flush` drains every disk, whichever node it is given.
-    let line = format!("qemu-io {node} aio_flush");
-    client.execute("human-monitor-command", json!({ "command-line": line })).await.map(drop)
+    client.run(command::qemu_io(&medium.node_name, "aio_flush")).await
 }
 
 /// Runs `resume` and waits for the requests that it retries. Fails with the cause if the guest is paused by an I/O error
@@ -208,7 +214,7 @@ pub(super) async fn retry(guest: &Guest, client: &Qmp) -> Result<(), HypervisorE
     let resume = async {
         let is_held = read_record::<Moving>(&guest.files.moving)?.is_some_and(|it| it.paused);
         if !is_held && is_only_reason(guest, client).await? {
-            ask(guest, client, "cont", Value::Null).await?;
+            ask(guest, client, run_state::cont()).await?;
         }
         Ok(())
     };
@@ -217,12 +223,10 @@ pub(super) async fn retry(guest: &Guest, client: &Qmp) -> Result<(), HypervisorE
 
 /// Whether an I/O error is all that keeps a guest paused.
 async fn is_only_reason(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
-    let is_paused_by_error = match status(guest, client).await?.as_str() {
-        STATUS => true,
-        // QEMU 7.2 does not restore the run state of a paused guest whose migration was canceled.
-        "postmigrate" => Migration::look(guest, client).await?.stage == Stage::Over,
-        _ => false,
-    };
+    let status = status(guest, client).await?;
+    // QEMU 7.2 does not restore the run state of a paused guest whose migration was canceled.
+    let is_paused_by_error = status == VmStatus::IoError
+        || (status == VmStatus::Postmigrate && Migration::look(guest, client).await?.stage == Stage::Over);
     // `stop` does not change the run state of a guest that is paused already, so these reasons don't show in it.
     let is_migrating = guest.files.incoming.exists() || guest.files.sending.exists();
     Ok(is_paused_by_error && !is_migrating && !guest.io_errors.is_suspended.load(Ordering::SeqCst))

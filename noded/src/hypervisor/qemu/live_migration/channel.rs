@@ -4,10 +4,16 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
-use super::super::{HypervisorError, Qemu, ask, guest::Guest};
-use crate::qmp::{
-    Qmp,
-    objects::{self, End},
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{Qemu, ask, guest::Guest},
+    },
+    qmp::{
+        Qmp, command,
+        objects::{self, End},
+        reply::{Capability, MigrationInfo},
+    },
 };
 
 /// The GnuTLS priority string of both ends. One end suffices, because earlier releases offer this cipher too.
@@ -28,21 +34,25 @@ impl Qemu {
         let dir = self.users.certificates(guest.instance, &self.certificates, &guest.files.folder)?;
         let mut credentials = objects::credentials(id, &dir, end);
         credentials["priority"] = json!(TLS_PRIORITY);
-        renew_object(guest, client, credentials).await
+        renew_object(guest, client, id, credentials).await
     }
 }
 
 /// Puts an object in the place of one that an earlier try has made.
-pub(super) async fn renew_object(guest: &Guest, client: &Qmp, object: Value) -> Result<(), HypervisorError> {
-    let _none_is_fine = client.execute("object-del", json!({ "id": object["id"] })).await;
-    ask(guest, client, "object-add", object).await.map(drop)
+pub(super) async fn renew_object(
+    guest: &Guest,
+    client: &Qmp,
+    id: &str,
+    object: Value,
+) -> Result<(), HypervisorError> {
+    let _none_is_fine = client.run(command::object_del(id)).await;
+    ask(guest, client, command::object_add(object)).await
 }
 
 /// Sets the capabilities that both sides need: a pause before the switchover, and the receiver's confirmation.
 pub(super) async fn set_capabilities(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let on = |name: &str| json!({ "capability": name, "state": true });
-    let capabilities = [on("events"), on("pause-before-switchover"), on("return-path")];
-    ask(guest, client, "migrate-set-capabilities", json!({ "capabilities": capabilities })).await.map(drop)
+    let capabilities = ["events", "pause-before-switchover", "return-path"].map(Capability::on);
+    ask(guest, client, command::migrate_set_capabilities(&capabilities)).await
 }
 
 pub(super) fn uri(address: IpAddr, port: u16) -> String {
@@ -50,9 +60,8 @@ pub(super) fn uri(address: IpAddr, port: u16) -> String {
 }
 
 /// Where an incoming migration listens.
-pub(super) fn port(migration: &Value) -> Option<u16> {
-    let port = &migration["socket-address"][0]["port"];
-    port.as_str()?.parse().ok().filter(|port| *port != 0)
+pub(super) fn port(migration: &MigrationInfo) -> Option<u16> {
+    migration.socket_address.first()?.port.as_ref()?.parse().ok().filter(|port| *port != 0)
 }
 
 #[cfg(test)]
@@ -61,6 +70,7 @@ mod tests {
 
     #[test]
     fn where_it_listens() {
+        let port = |reply: &Value| port(&serde_json::from_value(reply.clone()).unwrap());
         let at =
             |port: &str| json!({ "socket-address": [{ "port": port, "host": "127.0.0.1", "type": "inet" }] });
         assert_eq!(port(&at("35557")), Some(35557));

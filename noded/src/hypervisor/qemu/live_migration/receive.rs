@@ -3,26 +3,32 @@
 use std::{fs, net::IpAddr, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    super::{
-        HypervisorError, Qemu, StartRequest,
-        argv::StartMode,
-        ask, file_error, gone,
-        guest::Guest,
-        record::{read_record, write_record},
-        status,
-    },
     LOOK_PERIOD,
     channel::{port, renew_object, set_capabilities, uri},
     refused,
 };
 use crate::{
     cancel::Cancel,
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            Qemu, StartRequest,
+            argv::StartMode,
+            ask, file_error, gone,
+            guest::Guest,
+            record::{read_record, write_record},
+            run_state, status,
+        },
+    },
     program_log::{last_lines, tail},
-    qmp::objects::{self, End},
+    qmp::{
+        command,
+        objects::{self, End},
+        reply::VmStatus,
+    },
 };
 
 /// A guest that is to be resumed may still be on its way for so long: its source has sent everything by then.
@@ -43,21 +49,26 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
     let client = Qemu::control(guest).await?;
     let deadline = Instant::now() + ARRIVAL_LIMIT;
     loop {
-        match status(guest, &client).await?.as_str() {
-            "running" => break,
-            "inmigrate" if guest.has_ended() => {}
+        match status(guest, &client).await? {
+            VmStatus::Running => break,
+            VmStatus::Inmigrate if guest.has_ended() => {}
             // Told to go on now it would compute as soon as it is there, whatever became of this call.
-            "inmigrate" if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
-            "inmigrate" => {
+            VmStatus::Inmigrate if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
+            VmStatus::Inmigrate => {
                 let seconds = ARRIVAL_LIMIT.as_secs();
                 return Err(refused(guest, format!("its state did not arrive within {seconds} s")));
             }
-            "finish-migrate" | "postmigrate" => {
+            VmStatus::FinishMigrate | VmStatus::Postmigrate => {
                 return Err(refused(guest, "it is being migrated to another node"));
             }
-            _ => {
+            VmStatus::Paused
+            | VmStatus::Prelaunch
+            | VmStatus::IoError
+            | VmStatus::Suspended
+            | VmStatus::Shutdown
+            | VmStatus::Other => {
                 super::takeover::check_sender(guest).await?;
-                ask(guest, &client, "cont", Value::Null).await?;
+                ask(guest, &client, run_state::cont()).await?;
                 break;
             }
         }
@@ -88,10 +99,10 @@ impl Qemu {
             return Ok(None);
         }
         let client = Self::control(guest).await?;
-        if status(guest, &client).await? != "inmigrate" {
+        if status(guest, &client).await? != VmStatus::Inmigrate {
             return Ok(None);
         }
-        Ok(port(&ask(guest, &client, "query-migrate", Value::Null).await?))
+        Ok(port(&ask(guest, &client, command::query_migrate()).await?))
     }
 
     /// Starts a guest that awaits its state from a peer.
@@ -136,15 +147,13 @@ impl Qemu {
     async fn listen(&self, guest: &Guest, peer: &str, listen: IpAddr) -> Result<u16, HypervisorError> {
         let client = Self::control(guest).await?;
         self.make_credentials(guest, &client, CREDENTIALS_IN, End::Server).await?;
-        renew_object(guest, &client, objects::only_peer(PEERS, peer)).await?;
+        renew_object(guest, &client, PEERS, objects::only_peer(PEERS, peer)).await?;
         set_capabilities(guest, &client).await?;
-        let parameters = json!({ "tls-creds": CREDENTIALS_IN, "tls-authz": PEERS });
-        ask(guest, &client, "migrate-set-parameters", parameters).await?;
+        ask(guest, &client, command::migrate_set_tls_server(CREDENTIALS_IN, PEERS)).await?;
         // The kernel chooses a free port.
-        let uri = json!({ "uri": uri(listen, 0) });
-        ask(guest, &client, "migrate-incoming", uri).await?;
-        let told = ask(guest, &client, "query-migrate", Value::Null).await?;
-        port(&told)
-            .ok_or_else(|| refused(guest, format!("QEMU did not report the port that it listens on: {told}")))
+        ask(guest, &client, command::migrate_incoming(&uri(listen, 0))).await?;
+        let told = ask(guest, &client, command::query_migrate()).await?;
+        let unknown = || format!("QEMU did not report the port that it listens on: {told:?}");
+        port(&told).ok_or_else(|| refused(guest, unknown()))
     }
 }

@@ -4,17 +4,9 @@ use std::time::Duration;
 
 use muster_core::{calls::MigrationLimits, params::Accel};
 use muster_proto::v1::{CopyKind, CopyProgress};
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    super::{
-        super::{Destination, HypervisorError},
-        Qemu, ask, graph,
-        guest::Guest,
-        migration::{self, Migration, Stage},
-        status,
-    },
     LOOK_PERIOD,
     channel::{set_capabilities, uri},
     convergence::{Convergence, diverges},
@@ -23,9 +15,21 @@ use super::{
     switchover::give_up,
 };
 use crate::{
-    hypervisor::qemu::quiesce,
+    hypervisor::{
+        Destination, HypervisorError,
+        qemu::{
+            Qemu, ask, block_jobs, graph,
+            guest::Guest,
+            migration::{self, Migration, Stage},
+            quiesce, run_state, status,
+        },
+    },
     progress::{Progress, ProgressFn},
-    qmp::{Qmp, objects::End},
+    qmp::{
+        Qmp, command,
+        objects::End,
+        reply::{Capability, JobKind, VmStatus},
+    },
 };
 
 /// Between two reports of progress.
@@ -46,30 +50,27 @@ impl Qemu {
             ));
         }
         let disks = mirrored(guest, client, to).await?;
-        let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
-        let is_ready = |job: &&Value| job["type"] == "mirror" && job["ready"] == true;
-        let ready = jobs.as_array().into_iter().flatten().filter(is_ready).count();
+        let jobs = block_jobs::list(guest, client, "").await?;
+        let ready = jobs.iter().filter(|job| job.kind == JobKind::Mirror && job.ready).count();
         if ready < disks {
             let why = format!("only {ready} of its {disks} disks have a mirror in sync");
             return Err(refused(guest, why));
         }
         // One that an earlier daemon stopped, and did not come to send, ran.
         let known = Sending::read(&guest.files)?;
-        let ran = status(guest, client).await? == "running" || known.is_some_and(|known| known.ran);
+        let ran = status(guest, client).await? == VmStatus::Running || known.is_some_and(|known| known.ran);
         let Destination { peer, address, port, .. } = to.clone();
         Sending { peer, address, port, ran, ended: None, gone: false }.write(&guest.files)?;
         if guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm) {
             // It would arrive with old pages.
-            ask(guest, client, "stop", Value::Null).await?;
+            ask(guest, client, run_state::stop()).await?;
         }
         self.make_credentials(guest, client, CREDENTIALS_OUT, End::Client).await?;
         set_capabilities(guest, client).await?;
         // It converges, at the price of a slow guest.
-        let converge = json!({ "capabilities": [{ "capability": "auto-converge", "state": true }] });
-        ask(guest, client, "migrate-set-capabilities", converge).await?;
-        let parameters = json!({ "tls-creds": CREDENTIALS_OUT, "tls-hostname": to.peer });
-        ask(guest, client, "migrate-set-parameters", parameters).await?;
-        ask(guest, client, "migrate", json!({ "uri": uri(to.address, to.port) })).await.map(drop)
+        ask(guest, client, command::migrate_set_capabilities(&[Capability::on("auto-converge")])).await?;
+        ask(guest, client, command::migrate_set_tls_client(CREDENTIALS_OUT, &to.peer)).await?;
+        ask(guest, client, command::migrate(&uri(to.address, to.port))).await
     }
 
     pub(super) async fn send_away(
@@ -80,7 +81,7 @@ impl Qemu {
         tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
         let client = Self::control(guest).await?;
-        ask(guest, &client, "migrate-set-parameters", migration::parameters(limits)).await?;
+        ask(guest, &client, migration::set_limits(limits)).await?;
         let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
         match Migration::look(guest, &client).await?.stage {
             Stage::Going | Stage::Ready if known.is_some() => {}

@@ -3,20 +3,21 @@
 use std::time::Duration;
 
 use muster_host::error_chain;
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    super::{
-        HypervisorError, Qemu, ask,
-        guest::Guest,
-        migration::{Migration, Stage},
-        status,
+use super::{LOOK_PERIOD, refused, sending::Sending};
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            Qemu, ask,
+            guest::Guest,
+            migration::{Migration, Stage},
+            run_state, status,
+        },
     },
-    LOOK_PERIOD, refused,
-    sending::Sending,
+    qmp::{Qmp, command, reply::VmStatus},
 };
-use crate::qmp::Qmp;
 
 /// How long the last of the state may take, beyond the pause that `migration_downtime` allows.
 const FINISH_LIMIT: Duration = Duration::from_secs(60);
@@ -65,9 +66,8 @@ impl Qemu {
 
 /// Has the last of a guest sent, and waits until the receiver has it; where it never does, the guest goes on here if it ran.
 async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
-    let parameters = ask(guest, client, "query-migrate-parameters", Value::Null).await?;
-    let limit =
-        FINISH_LIMIT + Duration::from_millis(parameters["downtime-limit"].as_u64().unwrap_or_default());
+    let parameters = ask(guest, client, command::query_migrate_parameters()).await?;
+    let limit = FINISH_LIMIT + Duration::from_millis(parameters.downtime_limit);
     let mut deadline = Instant::now() + limit;
     let (mut is_told, mut is_cut) = (false, false);
     loop {
@@ -81,8 +81,7 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
             Stage::Completed => return Ok(()),
             Stage::Ready if !is_told => {
                 is_told = true;
-                let state = json!({ "state": "pre-switchover" });
-                ask(guest, client, "migrate-continue", state).await?;
+                ask(guest, client, command::migrate_continue()).await?;
             }
             Stage::Ready | Stage::Leaving if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
             Stage::Ready | Stage::Leaving if !is_cut => {
@@ -110,16 +109,15 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
 
 /// A guest that was not sent in the end goes on here: mostly by itself, but not one that was stopped before.
 async fn go_on(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
-    if ran && status(guest, client).await? != "running" {
-        ask(guest, client, "cont", Value::Null).await?;
+    if ran && status(guest, client).await? != VmStatus::Running {
+        ask(guest, client, run_state::cont()).await?;
     }
     Ok(())
 }
 
 /// Cuts a migration's connection, also one that hangs.
 async fn cut(client: &Qmp) {
-    let instances = json!({ "instances": [{ "type": "migration" }] });
-    if let Err(error) = client.execute_out_of_band("yank", instances).await {
+    if let Err(error) = client.run_out_of_band(command::yank_migration()).await {
         tracing::debug!(%error, "a migration has no connection to close");
     }
 }
@@ -141,7 +139,7 @@ pub(super) async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), Hyperviso
     };
     tokio::pin!(over);
     if Migration::look(guest, client).await?.stage != Stage::None {
-        ask(guest, client, "migrate_cancel", Value::Null).await?;
+        ask(guest, client, command::migrate_cancel()).await?;
     }
     let given_up = match timeout(CANCEL_LIMIT / 2, &mut over).await {
         Ok(given_up) => given_up,

@@ -20,26 +20,24 @@ use muster_core::{
 };
 use muster_host::error_chain;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{
-    super::{
-        Qemu, ask, file_error,
-        guest::Guest,
-        migration::{self, Migration, Stage},
-        record::{read_record, write_record},
-        status,
-    },
-    receiver_output, refused,
-    send::follow,
-};
+use super::{receiver_output, refused, send::follow};
 use crate::{
     cancel::Cancel,
-    hypervisor::{HypervisorError, StartRequest},
+    hypervisor::{
+        HypervisorError, StartRequest,
+        qemu::{
+            Qemu, ask, file_error,
+            guest::Guest,
+            migration::{self, Migration, Stage},
+            record::{read_record, write_record},
+            run_state, status,
+        },
+    },
     progress::ProgressFn,
-    qmp::{Qmp, QmpError},
+    qmp::{Qmp, QmpError, command, reply::VmStatus},
 };
 
 /// The wait for the receiver to load the last state, and for the sender to end a canceled migration.
@@ -78,16 +76,12 @@ pub(super) async fn check_sender(guest: &Guest) -> Result<(), HypervisorError> {
 
 /// Turns on exactly these capabilities. Ganeti sets its own before each migration.
 async fn set_capabilities(guest: &Guest, client: &Qmp, wanted: &[&str]) -> Result<(), HypervisorError> {
-    let mut all = ask(guest, client, "query-migrate-capabilities", Value::Null)
-        .await?
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
+    let mut all = ask(guest, client, command::query_migrate_capabilities()).await?;
     all.retain_mut(|it| {
-        let state = json!(wanted.iter().any(|name| it["capability"] == *name));
-        it.get_mut("state").is_some_and(|old| std::mem::replace(old, state.clone()) != state)
+        let state = wanted.contains(&it.capability.as_str());
+        std::mem::replace(&mut it.state, state) != state
     });
-    ask(guest, client, "migrate-set-capabilities", json!({ "capabilities": all })).await.map(drop)
+    ask(guest, client, command::migrate_set_capabilities(&all)).await
 }
 
 async fn settle(
@@ -113,7 +107,7 @@ async fn transfer(
     spec: &GuestSpec,
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
-    let (receiver, uri) = (Qemu::control(guest).await?, json!({ "uri": format!("fd:{STREAM}") }));
+    let (receiver, uri) = (Qemu::control(guest).await?, format!("fd:{STREAM}"));
     let (one, other) =
         UnixStream::pair().map_err(|why| refused(guest, format!("cannot create a socket pair: {why}")))?;
     for (client, end) in [(&*receiver, one), (sender, other)] {
@@ -121,15 +115,15 @@ async fn transfer(
         client.pass_fd(STREAM, end.as_fd()).await.map_err(|why| refused(guest, why.to_string()))?;
     }
     let limits = MigrationLimits { bandwidth_mib_s: 0, downtime_ms: spec.hv.migration_downtime.0 };
-    ask(guest, sender, "migrate-set-parameters", migration::parameters(limits)).await?;
-    ask(guest, &receiver, "migrate-incoming", uri.clone()).await?;
+    ask(guest, sender, migration::set_limits(limits)).await?;
+    ask(guest, &receiver, command::migrate_incoming(&uri)).await?;
     if spec.machine.as_ref().is_none_or(|it| it.accel != Accel::Kvm) {
         // TCG misses some of the writes made during a migration.
-        ask(guest, sender, "stop", Value::Null).await?;
+        ask(guest, sender, run_state::stop()).await?;
     }
-    ask(guest, sender, "migrate", uri).await?;
+    ask(guest, sender, command::migrate(&uri)).await?;
     follow(guest, sender, Stage::Completed, limits, tell).await?;
-    settle(guest, async || Ok(status(guest, &receiver).await? != "inmigrate")).await
+    settle(guest, async || Ok(status(guest, &receiver).await? != VmStatus::Inmigrate)).await
 }
 
 impl Qemu {
@@ -146,21 +140,15 @@ impl Qemu {
         let sender = Qmp::connect(monitor)
             .await
             .map_err(|why| refuse(format!("Ganeti's QEMU: {}", error_chain(&why))))?;
-        let query = async |command| {
-            sender.execute(command, Value::Null).await.map_err(|why| refuse(format!("Ganeti's QEMU: {why}")))
-        };
-        let state = query("query-status").await?;
-        let is_idle = matches!(
-            query("query-migrate").await?["status"].as_str(),
-            None | Some("none" | "completed" | "failed" | "cancelled")
-        );
-        if state["status"] != "running"
-            || !is_idle
-            || query("query-uuid").await?["UUID"] != instance.to_string()
+        let failed = |why: QmpError| refuse(format!("Ganeti's QEMU: {why}"));
+        let state = run_state::query(&sender).await.map_err(failed)?;
+        let stage = Migration::of(sender.run(command::query_migrate()).await.map_err(failed)?).stage;
+        if state != VmStatus::Running
+            || !matches!(stage, Stage::None | Stage::Completed | Stage::Over)
+            || sender.run(command::query_uuid()).await.map_err(failed)?.uuid != instance
         {
             return Err(refuse(format!(
-                "Ganeti's guest is paused, is migrating or has another UUID (its state is {})",
-                state["status"]
+                "Ganeti's guest is paused, is migrating or has another UUID (its state is {state:?})"
             )));
         }
         let available_mib = muster_node::available_memory_mib();
@@ -169,17 +157,11 @@ impl Qemu {
                 "a second copy of its memory needs {memory_mib} MiB, but {available_mib} MiB are available: import it with a reboot"
             )));
         }
-        let ballooned = query("query-balloon")
-            .await
-            .ok()
-            .and_then(|it| Some(it["actual"].as_u64()? >> 20))
-            .filter(|mib| *mib < memory_mib);
+        let balloon = sender.run(command::query_balloon()).await.ok();
+        let ballooned = balloon.map(|it| it.actual >> 20).filter(|mib| *mib < memory_mib);
         let mut actual = request.guest.clone();
-        actual.hv.kvm_flag = Some(if query("query-kvm").await?["enabled"] == true {
-            KvmFlag::Enabled
-        } else {
-            KvmFlag::Disabled
-        });
+        let kvm = sender.run(command::query_kvm()).await.map_err(failed)?;
+        actual.hv.kvm_flag = Some(if kvm.enabled { KvmFlag::Enabled } else { KvmFlag::Disabled });
         request.guest.machine = Some(self.machine(&actual).await?);
         let guest = self.launch_receiver(&request, "Ganeti", cancel).await?;
         write_record(&guest.files.sender, &Sender::at(monitor))
@@ -215,7 +197,7 @@ impl Qemu {
                 if matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {}
             Err(why) => return Err(refused(&guest, format!("Ganeti's QEMU: {}", error_chain(&why)))),
             Ok(sender) => {
-                ask(&guest, &sender, "migrate_cancel", Value::Null).await?;
+                ask(&guest, &sender, command::migrate_cancel()).await?;
                 let is_over = async || {
                     Ok(matches!(
                         Migration::look(&guest, &sender).await?.stage,
@@ -224,7 +206,7 @@ impl Qemu {
                 };
                 settle(&guest, is_over).await?;
                 // It refuses until it has cleaned up, and until the kernel has released the receiver's locks.
-                let resume = async || ask(&guest, &sender, "cont", Value::Null).await;
+                let resume = async || ask(&guest, &sender, run_state::cont()).await;
                 if settle(&guest, async || Ok(resume().await.is_ok())).await.is_err() {
                     resume().await?;
                 }

@@ -5,43 +5,37 @@
 //! the other still has any write that has not reached the replica.
 
 use muster_host::lock;
-use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::super::{
-    super::HypervisorError,
-    ask,
-    graph::{self, DiskNode, items},
-    guest::Guest,
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            ask,
+            graph::{self, DiskNode},
+            guest::Guest,
+        },
+    },
+    qmp::{
+        Qmp,
+        command::{self, Bitmap},
+    },
 };
-use crate::qmp::Qmp;
 
 /// The least that a backup job copies.
 pub(super) const CHUNK_BYTES: u64 = 64 * 1024;
 
-/// A dirty bitmap, as QMP addresses it.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub(super) struct Bitmap {
-    pub(super) node: String,
-    pub(super) name: String,
-}
-
 /// A replica's bitmaps, each with the mirror's byte count at which it was last cleared. The first is cleared next.
 pub(super) type Rotation = Vec<(Bitmap, Option<u64>)>;
 
-impl Bitmap {
-    pub(super) async fn add(&self, guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-        let arguments = json!({ "node": self.node, "name": self.name, "granularity": CHUNK_BYTES });
-        ask(guest, client, "block-dirty-bitmap-add", arguments).await.map(drop)
-    }
+pub(super) async fn add(guest: &Guest, client: &Qmp, bitmap: &Bitmap) -> Result<(), HypervisorError> {
+    ask(guest, client, command::bitmap_add(bitmap, CHUNK_BYTES)).await
 }
 
 async fn list(guest: &Guest, client: &Qmp, copy: Uuid) -> Result<Vec<Bitmap>, HypervisorError> {
     let (nodes, prefix) = (graph::nodes(guest, client).await?, format!("{copy}/"));
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let all = items(&nodes).flat_map(|node| {
-        items(&node["dirty-bitmaps"])
-            .map(|it| Bitmap { node: text(&node["node-name"]), name: text(&it["name"]) })
+    let all = nodes.iter().flat_map(|node| {
+        node.dirty_bitmaps.iter().map(|it| Bitmap { node: node.node_name.clone(), name: it.name.clone() })
     });
     Ok(all.filter(|bitmap| bitmap.name.starts_with(&prefix)).collect())
 }
@@ -67,10 +61,10 @@ pub(super) async fn reset(
     lineage: Option<Uuid>,
 ) -> Result<(), HypervisorError> {
     for bitmap in list(guest, client, copy).await? {
-        ask(guest, client, "block-dirty-bitmap-remove", json!(bitmap)).await?;
+        ask(guest, client, command::bitmap_remove(&bitmap)).await?;
     }
     let Some(lineage) = lineage else { return Ok(()) };
-    Bitmap { node: disk.key.node(), name: format!("{copy}/{lineage}") }.add(guest, client).await
+    add(guest, client, &Bitmap { node: disk.key.node(), name: format!("{copy}/{lineage}") }).await
 }
 
 /// Updates the bitmaps of a replica that is in sync, after its mirror has reported these byte counts.
@@ -89,11 +83,11 @@ pub(super) async fn rotate(
     match &mut rotation[..] {
         [(first, _)] => {
             let second = Bitmap { node: first.node.clone(), name: format!("{}/2", first.name) };
-            second.add(guest, client).await?;
+            add(guest, client, &second).await?;
             rotation.push((second, None));
         }
         [(older, cleared_at), _] if done == total && *cleared_at != Some(done) => {
-            ask(guest, client, "block-dirty-bitmap-clear", json!(older)).await?;
+            ask(guest, client, command::bitmap_clear(older)).await?;
             *cleared_at = Some(done);
             rotation.reverse();
         }

@@ -4,24 +4,31 @@
 //! All names derive from the replica's uuid, so that leftovers of a previous daemon or a failed attempt can be found.
 //! Two jobs cannot use the same node, so a second mirror of a disk gets its own root above the first one's filter.
 
-use std::{net::IpAddr, path::Path, time::Duration};
+use std::{future::ready, net::IpAddr, path::Path, time::Duration};
 
 use muster_host::lock;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use super::super::{
-    super::HypervisorError,
-    ask, block_jobs,
-    graph::{self, DiskNode, items},
-    guest::Guest,
-    stack::{JOB_ROOT, Stack},
-};
 use super::{connection, resync};
-use crate::qmp::{
-    Qmp,
-    objects::{self, End},
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            ask,
+            block_jobs::{self, Limit},
+            graph::{self, DiskNode},
+            guest::Guest,
+            stack::{JOB_ROOT, Stack},
+        },
+    },
+    qmp::{
+        Qmp,
+        command::{self, InitialCopy, MirrorOptions},
+        objects::{self, End},
+        reply::{BlockJob, JobStatus},
+    },
 };
 
 /// Between two looks at a job that is ending.
@@ -119,31 +126,24 @@ pub(super) enum Job {
 
 /// What the jobs of these names do.
 pub(super) async fn look(guest: &Guest, client: &Qmp, names: &[&Names]) -> Result<Vec<Job>, HypervisorError> {
-    let jobs = ask(guest, client, "query-block-jobs", Value::Null).await?;
+    let jobs = block_jobs::list(guest, client, "").await?;
     Ok(names.iter().map(|names| parse(&jobs, &names.job)).collect())
 }
 
-/// Returns the bytes that a job has copied, and their total.
-pub(super) fn progress(jobs: &Value, id: &str) -> (u64, u64) {
-    let job = items(jobs).find(|job| job["device"] == id);
-    let number = |name: &str| job.and_then(|job| job[name].as_u64()).unwrap_or_default();
-    (number("offset"), number("len"))
-}
-
 async fn state(guest: &Guest, client: &Qmp, id: &str) -> Result<Job, HypervisorError> {
-    Ok(parse(&ask(guest, client, "query-block-jobs", Value::Null).await?, id))
+    Ok(parse(&block_jobs::list(guest, client, id).await?, id))
 }
 
-pub(super) fn parse(jobs: &Value, id: &str) -> Job {
-    let Some(job) = items(jobs).find(|job| job["device"] == id) else { return Job::None };
-    let (done, total) = progress(jobs, id);
-    if let Some(error) = block_jobs::error(job) {
+pub(super) fn parse(jobs: &[BlockJob], id: &str) -> Job {
+    let Some(job) = jobs.iter().find(|job| job.id == id) else { return Job::None };
+    let (done, total) = (job.offset, job.len);
+    if let Some(error) = job.failure() {
         return Job::Over(Some(error.to_owned()));
     }
-    match job["status"].as_str().unwrap_or_default() {
-        "ready" => Job::Ready { done, total },
-        "pending" | "aborting" | "concluded" | "null" => Job::Over(None),
-        _ => Job::Copying { done, total },
+    match job.status {
+        JobStatus::Ready => Job::Ready { done, total },
+        JobStatus::Pending | JobStatus::Aborting | JobStatus::Concluded | JobStatus::Null => Job::Over(None),
+        JobStatus::Paused | JobStatus::Standby | JobStatus::Other => Job::Copying { done, total },
     }
 }
 
@@ -156,12 +156,12 @@ pub(super) async fn connect(
 ) -> Result<u64, HypervisorError> {
     let names = Names::of(copy);
     let credentials = objects::credentials(&names.credentials, peer.certificates, End::Client);
-    ask(guest, client, "object-add", credentials).await?;
+    ask(guest, client, command::object_add(credentials)).await?;
     let mut node = peer.node(copy, &names.node);
     if peer.holds_writes {
         node["reconnect-delay"] = json!(i32::MAX);
     }
-    ask(guest, client, "blockdev-add", node).await?;
+    ask(guest, client, command::blockdev_add(node)).await?;
     if peer.holds_writes
         && let Err(error) = connection::hide_end(&guest.files.pid, (peer.address, peer.port).into())
     {
@@ -195,19 +195,22 @@ pub(super) async fn begin(
     };
     // `top` copies all of a raw disk, including its holes. `full` would first zero the whole replica. That pass is
     // redundant and reports no progress, so a large replica would seem to hang.
-    let sync = if full { "top" } else { "none" };
-    let mirror = json!({
-        "job-id": names.job, "device": device, "target": names.node, "filter-node-name": names.filter,
-        "sync": sync, "granularity": granularity(bytes),
-    });
-    stack.start_mirror(mirror).await
+    let sync = if full { InitialCopy::Top } else { InitialCopy::None };
+    let options = MirrorOptions {
+        job_id: names.job,
+        device,
+        target: names.node,
+        sync,
+        filter_node_name: Some(names.filter),
+        granularity: Some(granularity(bytes)),
+    };
+    stack.start_mirror(&options).await
 }
 
 /// Reads a sector of the copy through the mirror's connection. QEMU's main loop waits until the server answers or is [`cut`] off.
 pub(super) async fn answers_read(client: &Qmp, copy: Uuid) -> bool {
     // QMP has no command that reads from a block node.
-    let line = format!("qemu-io {} \"read -q 0 512\"", Names::of(copy).node);
-    client.execute("human-monitor-command", json!({ "command-line": line })).await.is_ok()
+    client.run(command::qemu_io(&Names::of(copy).node, "read -q 0 512")).await.is_ok()
 }
 
 /// Cuts a mirror's connection, also where all else hangs: the guest's writes go on at once.
@@ -222,9 +225,8 @@ pub(super) async fn cut(client: &Qmp, copy: Uuid) {
 /// `requests_lock`, and the guest's next write takes them in the other order, in `nbd_reconnect_attempt`. In the main
 /// loop the two cannot overlap, and a failed connection does not block that loop.
 pub(super) async fn yank(client: &Qmp, node: &str) {
-    let instance = json!({ "type": "block-node", "node-name": node });
     // One that has no connection any more is refused, and is cut off already.
-    let _refused = client.execute_urgently("yank", json!({ "instances": [instance] })).await;
+    let _refused = client.run_urgently(command::yank_node(node)).await;
 }
 
 /// Ends a mirror and takes away all of it; whether its copy was complete at the end.
@@ -247,7 +249,7 @@ pub(super) async fn end(
     let state = state(guest, client, &names.job).await?;
     if let Job::Ready { .. } = state {
         let ending = async {
-            ask(guest, client, "block-job-cancel", json!({ "device": names.job })).await?;
+            ask(guest, client, command::block_job_cancel(&names.job)).await?;
             over(guest, client, &names.job, END_LIMIT).await
         };
         // With a write on its way to a peer that hangs, QEMU answers nothing more until that peer is cut off.
@@ -267,26 +269,33 @@ pub(super) async fn end(
 
 /// Cuts a mirror's connection, and makes sure that no request waits for it: changing the stack would wait as well.
 pub(super) async fn fail_requests(guest: &Guest, client: &Qmp, copy: Uuid) -> Result<(), HypervisorError> {
-    let (id, deadline) = (Names::of(copy).job, Instant::now() + FAIL_LIMIT);
-    loop {
-        cut(client, copy).await;
-        match state(guest, client, &id).await? {
-            Job::None | Job::Over(_) => return Ok(()),
-            Job::Ready { done, total } if done == total => return Ok(()),
+    let (id, deadline) = (&Names::of(copy).job, Instant::now() + FAIL_LIMIT);
+    let is_idle = |jobs: Vec<BlockJob>| async move {
+        match parse(&jobs, id) {
+            Job::None | Job::Over(_) => Some(true),
+            Job::Ready { done, total } if done == total => Some(true),
             // Its requests wait for a reconnection, which a cut does not interrupt (see `connection`).
-            Job::Ready { .. } if Instant::now() > deadline => break,
-            // This one may also be waiting for its source.
-            Job::Copying { .. } if Instant::now() > deadline + CUT_LIMIT => break,
-            Job::Ready { .. } | Job::Copying { .. } => sleep(LOOK_PERIOD).await,
+            Job::Ready { .. } if Instant::now() > deadline => Some(false),
+            Job::Ready { .. } | Job::Copying { .. } => {
+                // A cut directly precedes each query, which might otherwise hang.
+                sleep(LOOK_PERIOD).await;
+                cut(client, copy).await;
+                None
+            }
         }
+    };
+    // A job that is still copying may also be waiting for its source.
+    let limit = Limit::Total(FAIL_LIMIT + CUT_LIMIT);
+    cut(client, copy).await;
+    if block_jobs::wait(guest, client, id, Duration::ZERO, limit, is_idle).await? != Some(true) {
+        cancel(client, id).await;
     }
-    cancel(client, &id).await;
     Ok(())
 }
 
 /// Cancels a job, unless it is over. That also fails the requests that wait for a reconnection.
 async fn cancel(client: &Qmp, id: &str) {
-    let _over_already = client.execute("block-job-cancel", json!({ "device": id, "force": true })).await;
+    let _over_already = client.run(command::block_job_force_cancel(id)).await;
 }
 
 /// Cancels and dismisses a job, if it exists.
@@ -299,42 +308,38 @@ pub(super) async fn abort(stack: &Stack<'_>, id: &str) -> Result<(), HypervisorE
 
 /// Waits until a job is over; whether it ended well, and in time.
 async fn over(guest: &Guest, client: &Qmp, id: &str, limit: Duration) -> Result<bool, HypervisorError> {
-    let deadline = Instant::now() + limit;
-    loop {
-        match state(guest, client, id).await? {
-            Job::None => return Ok(true),
-            Job::Over(error) => return Ok(error.is_none()),
-            Job::Copying { .. } | Job::Ready { .. } if Instant::now() > deadline => return Ok(false),
-            Job::Copying { .. } | Job::Ready { .. } => sleep(LOOK_PERIOD).await,
-        }
-    }
+    let check = |jobs: Vec<BlockJob>| {
+        ready(match parse(&jobs, id) {
+            Job::None => Some(true),
+            Job::Over(error) => Some(error.is_none()),
+            Job::Copying { .. } | Job::Ready { .. } => None,
+        })
+    };
+    Ok(block_jobs::wait(guest, client, id, LOOK_PERIOD, Limit::Total(limit), check).await? == Some(true))
 }
 
 async fn dismiss(guest: &Guest, client: &Qmp, id: &str) -> Result<(), HypervisorError> {
-    let deadline = Instant::now() + CUT_LIMIT;
-    loop {
-        match client.execute("job-dismiss", json!({ "id": id })).await {
-            Ok(_) => return Ok(()),
-            // It is concluded in a moment.
-            Err(_) if state(guest, client, id).await? == Job::None => return Ok(()),
-            Err(error) if Instant::now() > deadline => {
-                let words = format!("cannot stop a mirror: {error}");
-                return Err(HypervisorError::Control { instance: guest.instance, words });
-            }
-            Err(_) => sleep(LOOK_PERIOD).await,
-        }
-    }
+    let Err(error) = client.run(command::job_dismiss(id)).await else { return Ok(()) };
+    // It is concluded in a moment.
+    let again = |jobs: Vec<BlockJob>| async move {
+        (jobs.is_empty() || client.run(command::job_dismiss(id)).await.is_ok()).then_some(())
+    };
+    let dismissed = block_jobs::wait(guest, client, id, LOOK_PERIOD, Limit::Total(CUT_LIMIT), again).await?;
+    dismissed.ok_or_else(|| HypervisorError::Control {
+        instance: guest.instance,
+        words: format!("cannot stop a mirror: {error}"),
+    })
 }
 
 /// Removes a mirror's NBD node and its credentials.
 async fn disconnect(guest: &Guest, client: &Qmp, names: &Names) -> Result<(), HypervisorError> {
     let nodes = graph::nodes(guest, client).await?;
-    if items(&nodes).any(|node| node["node-name"] == names.node) {
-        ask(guest, client, "blockdev-del", json!({ "node-name": names.node })).await?;
+    if nodes.iter().any(|node| node.node_name == names.node) {
+        ask(guest, client, command::blockdev_del(&names.node)).await?;
     }
-    let objects = ask(guest, client, "qom-list", json!({ "path": "/objects" })).await?;
-    if items(&objects).any(|object| object["name"] == names.credentials.as_str()) {
-        ask(guest, client, "object-del", json!({ "id": names.credentials })).await?;
+    let objects = ask(guest, client, command::qom_list("/objects")).await?;
+    if objects.iter().any(|object| object.name == names.credentials) {
+        ask(guest, client, command::object_del(&names.credentials)).await?;
     }
     Ok(())
 }
@@ -405,6 +410,13 @@ mod tests {
             { "device": "m-4", "status": "concluded" },
             { "device": "m-6", "status": "ready", "io-status": "nospace" },
         ]);
+        let complete = |fields: &Value| {
+            let mut job =
+                json!({ "type": "mirror", "ready": false, "offset": 0, "len": 0, "io-status": "ok" });
+            job.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+            serde_json::from_value(job).unwrap()
+        };
+        let jobs: Vec<BlockJob> = jobs.as_array().unwrap().iter().map(complete).collect();
         assert_eq!(parse(&jobs, "m-1"), Job::Copying { done: 5, total: 9 });
         assert_eq!(parse(&jobs, "m-2"), Job::Ready { done: 9, total: 13 });
         assert_eq!(parse(&jobs, "m-3"), Job::Over(Some("Input/output error".to_owned())));

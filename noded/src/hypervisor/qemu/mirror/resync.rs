@@ -13,21 +13,17 @@
 //! A backup job fails the guest's write if its target fails, so the quorum turns such errors into events. It also allocates
 //! the zeros that it copies, so `blkdebug` turns them into ordinary writes, which the NBD node unmaps.
 
-use std::{net::SocketAddr, ops::Range, sync::Arc, time::Duration};
+use std::{future::ready, net::SocketAddr, ops::Range, sync::Arc, time::Duration};
 
 use muster_host::{error_chain, lock};
 use muster_proto::transport::DataPeer;
 use serde_json::{Value, json};
-use tokio::{
-    sync::broadcast::{Receiver, error::TryRecvError},
-    time::{Instant, sleep},
-};
+use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 use uuid::Uuid;
 
 use super::{
-    super::{super::HypervisorError, ask, graph, guest::Guest, stack::Stack},
     GuestMirrors,
-    bitmaps::{Bitmap, CHUNK_BYTES},
+    bitmaps::{self, CHUNK_BYTES},
     disk_node,
     job::{self, Job, Names},
     records::Status,
@@ -36,8 +32,22 @@ use super::{
 };
 use crate::{
     checksums::{Comparison, Hasher},
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            ask,
+            block_jobs::{self, Limit},
+            graph,
+            guest::Guest,
+            stack::Stack,
+        },
+    },
     nbd_handshake::greets,
-    qmp::{Event, Qmp},
+    qmp::{
+        Event, Qmp,
+        command::{self, Bitmap, Command},
+        reply::BlockJob,
+    },
 };
 
 const LOOK_PERIOD: Duration = Duration::from_millis(100);
@@ -86,8 +96,8 @@ impl Resync {
         lock(&guest.mirrors.resyncs).insert(copy, task.abort_handle());
     }
 
-    async fn ask(&self, command: &str, arguments: Value) -> Result<Value, HypervisorError> {
-        ask(&self.guest, &self.client, command, arguments).await
+    async fn ask<R>(&self, command: Command<R>) -> Result<R, HypervisorError> {
+        ask(&self.guest, &self.client, command).await
     }
 
     /// Waits until neither a snapshot nor another mirror changes the block graph.
@@ -122,9 +132,11 @@ impl Resync {
         // QMP cannot set bits, so they are set by writes to a node that stores nothing.
         let marks = Bitmap { node: Names::of(self.copy).marks, name: "differs".to_owned() };
         let turn = self.guest.mirrors.turn.lock().await;
-        self.ask("blockdev-add", json!({ "driver": "null-co", "node-name": marks.node, "size": self.bytes }))
-            .await?;
-        marks.add(&self.guest, &self.client).await?;
+        self.ask(command::blockdev_add(
+            json!({ "driver": "null-co", "node-name": marks.node, "size": self.bytes }),
+        ))
+        .await?;
+        bitmaps::add(&self.guest, &self.client, &marks).await?;
         drop(turn);
         let mut marked = 0;
         let (mut comparison, mut compared) =
@@ -149,8 +161,8 @@ impl Resync {
         }
         // `qemu-io` does not report its errors to the monitor.
         let nodes = graph::nodes(&self.guest, &self.client).await?;
-        let node = graph::items(&nodes).find(|node| node["node-name"] == marks.node);
-        if node.and_then(|node| node["dirty-bitmaps"][0]["count"].as_u64()) < Some(marked) {
+        let node = nodes.iter().find(|node| node.node_name == marks.node);
+        if node.and_then(|node| Some(node.dirty_bitmaps.first()?.count)) < Some(marked) {
             return Err(refused(self.guest.instance, "QEMU did not mark all blocks that differ"));
         }
         Ok(marks)
@@ -161,8 +173,7 @@ impl Resync {
         let mut start = range.start;
         while start < range.end {
             let length = REQUEST_BYTES_MAX.min(range.end - start);
-            let line = format!("qemu-io {} \"write -q -z {start} {length}\"", marks.node);
-            self.ask("human-monitor-command", json!({ "command-line": line })).await?;
+            self.ask(command::qemu_io(&marks.node, &format!("write -q -z {start} {length}"))).await?;
             start += length;
         }
         Ok(range.end - range.start)
@@ -182,49 +193,41 @@ impl Resync {
                 { "driver": "null-co", "size": self.bytes },
             ],
         });
-        self.ask("blockdev-add", target).await?;
+        self.ask(command::blockdev_add(target)).await?;
         let (root, disk) = (&unique.root, disk_node(guest, client, Some(self.disk)).await?);
         let stack = Stack::lock(guest, client).await;
         stack.push_root(&disk, root).await?;
-        let bitmap = json!({ "node": root, "name": "resync", "granularity": CHUNK_BYTES, "disabled": true });
-        self.ask("block-dirty-bitmap-add", bitmap).await?;
-        self.ask("block-dirty-bitmap-merge", json!({ "node": root, "target": "resync", "bitmaps": bitmaps }))
-            .await?;
-        let backup = json!({
-            "job-id": names.backup_job, "device": root, "target": names.backup_target, "filter-node-name": unique.filter,
-            "sync": "bitmap", "bitmap": "resync", "bitmap-mode": "never", "auto-finalize": false, "auto-dismiss": false,
-            // The guest's writes wait behind these requests.
-            "x-perf": { "max-workers": 8, "max-chunk": 1 << 20 },
-        });
+        let chunks = Bitmap { node: root.clone(), name: "resync".to_owned() };
+        self.ask(command::bitmap_add_disabled(&chunks, CHUNK_BYTES)).await?;
+        self.ask(command::bitmap_merge(&chunks, bitmaps)).await?;
+        let backup =
+            command::blockdev_backup(&names.backup_job, &chunks, &names.backup_target, &unique.filter);
         let events = client.events();
-        self.ask("blockdev-backup", backup).await.map(|_| events)
+        self.ask(backup).await.map(|()| events)
     }
 
     /// Waits for the backup job, and returns the bytes that it has copied.
     async fn follow(&self, mut events: Receiver<Event>, child: &str) -> Result<u64, HypervisorError> {
-        let (id, mut advanced) = (Names::of(self.copy).backup_job, (0, Instant::now()));
-        let why = loop {
-            let jobs = self.ask("query-block-jobs", Value::Null).await?;
+        let (Resync { guest, client, .. }, id) = (self, Names::of(self.copy).backup_job);
+        let check = |jobs: Vec<BlockJob>| {
             if let Some(why) = failure(&mut events, child) {
-                break why;
+                return ready(Some(Err(why)));
             }
-            let (done, total) = job::progress(&jobs, &id);
-            match job::parse(&jobs, &id) {
-                Job::Over(None) if done == total => return Ok(done),
-                Job::Over(why) => break why.unwrap_or_else(|| "its block job ended early".to_owned()),
-                Job::None => break "its block job is gone".to_owned(),
+            let (done, total) = block_jobs::progress(&jobs);
+            ready(match job::parse(&jobs, &id) {
+                Job::Over(None) if done == total => Some(Ok(done)),
+                Job::Over(why) => Some(Err(why.unwrap_or_else(|| "its block job ended early".to_owned()))),
+                Job::None => Some(Err("its block job is gone".to_owned())),
                 Job::Copying { .. } | Job::Ready { .. } => {
-                    self.guest.mirrors.records.progress(self.copy, (done, total))
+                    guest.mirrors.records.progress(self.copy, (done, total));
+                    None
                 }
-            }
-            if done != advanced.0 {
-                advanced = (done, Instant::now());
-            } else if advanced.1.elapsed() > COPYING_HANG_LIMIT {
-                break "the replica is making no progress".to_owned();
-            }
-            sleep(LOOK_PERIOD).await;
+            })
         };
-        Err(refused(self.guest.instance, why))
+        block_jobs::wait(guest, client, &id, LOOK_PERIOD, Limit::Stall(COPYING_HANG_LIMIT), check)
+            .await?
+            .unwrap_or_else(|| Err("the replica is making no progress".to_owned()))
+            .map_err(|why| refused(guest.instance, why))
     }
 }
 
@@ -248,13 +251,13 @@ fn failure(events: &mut Receiver<Event>, child: &str) -> Option<String> {
 pub(super) async fn remove_parts(stack: &Stack<'_>, copy: Uuid) -> Result<(), HypervisorError> {
     let Stack { guest, client, .. } = stack;
     let (names, nodes) = (Names::of(copy), graph::nodes(guest, client).await?);
-    let exists = |name: &&String| graph::items(&nodes).any(|node| node["node-name"] == **name);
+    let exists = |name: &&String| nodes.iter().any(|node| node.node_name == **name);
     if exists(&&names.backup_target) {
         job::yank(client, &names.backup_node).await;
         job::abort(stack, &names.backup_job).await?;
     }
     for node in [&names.backup_target, &names.marks].into_iter().filter(exists) {
-        ask(guest, client, "blockdev-del", json!({ "node-name": node })).await?;
+        ask(guest, client, command::blockdev_del(node)).await?;
     }
     Ok(())
 }

@@ -4,18 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use muster_core::calls::{MirrorLink, ResyncOffer, Sync};
 use muster_proto::transport::DataPeer;
-use serde_json::json;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::{
-    super::{
-        super::{HypervisorError, MirrorTarget},
-        Qemu,
-        graph::DiskNode,
-        guest::Guest,
-        status,
-    },
     WAIT_PERIOD, bitmaps, disk_node,
     job::{self, Job, Names, Peer},
     records::{CopyRecord, Status},
@@ -24,9 +16,13 @@ use super::{
 };
 use crate::{
     checksums::Hasher,
+    hypervisor::{
+        HypervisorError, MirrorTarget,
+        qemu::{Qemu, graph::DiskNode, guest::Guest, status},
+    },
     nbd_handshake::greets,
     progress::{ProgressFn, copied},
-    qmp::Qmp,
+    qmp::{Qmp, command, reply::VmStatus},
 };
 
 /// Between two reports of progress.
@@ -49,9 +45,9 @@ impl Qemu {
         let instance = guest.instance;
         let _turn = guest.mirrors.turn.lock().await;
         let certificates = self.users.certificates(instance, &self.certificates, &guest.files.folder)?;
-        if status(guest, client).await? != "running" {
+        if status(guest, client).await? != VmStatus::Running {
             // QEMU 10 leaves the disks of a guest that has arrived inactive until it goes on; an older one has no such command.
-            let _refused = client.execute("blockdev-set-active", json!({ "active": true })).await;
+            let _refused = client.run(command::blockdev_set_active()).await;
         }
         for link in &target.links {
             let MirrorLink { disk, copy, port, .. } = link;
@@ -68,7 +64,10 @@ impl Qemu {
                 continue;
             }
             let node = disk_node(guest, client, Some(*disk)).await?;
-            if target.sync == Sync::Same && node.has_device && status(guest, client).await? == "running" {
+            if target.sync == Sync::Same
+                && node.has_device
+                && status(guest, client).await? == VmStatus::Running
+            {
                 return Err(refused(
                     instance,
                     "it is already running, so its replicas may no longer be identical to its disks",

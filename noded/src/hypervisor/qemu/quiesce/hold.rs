@@ -3,7 +3,6 @@
 use std::{fmt::Display, fs::File, sync::Arc, time::Duration};
 
 use muster_host::{FileLock, remove_file};
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -13,9 +12,9 @@ use super::{
 use crate::{
     hypervisor::{
         AgentError, CaptureRequest,
-        qemu::{Qemu, guest::Guest, guest_agents::check_port, status},
+        qemu::{Qemu, guest::Guest, guest_agents::check_port, run_state, status},
     },
-    qmp::Qmp,
+    qmp::{Qmp, reply::VmStatus},
 };
 
 const STATUS_LIMIT: Duration = Duration::from_secs(10);
@@ -75,7 +74,7 @@ impl<'a> Hold<'a> {
         request: &CaptureRequest<'_>,
     ) -> Result<(), Failure> {
         let (files, freezes) = (&self.guest.files, request.freezes && self.can_freeze().await);
-        let pauses = request.pauses && status(self.guest, self.client).await? == "running";
+        let pauses = request.pauses && status(self.guest, self.client).await? == VmStatus::Running;
         for marker in freezes.then_some(&files.frozen).into_iter().chain(pauses.then_some(&files.paused)) {
             File::create(marker)?;
         }
@@ -93,7 +92,7 @@ impl<'a> Hold<'a> {
             }
         }
         if pauses {
-            self.client.execute("stop", Value::Null).await?;
+            self.client.run(run_state::stop()).await?;
         }
         Ok(())
     }

@@ -3,12 +3,11 @@
 use std::{error::Error, fs::File, future::Future, io, sync::Arc, time::Duration};
 
 use muster_host::{FileLock, remove_file};
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    hypervisor::qemu::{Qemu, agent::AgentClient, files::GuestFiles, guest::Guest},
-    qmp::Qmp,
+    hypervisor::qemu::{Qemu, agent::AgentClient, files::GuestFiles, guest::Guest, run_state},
+    qmp::{Qmp, reply::VmStatus},
 };
 
 const THAW_LIMIT: Duration = Duration::from_secs(10);
@@ -27,8 +26,8 @@ pub(super) fn share_lock(files: &GuestFiles) -> io::Result<FileLock> {
 }
 
 pub(super) async fn resume(files: &GuestFiles, client: &Qmp) -> Result<(), Failure> {
-    if files.paused.exists() && client.execute("query-status", Value::Null).await?["status"] == "paused" {
-        client.execute("cont", Value::Null).await?;
+    if files.paused.exists() && run_state::query(client).await? == VmStatus::Paused {
+        client.run(run_state::cont()).await?;
     }
     Ok(remove_file(&files.paused)?)
 }

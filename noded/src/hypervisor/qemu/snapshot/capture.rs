@@ -13,7 +13,6 @@ use std::{
 };
 
 use muster_host::{MODE_PRIVATE, error_chain};
-use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{clear, failed, nodes};
@@ -22,14 +21,17 @@ use crate::{
         CAPTURE_GRANULARITY, CaptureRequest, Captured, CapturedDisk, Captures, HypervisorError,
         qemu::{
             Qemu, ask, file_error, gone,
-            graph::{self, DiskNode, items},
+            graph::{self, DiskNode},
             guest::Guest,
             io_errors,
             quiesce::Hold,
         },
     },
     nbd_client::NbdExport,
-    qmp::Qmp,
+    qmp::{
+        Qmp,
+        command::{self, Bitmap},
+    },
 };
 
 const BITMAP: &str = "backup/";
@@ -39,14 +41,13 @@ const LISTENER: &str = "capture";
 
 async fn bitmaps(guest: &Guest, client: &Qmp, disk: &DiskNode) -> Result<Vec<Uuid>, HypervisorError> {
     let nodes = graph::nodes(guest, client).await?;
-    let all = items(&nodes)
-        .filter(|node| node["node-name"] == disk.key.node())
-        .flat_map(|node| items(&node["dirty-bitmaps"]));
-    Ok(all.filter_map(|bitmap| bitmap["name"].as_str()?.strip_prefix(BITMAP)?.parse().ok()).collect())
+    let all =
+        nodes.iter().filter(|node| node.node_name == disk.key.node()).flat_map(|node| &node.dirty_bitmaps);
+    Ok(all.filter_map(|bitmap| bitmap.name.strip_prefix(BITMAP)?.parse().ok()).collect())
 }
 
-fn bitmap(disk: &DiskNode, export: Uuid) -> Value {
-    json!({ "node": disk.key.node(), "name": format!("{BITMAP}{export}") })
+fn bitmap(disk: &DiskNode, export: Uuid) -> Bitmap {
+    Bitmap { node: disk.key.node(), name: format!("{BITMAP}{export}") }
 }
 
 async fn track(
@@ -56,11 +57,9 @@ async fn track(
     (export, kept): (Uuid, &[Uuid]),
 ) -> Result<(), HypervisorError> {
     for old in bitmaps(guest, client, disk).await?.into_iter().filter(|it| !kept.contains(it)) {
-        ask(guest, client, "block-dirty-bitmap-remove", bitmap(disk, old)).await?;
+        ask(guest, client, command::bitmap_remove(&bitmap(disk, old))).await?;
     }
-    let mut new = bitmap(disk, export);
-    new["granularity"] = json!(CAPTURE_GRANULARITY);
-    ask(guest, client, "block-dirty-bitmap-add", new).await.map(drop)
+    ask(guest, client, command::bitmap_add(&bitmap(disk, export), CAPTURE_GRANULARITY)).await
 }
 
 async fn listen(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
@@ -72,9 +71,7 @@ async fn listen(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     };
     let listener = bind().map_err(|error| file_error("create", path, error))?;
     client.pass_fd(LISTENER, listener.as_fd()).await.map_err(|error| failed(guest, error.to_string()))?;
-    ask(guest, client, "nbd-server-start", json!({ "addr": { "type": "fd", "data": { "str": LISTENER } } }))
-        .await
-        .map(drop)
+    ask(guest, client, command::nbd_server_start(LISTENER)).await
 }
 
 async fn export(
@@ -86,15 +83,12 @@ async fn export(
     let (view, known) = (nodes::name(nodes::VIEW, disk), bitmaps(guest, client, disk).await?);
     let since = since.filter(|it| known.contains(it));
     if let Some(since) = since {
-        let copy =
-            json!({ "node": view, "name": CHANGED, "granularity": CAPTURE_GRANULARITY, "disabled": true });
-        ask(guest, client, "block-dirty-bitmap-add", copy).await?;
-        let merge = json!({ "node": view, "target": CHANGED, "bitmaps": [bitmap(disk, since)] });
-        ask(guest, client, "block-dirty-bitmap-merge", merge).await?;
+        let copy = Bitmap { node: view.clone(), name: CHANGED.to_owned() };
+        ask(guest, client, command::bitmap_add_disabled(&copy, CAPTURE_GRANULARITY)).await?;
+        ask(guest, client, command::bitmap_merge(&copy, &[bitmap(disk, since)])).await?;
     }
     let bitmap = since.map(|_| CHANGED.to_owned());
-    let export = json!({ "type": "nbd", "id": view, "node-name": view, "bitmaps": bitmap.as_slice() });
-    ask(guest, client, "block-export-add", export).await?;
+    ask(guest, client, command::block_export_add(&view, bitmap.as_slice())).await?;
     Ok(NbdExport { socket: guest.files.capture.clone(), name: view, bitmap })
 }
 

@@ -20,19 +20,18 @@ mod nodes;
 use std::{fs::File, sync::Arc};
 
 use muster_host::error_chain;
-use serde_json::Value;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::{
-    super::HypervisorError,
     Qemu, block_jobs,
     graph::{self, DiskNode},
     guest::Guest,
 };
 use crate::{
     cancel::Cancel,
-    qmp::Qmp,
+    hypervisor::HypervisorError,
+    qmp::{Qmp, command},
     storage::{DiskStores, StorageError, Task, Volume},
 };
 
@@ -92,7 +91,7 @@ fn disk_error(guest: &Guest) -> impl Fn(StorageError) -> HypervisorError {
 
 /// Removes all that a snapshot put into a guest; where there is nothing, nothing is done.
 async fn clear(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let _refused_without_a_capture = client.execute("nbd-server-stop", Value::Null).await;
+    let _refused_without_a_capture = client.run(command::nbd_server_stop()).await;
     block_jobs::end(guest, client, RELEASED_JOBS).await?;
     nodes::remove(guest, client).await
 }

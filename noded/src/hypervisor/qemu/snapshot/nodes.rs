@@ -5,15 +5,17 @@
 
 use serde_json::{Value, json};
 
-use super::super::{
-    super::HypervisorError,
-    ask,
-    graph::{self, DiskNode, items},
-    guest::Guest,
-    stack::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT, Stack},
-};
 use crate::{
-    qmp::{Qmp, objects},
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            ask,
+            graph::{self, DiskNode},
+            guest::Guest,
+            stack::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT, Stack},
+        },
+    },
+    qmp::{Qmp, command, objects, reply::BlockNode},
     storage::DiskAddress,
 };
 
@@ -31,12 +33,12 @@ pub(super) fn name(prefix: &str, disk: &DiskNode) -> String {
 }
 
 /// Returns the names in a listing that start with a prefix.
-pub(super) fn named<'a>(list: &'a Value, key: &str, prefix: &str) -> Vec<&'a str> {
-    items(list).filter_map(|item| item[key].as_str()).filter(|name| name.starts_with(prefix)).collect()
+fn named<'a>(nodes: &'a [BlockNode], prefix: &str) -> Vec<&'a str> {
+    nodes.iter().map(|node| node.node_name.as_str()).filter(|name| name.starts_with(prefix)).collect()
 }
 
 async fn add(guest: &Guest, client: &Qmp, node: Value) -> Result<(), HypervisorError> {
-    ask(guest, client, "blockdev-add", node).await.map(drop)
+    ask(guest, client, command::blockdev_add(node)).await
 }
 
 /// Puts the two roots on top of a disk between which the filter will be.
@@ -79,7 +81,7 @@ pub(super) async fn activate(
 
 /// Whether a guest has any node of a snapshot.
 pub(super) async fn exist(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
-    Ok(!named(&graph::nodes(guest, client).await?, "node-name", PREFIX).is_empty())
+    Ok(!named(&graph::nodes(guest, client).await?, PREFIX).is_empty())
 }
 
 /// Removes the nodes of a snapshot at any stage, including those of earlier releases.
@@ -88,8 +90,8 @@ pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), Hypervisor
     delete_all(guest, client, &[VIEW]).await?;
     // An interruption can leave a filter beside its root, or a root above the device's node. Either is in the way below.
     let nodes = graph::nodes(guest, client).await?;
-    for node in [ROOT, FILTER, BASE].map(|prefix| named(&nodes, "node-name", prefix)).concat() {
-        let _refused_if_in_use = client.execute("blockdev-del", json!({ "node-name": node })).await;
+    for node in [ROOT, FILTER, BASE].map(|prefix| named(&nodes, prefix)).concat() {
+        let _refused_if_in_use = client.run(command::blockdev_del(node)).await;
     }
     for disk in graph::disks(guest, client).await? {
         for node in [ROOT, FILTER, BASE].map(|prefix| name(prefix, &disk)) {
@@ -104,8 +106,8 @@ pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), Hypervisor
 
 async fn delete_all(guest: &Guest, client: &Qmp, prefixes: &[&str]) -> Result<(), HypervisorError> {
     let nodes = graph::nodes(guest, client).await?;
-    for node in prefixes.iter().flat_map(|prefix| named(&nodes, "node-name", prefix)).collect::<Vec<_>>() {
-        ask(guest, client, "blockdev-del", json!({ "node-name": node })).await?;
+    for node in prefixes.iter().flat_map(|prefix| named(&nodes, prefix)).collect::<Vec<_>>() {
+        ask(guest, client, command::blockdev_del(node)).await?;
     }
     Ok(())
 }
@@ -120,11 +122,11 @@ mod tests {
     fn names_fit_into_qemu_and_no_prefix_contains_another() {
         let prefixes = [ROOT, FILTER, BASE, SCRATCH, VIEW];
         let key = graph::DiskKey::of(Uuid::nil());
-        let nodes: Value =
-            prefixes.iter().map(|prefix| json!({ "node-name": format!("{prefix}{key}") })).collect();
-        assert_eq!(named(&nodes, "node-name", PREFIX).len(), prefixes.len());
+        let nodes =
+            prefixes.map(|prefix| BlockNode { node_name: format!("{prefix}{key}"), ..BlockNode::default() });
+        assert_eq!(named(&nodes, PREFIX).len(), prefixes.len());
         for prefix in prefixes {
-            let found = named(&nodes, "node-name", prefix);
+            let found = named(&nodes, prefix);
             assert!(found.len() == 1 && found[0].len() <= 31, "{found:?}");
         }
     }

@@ -8,16 +8,14 @@ use muster_core::{
     devices::{BUS_SLOT_FIRST, Slot},
     spec::DiskSpec,
 };
-use serde_json::Value;
 use tokio::time::sleep;
 
-use super::super::{
-    graph::{DiskKey, items},
-    guest::Guest,
-};
 use crate::{
-    hypervisor::DiskStats,
-    qmp::{Qmp, QmpError},
+    hypervisor::{
+        DiskStats,
+        qemu::{graph::DiskKey, guest::Guest},
+    },
+    qmp::{Qmp, QmpError, command, reply::BlockStats},
 };
 
 /// The pause after the first query that QEMU does not answer, and its factor after each further one.
@@ -32,7 +30,7 @@ pub(super) async fn watch(guest: &Guest, period: Duration, store: impl Fn(Vec<Di
     let mut silence_pause = SILENCE_PAUSE;
     while let Some(client) = guest.qmp().await {
         if let Some(spec) = guest.spec().filter(|spec| spec.data_disks().next().is_some()) {
-            match client.execute("query-blockstats", Value::Null).await {
+            match client.run(command::query_blockstats()).await {
                 Ok(devices) => {
                     store(spec.data_disks().filter_map(|disk| disk_stats(disk, &devices)).collect());
                     silence_pause = SILENCE_PAUSE;
@@ -62,30 +60,29 @@ async fn wait_for_life(client: &Qmp, limit: Duration) {
 }
 
 /// Finds the counters of a disk in QEMU's answer; `None` if it has no device.
-fn disk_stats(disk: &DiskSpec, devices: &Value) -> Option<DiskStats> {
-    let find = |id: String| items(devices).find(|device| device_id(device) == Some(&id));
+fn disk_stats(disk: &DiskSpec, devices: &[BlockStats]) -> Option<DiskStats> {
+    let find = |id: String| devices.iter().find(|device| device_id(device) == Some(&id));
     let key = DiskKey::of(disk.volume.name);
     // A disk that was moved has kept the device of its first volume.
-    let uses_volume = |device: &&Value| {
-        std::iter::successors(Some(*device), |it| it.get("parent").or(it.get("backing")))
-            .any(|it| it["node-name"] == key.node())
+    let uses_volume = |device: &&BlockStats| {
+        std::iter::successors(Some(*device), |it| it.parent.as_deref().or(it.backing.as_deref()))
+            .any(|it| it.node_name == Some(key.node()))
     };
     let device = find(key.device())
         .or_else(|| find(released_id(disk)?))
-        .or_else(|| items(devices).find(uses_volume))?;
-    let counter = |name: &str| device["stats"][name].as_u64();
+        .or_else(|| devices.iter().find(uses_volume))?;
     Some(DiskStats {
         volume: disk.volume.name,
-        read_bytes: counter("rd_bytes")?,
-        written_bytes: counter("wr_bytes")?,
-        reads: counter("rd_operations")?,
-        writes: counter("wr_operations")?,
+        read_bytes: device.stats.rd_bytes,
+        written_bytes: device.stats.wr_bytes,
+        reads: device.stats.rd_operations,
+        writes: device.stats.wr_operations,
     })
 }
 
 /// Returns a device's id. QEMU names an IDE or SCSI disk by that, and a virtio disk by the path of its inner device.
-fn device_id(device: &Value) -> Option<&str> {
-    let name = device["qdev"].as_str()?;
+fn device_id(device: &BlockStats) -> Option<&str> {
+    let name = device.qdev.as_deref()?;
     name.strip_prefix("/machine/peripheral/").unwrap_or(name).split('/').next()
 }
 
@@ -112,7 +109,8 @@ mod tests {
         };
         let written = |qdev: &str| {
             let stats = json!({ "rd_bytes": 1, "wr_bytes": 4096, "rd_operations": 2, "wr_operations": 3 });
-            let devices = json!([{ "device": "" }, { "qdev": qdev, "stats": stats }]);
+            let devices = [json!({ "stats": stats }), json!({ "qdev": qdev, "stats": stats })]
+                .map(|device| serde_json::from_value(device).unwrap());
             disk_stats(&disk, &devices).map(|stats| stats.written_bytes)
         };
         let id = DiskKey::of(disk.volume.name).device();
