@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::files::sources;
+use super::files::{Source, sources, top};
 
 /// Crates with circles: how many modules are in one, and why. The numbers may only go down.
 const CIRCLES: [(&str, usize, &str); 2] = [
@@ -13,6 +13,9 @@ const CIRCLES: [(&str, usize, &str); 2] = [
 /// Directories that only group modules: those within form layers too.
 const GROUPS: [(&str, &str); 3] = [("master", "daemon"), ("master", "leader"), ("master", "pki")];
 
+/// A directory whose modules form layers, counting the paths in all their files.
+const QEMU: &str = "noded/src/hypervisor/qemu/";
+
 /// What each module uses of its own crate.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
@@ -20,6 +23,10 @@ type Uses = BTreeMap<String, BTreeSet<String>>;
 fn modules_do_not_use_each_other_in_circles() {
     let mut crates: BTreeMap<String, Uses> = BTreeMap::new();
     for source in sources("rs") {
+        if let Some(file) = source.path.strip_prefix(QEMU) {
+            let (module, used) = uses_within_qemu(file, &source);
+            crates.entry(QEMU.to_owned()).or_default().entry(module).or_default().extend(used);
+        }
         let Some((name, file)) = source.path.split_once("/src/") else { continue };
         let module = file.split('/').next().unwrap().trim_end_matches(".rs").to_owned();
         let code: Vec<&str> = source.product_lines().into_iter().map(|(_, line)| line).collect();
@@ -41,6 +48,7 @@ fn modules_do_not_use_each_other_in_circles() {
         }
         crates.entry(name.to_owned()).or_default().entry(module).or_default().extend(used);
     }
+    assert!(crates[QEMU]["mirror"].contains("stack"), "the imports in {QEMU} are not understood");
     for (name, uses) in &crates {
         let found: Vec<&String> =
             uses.keys().filter(|module| reachable(uses, module).contains(*module)).collect();
@@ -51,6 +59,39 @@ fn modules_do_not_use_each_other_in_circles() {
             "modules of {name} in circles: {found:?} (if they are fewer, lower the number)"
         );
     }
+}
+
+/// Returns the module of a file in [`QEMU`], and the others that it uses. Items of `mod.rs` count as `mod`.
+fn uses_within_qemu(file: &str, source: &Source) -> (String, Vec<String>) {
+    let module = file.split(['/', '.']).next().unwrap();
+    let code = Vec::from_iter(source.product_lines().into_iter().map(|(_, line)| line)).join(" ");
+    let parts = file.trim_end_matches(".rs").split('/').filter(|part| *part != "mod");
+    let up = if module == "mod" { "self::".to_owned() } else { "super::".repeat(parts.count()) };
+    let exists = |name: &str| top().join(QEMU).join(name).exists();
+    let used = paths(&code).into_iter().filter_map(|path| {
+        let inner = path.strip_prefix(&up).or(path.strip_prefix("crate::hypervisor::qemu::"))?;
+        let name = inner.split("::").next().filter(|name| *name != "super")?;
+        Some(if exists(name) || exists(&format!("{name}.rs")) { name } else { "mod" }.to_owned())
+    });
+    (module.to_owned(), used.filter(|used| used != module).collect())
+}
+
+/// Lists the paths in code, with the braces of imports expanded.
+fn paths(code: &str) -> Vec<String> {
+    let (mut prefixes, mut found) = (Vec::new(), Vec::new());
+    let ends_path = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+    for piece in code.split_inclusive(ends_path) {
+        let word = piece.trim_end_matches(ends_path);
+        if piece.ends_with("::{") {
+            prefixes.push(word);
+        } else if !word.is_empty() {
+            found.push(prefixes.concat() + word);
+        }
+        if piece.ends_with('}') {
+            prefixes.pop();
+        }
+    }
+    found
 }
 
 /// The first names of the paths after `prefix`: of one path, or of each in braces.

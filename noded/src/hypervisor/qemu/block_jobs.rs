@@ -5,7 +5,7 @@ use std::{future::ready, time::Duration};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{ask, guest::Guest};
+use super::guest::{Guest, ask};
 use crate::{
     hypervisor::HypervisorError,
     qmp::{

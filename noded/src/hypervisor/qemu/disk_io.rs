@@ -9,8 +9,9 @@ use muster_core::{
 };
 use serde_json::Value;
 
-use super::{PROGRAM, Qemu, files::GuestFiles};
+use super::{files::GuestFiles, probe::PROGRAM};
 use crate::{
+    guest_users::GuestUsers,
     process,
     serving::io_probe::{self, QemuProgram},
     storage::{DiskAddress, MIB},
@@ -64,26 +65,24 @@ impl Volume {
     }
 }
 
-impl Qemu {
-    /// Resolves `auto` for one disk on this node.
-    pub(super) async fn volume(
-        &self,
-        hv: &HvParams,
-        disk: &DiskSpec,
-        (address, bytes): (DiskAddress, u64),
-    ) -> Volume {
-        let limit = Some(disk.size_mib * MIB).filter(|size| disk.volume.info.is_some() && *size < bytes);
-        let mut volume = Volume { limit, ..Volume::buffered(address) };
-        // The firmware programs its store byte by byte, which only the page cache makes fast.
-        let stays_buffered = disk.is_firmware_store() || matches!(disk.slot, Some(Slot::Bus(_)));
-        if hv.disk_cache == DiskCache::Auto && !stays_buffered {
-            volume.auto_direct = io_probe::allows_direct(&volume.address).await;
-        }
-        if hv.disk_aio == DiskAio::Auto && volume.is_direct(hv) {
-            volume.auto_aio = io_probe::direct_aio(&self.users, disk.volume.name, PROBE).await;
-        }
-        volume
+/// Resolves `auto` for one disk on this node.
+pub(super) async fn resolve(
+    users: &GuestUsers,
+    hv: &HvParams,
+    disk: &DiskSpec,
+    (address, bytes): (DiskAddress, u64),
+) -> Volume {
+    let limit = Some(disk.size_mib * MIB).filter(|size| disk.volume.info.is_some() && *size < bytes);
+    let mut volume = Volume { limit, ..Volume::buffered(address) };
+    // The firmware programs its store byte by byte, which only the page cache makes fast.
+    let stays_buffered = disk.is_firmware_store() || matches!(disk.slot, Some(Slot::Bus(_)));
+    if hv.disk_cache == DiskCache::Auto && !stays_buffered {
+        volume.auto_direct = io_probe::allows_direct(&volume.address).await;
     }
+    if hv.disk_aio == DiskAio::Auto && volume.is_direct(hv) {
+        volume.auto_aio = io_probe::direct_aio(users, disk.volume.name, PROBE).await;
+    }
+    volume
 }
 
 /// Describes the I/O mode of the disks that a running guest started with, such as `direct, io_uring`.

@@ -11,6 +11,7 @@
 
 use std::{
     future::ready,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -18,14 +19,17 @@ use muster_core::{calls::DiskMove, spec::DiskSpec, storage::VolumeRef};
 use uuid::Uuid;
 
 use super::{
-    Qemu, ask,
     block_jobs::{self, LOOK_PERIOD, Limit, REQUEST_LIMIT},
-    file_error, gone,
-    graph::{self, DiskKey, DiskNode},
-    guest::Guest,
+    disk_key::DiskKey,
+    files::{file_error, gone},
+    graph::{self, DiskNode},
+    guest::{Guest, ask},
+    guests::Guests,
+    mirror,
     record::{Moving, read_record, write_record},
     run_state,
     stack::Stack,
+    volumes::Volumes,
 };
 use crate::{
     cancel::Cancel,
@@ -133,7 +137,50 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     ask(guest, client, run_state::stop()).await
 }
 
-impl Qemu {
+async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
+    let Some(moving) = read_record::<Moving>(&guest.files.moving)?.filter(|it| it.targets == targets(disks))
+    else {
+        return Ok(());
+    };
+    let client = guest.control().await?;
+    let stack = Stack::lock(guest, &client).await;
+    let open = graph::disks(guest, &client).await?;
+    for (old, new) in &disks.volumes {
+        if let Ok(source) = node_of(&open, *old) {
+            stack.detach_mirror(source, &job_id(new)).await?;
+        }
+    }
+    block_jobs::end(guest, &client, JOB).await?;
+    for (old, new) in &disks.volumes {
+        let (kept, closed) = match end {
+            MoveEnd::Commit => (new.name, *old),
+            MoveEnd::Abort => (*old, new.name),
+        };
+        let Ok(closed) = node_of(&open, closed) else { continue };
+        let kept = node_of(&open, kept)?;
+        stack.set_top(kept, &kept.key.node()).await?;
+        ask(guest, &client, command::blockdev_del(&closed.key.node())).await?;
+        let _separate_before_0_2_0 = client.run(command::blockdev_del(&closed.key.file_node())).await;
+    }
+    drop(stack);
+    if end == MoveEnd::Commit {
+        guest.publish_spec(|spec| disks.apply(spec))?;
+    }
+    if moving.paused {
+        guest.io_errors.allow_retries();
+        ask(guest, &client, run_state::cont()).await?;
+    }
+    gone(std::fs::remove_file(&guest.files.moving))
+        .map_err(|source| file_error("remove", &guest.files.moving, source))
+}
+
+/// QEMU's implementation of [`DiskMoves`].
+pub(super) struct DiskMover {
+    pub(super) guests: Arc<Guests>,
+    pub(super) volumes: Volumes,
+}
+
+impl DiskMover {
     /// Opens a disk's new volume and starts the copy, as far as an interrupted call has not.
     async fn begin_copy(
         &self,
@@ -149,10 +196,10 @@ impl Qemu {
             let disk =
                 spec.disks.iter().find(|disk| disk.volume.name == old).ok_or(HotplugError::NotOpen(old))?;
             let disk = DiskSpec { volume: new.clone(), ..disk.clone() };
-            self.remove_mirrors_of(guest, old).await?;
-            self.allow_writes(guest, &disk).await?;
+            mirror::remove_mirrors_of(guest, old).await?;
+            self.volumes.allow_writes(guest, &disk).await?;
             graph::inherit_device(guest, source, new.name)?;
-            ask(guest, client, command::blockdev_add(self.block_node(guest, &disk).await?)).await?;
+            ask(guest, client, command::blockdev_add(self.volumes.block_node(guest, &disk).await?)).await?;
         }
         if block_jobs::list(guest, client, &job).await?.is_empty() {
             let options = MirrorOptions {
@@ -167,47 +214,9 @@ impl Qemu {
         }
         Ok(())
     }
-
-    async fn settle(&self, guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
-        let Some(moving) =
-            read_record::<Moving>(&guest.files.moving)?.filter(|it| it.targets == targets(disks))
-        else {
-            return Ok(());
-        };
-        let client = Self::control(guest).await?;
-        let stack = Stack::lock(guest, &client).await;
-        let open = graph::disks(guest, &client).await?;
-        for (old, new) in &disks.volumes {
-            if let Ok(source) = node_of(&open, *old) {
-                stack.detach_mirror(source, &job_id(new)).await?;
-            }
-        }
-        block_jobs::end(guest, &client, JOB).await?;
-        for (old, new) in &disks.volumes {
-            let (kept, closed) = match end {
-                MoveEnd::Commit => (new.name, *old),
-                MoveEnd::Abort => (*old, new.name),
-            };
-            let Ok(closed) = node_of(&open, closed) else { continue };
-            let kept = node_of(&open, kept)?;
-            stack.set_top(kept, &kept.key.node()).await?;
-            ask(guest, &client, command::blockdev_del(&closed.key.node())).await?;
-            let _separate_before_0_2_0 = client.run(command::blockdev_del(&closed.key.file_node())).await;
-        }
-        drop(stack);
-        if end == MoveEnd::Commit {
-            self.change_spec(guest, |spec| disks.apply(spec))?;
-        }
-        if moving.paused {
-            guest.io_errors.allow_retries();
-            ask(guest, &client, run_state::cont()).await?;
-        }
-        gone(std::fs::remove_file(&guest.files.moving))
-            .map_err(|source| file_error("remove", &guest.files.moving, source))
-    }
 }
 
-impl DiskMoves for Qemu {
+impl DiskMoves for DiskMover {
     fn start_move(
         &self,
         disks: &DiskMove,
@@ -216,14 +225,14 @@ impl DiskMoves for Qemu {
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let instance = disks.instance;
-        let guest = self.guest(instance).ok_or(HypervisorError::NotRunning(instance))?;
-        self.runtime.block_on(async {
-            let client = Self::control(&guest).await?;
+        let guest = self.guests.get(instance).ok_or(HypervisorError::NotRunning(instance))?;
+        self.guests.runtime.block_on(async {
+            let client = guest.control().await?;
             match read_record::<Moving>(&guest.files.moving)? {
                 Some(other) if other.targets != targets(disks) => {
                     return Err(failed(&guest, "an earlier move of its disks has not ended".to_owned()));
                 }
-                Some(Moving { paused: true, .. }) => self.settle(&guest, disks, MoveEnd::Abort).await?,
+                Some(Moving { paused: true, .. }) => settle(&guest, disks, MoveEnd::Abort).await?,
                 Some(_) | None => {}
             }
             save(&guest, &Moving { targets: targets(disks), paused: false })?;
@@ -240,11 +249,11 @@ impl DiskMoves for Qemu {
     }
 
     fn end_move(&self, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
-        self.if_up(disks.instance, async |guest| self.settle(guest, disks, end).await)
+        self.guests.if_up(disks.instance, async |guest| settle(guest, disks, end).await)
     }
 
     fn targets(&self, instance: Uuid) -> Vec<Uuid> {
-        let guest = self.guest(instance).filter(|guest| !guest.has_ended());
+        let guest = self.guests.get_up(instance);
         guest
             .and_then(|guest| read_record::<Moving>(&guest.files.moving).ok()?)
             .map(|it| it.targets)

@@ -1,8 +1,13 @@
 //! The files of a guest: everything that outlives the daemon is found by the instance's uuid.
 
-use std::path::{Path, PathBuf};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use uuid::Uuid;
+
+use crate::hypervisor::HypervisorError;
 
 /// The paths of a guest's files. Names hold uuids only, never a name from outside.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,5 +94,16 @@ impl GuestFiles {
     /// All sockets; each path must fit into an address.
     pub(crate) fn sockets(&self) -> [&Path; 4] {
         [&self.control, &self.operator, &self.console, &self.agent]
+    }
+}
+
+pub(super) fn file_error(doing: &'static str, path: &Path, source: io::Error) -> HypervisorError {
+    HypervisorError::File { doing, path: path.to_owned(), source }
+}
+
+pub(super) fn gone(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Ok(()) | Err(_) => Ok(()),
     }
 }

@@ -13,51 +13,48 @@ use std::{
 use muster_core::{params::Firmware, spec::GuestSpec};
 
 use super::{
-    super::HypervisorError,
-    Qemu,
     argv::{StartMode, firmware::OVMF_CODE},
-    file_error,
-    files::GuestFiles,
+    files::{GuestFiles, file_error},
+    volumes::Volumes,
 };
+use crate::hypervisor::HypervisorError;
 
 const OVMF_VARS: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
 const STORE_BYTES: u64 = 1024 * 1024;
 /// The first sector of the template. It holds the firmware volume's header, so it is never zero in a store in use.
 const HEADER_BYTES: usize = 512;
 
-impl Qemu {
-    /// Provides the variable store of a UEFI guest. Does nothing for a BIOS guest.
-    pub(super) fn prepare_firmware(
-        &self,
-        guest: &GuestSpec,
-        mode: StartMode,
-        files: &GuestFiles,
-    ) -> Result<(), HypervisorError> {
-        match guest.hv.firmware {
-            Firmware::Bios => return Ok(()),
-            Firmware::Uefi => {}
-        }
-        let instance = guest.uuid;
-        let template = template(Path::new(OVMF_CODE), Path::new(OVMF_VARS))
-            .map_err(|words| HypervisorError::Start { instance, words })?;
-        let path = match (guest.firmware_store(), mode) {
-            // The source still owns the volume, and sends the content with the guest's memory.
-            (Some(_), StartMode::Incoming) => return Ok(()),
-            (Some(store), StartMode::Running | StartMode::Paused) => {
-                let address = self.disks.of_volume(&store.volume).and_then(|volume| volume.local_address());
-                address.map_err(|source| HypervisorError::Disk { instance, source })?.path().to_owned()
-            }
-            (None, StartMode::Running | StartMode::Paused | StartMode::Incoming) => {
-                self.users.write(instance, &files.efivars, &[])?;
-                let sized =
-                    File::options().write(true).open(&files.efivars).and_then(|it| it.set_len(STORE_BYTES));
-                sized.map_err(|source| file_error("resize", &files.efivars, source))?;
-                files.efivars.clone()
-            }
-        };
-        initialise(&path, &template)
-            .map_err(|source| file_error("initialise the UEFI variables in", &path, source))
+/// Provides the variable store of a UEFI guest. Does nothing for a BIOS guest.
+pub(super) fn prepare(
+    volumes: &Volumes,
+    guest: &GuestSpec,
+    mode: StartMode,
+    files: &GuestFiles,
+) -> Result<(), HypervisorError> {
+    match guest.hv.firmware {
+        Firmware::Bios => return Ok(()),
+        Firmware::Uefi => {}
     }
+    let instance = guest.uuid;
+    let template = template(Path::new(OVMF_CODE), Path::new(OVMF_VARS))
+        .map_err(|words| HypervisorError::Start { instance, words })?;
+    let path = match (guest.firmware_store(), mode) {
+        // The source still owns the volume, and sends the content with the guest's memory.
+        (Some(_), StartMode::Incoming) => return Ok(()),
+        (Some(store), StartMode::Running | StartMode::Paused) => {
+            let address = volumes.stores.of_volume(&store.volume).and_then(|volume| volume.local_address());
+            address.map_err(|source| HypervisorError::Disk { instance, source })?.path().to_owned()
+        }
+        (None, StartMode::Running | StartMode::Paused | StartMode::Incoming) => {
+            volumes.users.write(instance, &files.efivars, &[])?;
+            let sized =
+                File::options().write(true).open(&files.efivars).and_then(|it| it.set_len(STORE_BYTES));
+            sized.map_err(|source| file_error("resize", &files.efivars, source))?;
+            files.efivars.clone()
+        }
+    };
+    initialise(&path, &template)
+        .map_err(|source| file_error("initialise the UEFI variables in", &path, source))
 }
 
 /// Reads the template of the variables, after checking that the code is installed too.

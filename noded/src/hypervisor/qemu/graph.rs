@@ -1,13 +1,14 @@
 //! A guest's block graph: the node of each disk, and the nodes stacked on top of it, which [`super::stack`] changes.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    ask, file_error,
-    guest::Guest,
+    disk_key::DiskKey,
+    files::file_error,
+    guest::{Guest, ask},
     record::{read_record, write_record},
 };
 use crate::{
@@ -22,51 +23,8 @@ use crate::{
 const DEVICES: &str = "/machine/peripheral";
 /// The QOM path of the flash chip with the UEFI variables, which is a part of the machine.
 const FLASH_DEVICE: &str = "/machine/system.flash1";
-/// The key of the volume in that chip.
-const FLASH_KEY: &str = "efivars";
 /// The prefix of a snapshot's view, which is above its filter but not in the path of the guest's requests.
 pub(super) const SNAPSHOT_VIEW: &str = "snap-view";
-/// The name of a block node has at most 31 characters, which leaves this many for a [`DiskKey`].
-const KEY_DIGITS: usize = 20;
-
-/// The part that the names of a disk's block nodes, device and jobs have in common: the end of its volume's UUID, or
-/// its index in a guest that a release before 0.2.0 started, or [`FLASH_KEY`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct DiskKey(String);
-
-impl DiskKey {
-    pub(super) fn of(volume: Uuid) -> Self {
-        let digits = volume.simple().to_string();
-        DiskKey(digits[digits.len() - KEY_DIGITS..].to_owned())
-    }
-
-    /// Returns the key of a UEFI variable store that the guest uses.
-    pub(super) fn flash() -> Self {
-        DiskKey(FLASH_KEY.to_owned())
-    }
-
-    pub(super) fn is_flash(&self) -> bool {
-        self.0 == FLASH_KEY
-    }
-
-    pub(super) fn node(&self) -> String {
-        format!("disk{self}")
-    }
-
-    pub(super) fn file_node(&self) -> String {
-        format!("disk{self}-file")
-    }
-
-    pub(super) fn device(&self) -> String {
-        format!("vd-disk{self}")
-    }
-}
-
-impl fmt::Display for DiskKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 /// A disk that QEMU has open.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,8 +42,7 @@ pub(super) struct DiskNode {
 impl DiskNode {
     /// Whether it is this volume.
     pub(super) fn is(&self, disk: Uuid) -> bool {
-        self.key.0 == DiskKey::of(disk).0
-            || (self.key.0.len() < KEY_DIGITS && self.address.contains(&disk.to_string()))
+        self.key.0 == DiskKey::of(disk).0 || (self.key.is_short() && self.address.contains(&disk.to_string()))
     }
 }
 

@@ -7,8 +7,8 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use super::{
-    Qemu,
     guest::{Guest, State},
+    guests::Guests,
 };
 use crate::{
     hypervisor::{AgentError, GuestAgents, GuestInterface},
@@ -38,11 +38,11 @@ pub(super) async fn check_port(guest: &Guest, limit: Duration) -> Option<Result<
     })
 }
 
-impl GuestAgents for Qemu {
+impl GuestAgents for Guests {
     fn interfaces(&self, instance: Uuid) -> BoxFuture<'_, Option<Result<Vec<GuestInterface>, AgentError>>> {
         Box::pin(async move {
             let started = Instant::now();
-            let guest = self.guest(instance)?;
+            let guest = self.get(instance)?;
             Some(match check_port(&guest, QUERY_LIMIT).await? {
                 Ok(()) => guest.agent.interfaces(QUERY_LIMIT.saturating_sub(started.elapsed())).await,
                 Err(error) => Err(error),

@@ -5,59 +5,38 @@
 
 use std::time::Duration;
 
-use muster_host::{FileError, MODE_PRIVATE, error_chain, remove_file_durably, write_atomic};
+use muster_host::{MODE_PRIVATE, error_chain, write_atomic};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use uuid::Uuid;
 
 use super::{
-    super::HypervisorError,
-    MIRRORS_LIMIT, Qemu,
     guest::{Guest, State},
     record::Ended,
-    shutdown,
+    shutdown::{self, MIRRORS_LIMIT},
 };
+use crate::hypervisor::HypervisorError;
 
 /// A guest that is paused for this long is forced off. One whose migration was just canceled resumes sooner.
 const PAUSE_LIMIT: Duration = Duration::from_secs(2);
 const PAUSE_POLL: Duration = Duration::from_millis(100);
 
-impl Qemu {
-    /// Records that a guest that is up is being shut down for its host.
-    pub(in crate::hypervisor) fn begin_host_shutdown(&self, instance: Uuid) {
-        if let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) {
-            mark(&guest);
-        }
+/// Returns whether the guest has shut down, rather than being forced off.
+pub(super) async fn shut_down(guest: &Guest, limit: Duration) -> Result<bool, HypervisorError> {
+    let deadline = Instant::now() + limit;
+    mark(guest);
+    guest.end_reboot();
+    tokio::select! {
+        _timed_out = timeout_at(deadline, shutdown::shut_down(guest, limit)) => {}
+        () = stays_paused(guest) => {}
     }
-
-    /// Removes that record of a guest that is still up.
-    pub(in crate::hypervisor) fn abandon_host_shutdown(&self, instance: Uuid) -> Result<(), FileError> {
-        let guest = self.guest(instance).filter(|guest| !guest.has_ended() && was_cause(guest));
-        guest.map_or(Ok(()), |guest| remove_file_durably(&guest.files.host_shutdown))
+    if !guest.has_ended() {
+        let _stale_if_late = timeout(MIRRORS_LIMIT, shutdown::end_mirrors_in_order(guest)).await;
     }
-
-    /// Returns whether the guest has shut down, rather than being forced off.
-    pub(super) async fn shut_down_for_host(
-        &self,
-        guest: &Guest,
-        limit: Duration,
-    ) -> Result<bool, HypervisorError> {
-        let deadline = Instant::now() + limit;
-        mark(guest);
-        guest.end_reboot();
-        tokio::select! {
-            _timed_out = timeout_at(deadline, shutdown::shut_down(guest, limit)) => {}
-            () = stays_paused(guest) => {}
-        }
-        if !guest.has_ended() {
-            let _stale_if_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(guest)).await;
-        }
-        Self::force(guest).await?;
-        Ok(guest.state() == State::Ended(Ended::ShutDown))
-    }
+    shutdown::force(guest).await?;
+    Ok(guest.state() == State::Ended(Ended::ShutDown))
 }
 
 /// A full disk must not keep a guest from being shut down.
-fn mark(guest: &Guest) {
+pub(super) fn mark(guest: &Guest) {
     if !was_cause(guest)
         && let Err(error) = write_atomic(&guest.files.host_shutdown, b"", MODE_PRIVATE)
     {

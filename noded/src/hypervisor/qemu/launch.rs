@@ -6,46 +6,121 @@ use muster_core::{
     params::Accel,
     spec::{GuestSpec, Layout, Machine},
 };
-use muster_host::{OpenFiles, Process};
-use tokio::time::sleep;
+use muster_host::{OpenFiles, Process, error_chain};
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use super::{
-    super::{HypervisorError, StartRequest},
-    PROGRAM, Qemu, SOCKET_PATH_BYTES_MAX,
     argv::{self, Resources, Sockets, StartMode, nics::TapFds},
-    file_error,
-    files::GuestFiles,
-    probe,
+    disk_io,
+    files::{GuestFiles, file_error},
+    firmware,
+    guest::{Guest, SERVE_LIMIT, status},
+    guests::Guests,
+    hotplug, io_retry,
+    machine::MachineTypeCache,
+    media, monitor,
+    probe::{self, PROGRAM},
+    quiesce,
     record::Record,
-    vnc,
+    released,
+    replicas::Records,
+    shutdown::{self, MIRRORS_LIMIT},
+    snapshot, stats, vnc,
+    volumes::Volumes,
 };
 use crate::{
     cancel::Cancel,
     guest_users::{GuestProgram, listen},
+    hypervisor::{HypervisorError, StartRequest},
     network::{self, Routing},
-    process, program_log,
+    process,
+    program_log::{self, tail},
+    qmp::reply::VmStatus,
 };
 
+/// The longest path of a socket: what its address has room for, without the NUL at the end.
+const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// Between two looks whether QEMU runs: what prepares its start takes some milliseconds.
 const BEGUN_AGAIN: Duration = Duration::from_millis(1);
 
-impl Qemu {
+/// The part that adds guests to the registry: new ones, and those of an earlier daemon.
+pub(super) struct Launcher {
+    pub(super) guests: Arc<Guests>,
+    pub(super) volumes: Volumes,
+    pub(super) records: Arc<Records>,
+    pub(super) machine_types: MachineTypeCache,
+    /// Called at each change of a guest's state.
+    pub(super) changed: Arc<dyn Fn() + Send + Sync>,
+}
+
+impl Launcher {
+    /// Takes a guest over from an earlier daemon.
+    pub(super) fn find(&self, instance: Uuid) -> Result<(), HypervisorError> {
+        let files = self.guests.files(instance);
+        let record = match Record::read(&files, |old| released::upgrade_record(&self.volumes, &files, &old)) {
+            Ok(record) => record,
+            // With the stand-in below, the master could have a healthy guest killed.
+            Err(error) if !error.is_damage() => return Err(error.into()),
+            Err(error) => {
+                let error = error_chain(&error);
+                tracing::error!(guest = %instance, error, "cannot read a guest's record");
+                Some(Record::salvage(&files, instance))
+            }
+        };
+        match record {
+            Some(record) => snapshot::clear_leftovers(self.adopt(files, record), self.volumes.stores.clone()),
+            // The daemon died before there was a process.
+            None => self.guests.forget(instance)?,
+        }
+        Ok(())
+    }
+
+    fn adopt(&self, files: GuestFiles, record: Record) -> Arc<Guest> {
+        let guest = monitor::watch(files, record, Arc::clone(&self.records), Arc::clone(&self.changed));
+        if !guest.has_ended() {
+            tokio::spawn(hotplug::watch(Arc::clone(&guest)));
+            tokio::spawn(io_retry::auto_resume(Arc::clone(&guest), self.volumes.stores.clone()));
+            tokio::spawn(stats::watch(Arc::clone(&guest)));
+            quiesce::recover(&guest);
+        }
+        self.guests.insert(Arc::clone(&guest));
+        guest
+    }
+
+    /// Launches a guest; one that does not start is forgotten.
+    pub(super) async fn launch_or_none(
+        &self,
+        request: &StartRequest,
+        begin: StartMode,
+        cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        let launched = self.launch(request, begin, cancel).await;
+        if launched.is_err() {
+            match self.guests.get(request.guest.uuid) {
+                Some(guest) => shutdown::remove(&self.guests, &guest).await?,
+                None => self.guests.forget(request.guest.uuid)?,
+            }
+        }
+        launched
+    }
+
     /// Starts QEMU and waits until it has told what it does.
-    pub(super) async fn launch(
+    async fn launch(
         &self,
         request: &StartRequest,
         begin: StartMode,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let instance = request.guest.uuid;
-        let files = self.files(instance);
+        let files = self.guests.files(instance);
         for socket in files.sockets() {
             if socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
                 let path = socket.to_owned();
                 return Err(HypervisorError::SocketPath { path, bytes_max: SOCKET_PATH_BYTES_MAX });
             }
         }
-        let machine = self.machine(&request.guest).await?;
+        let machine = self.machine_types.resolve(&self.volumes.users, &request.guest).await?;
         fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         self.records.break_off(instance, |_| true)?;
         let (record, mut process) = self.execute(request, machine, begin, &files).await?;
@@ -64,7 +139,7 @@ impl Qemu {
             process.exit()
         });
         let guest = self.adopt(files, record);
-        self.serves(&guest, cancel).await
+        serves(&guest, cancel).await
     }
 
     /// Hands over all that the guest needs, and executes QEMU.
@@ -83,12 +158,12 @@ impl Qemu {
             .map_err(refused)?;
         let (mut disks, mut sizes) = (Vec::new(), Vec::new());
         for disk in &guest.disks {
-            let (address, bytes) = self.give_disk(instance, disk)?;
-            disks.push(self.volume(&guest.hv, disk, (address, bytes)).await);
+            let (address, bytes) = self.volumes.give_disk(instance, disk)?;
+            disks.push(disk_io::resolve(&self.volumes.users, &guest.hv, disk, (address, bytes)).await);
             sizes.push(bytes);
         }
         for path in [&files.pid, &files.console_log] {
-            self.users.make(instance, path)?;
+            self.volumes.users.make(instance, path)?;
         }
         let mut open = OpenFiles::default();
         let sockets = Sockets {
@@ -97,11 +172,11 @@ impl Qemu {
             console: listen(&files.console, &mut open)?,
             agent: guest.hv.use_guest_agent.then(|| listen(&files.agent, &mut open)).transpose()?,
         };
-        let kernel = self.lend_kernel(request, &mut open)?;
-        let cdroms = self.lend_cdroms(guest, &mut open)?;
+        let kernel = media::lend_kernel(&self.volumes.users, request, &mut open)?;
+        let cdroms = media::lend_cdroms(&self.volumes.users, guest, &mut open)?;
         let vnc = vnc::prepare(guest, files, &mut open).await?;
-        self.write_seed(guest, files)?;
-        self.prepare_firmware(guest, begin, files)?;
+        media::write_seed(&self.volumes.users, guest, files)?;
+        firmware::prepare(&self.volumes, guest, begin, files)?;
         let mut layout = argv::layout::of(guest);
         let taps = connect_nics(guest, machine.accel, &mut layout, begin, &mut open).await?;
         let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc };
@@ -123,7 +198,7 @@ impl Qemu {
             files: open,
             log: &log,
         };
-        let process = self.users.spawn_growable(instance, program);
+        let process = self.volumes.users.spawn_growable(instance, program);
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))
     }
 }
@@ -152,4 +227,54 @@ async fn connect_nics(
         taps.push(Some(TapFds { queues: pass(tap.queues), vhost: pass(tap.vhost) }));
     }
     Ok(taps)
+}
+
+/// Waits until a guest that was started has told what it does.
+async fn serves(guest: &Guest, cancel: &Cancel) -> Result<(), HypervisorError> {
+    let instance = guest.instance;
+    let failed = |words: String| HypervisorError::Start { instance, words };
+    tokio::select! {
+        served = timeout(SERVE_LIMIT, guest.qmp()) => match served {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(failed(format!("{PROGRAM} exited{}", tail(&guest.files.log)))),
+            Err(_) => {
+                let seconds = SERVE_LIMIT.as_secs();
+                let output = tail(&guest.files.log);
+                Err(failed(format!("it did not respond on its control socket within {seconds} s{output}")))
+            }
+        },
+        () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
+    }
+}
+
+/// Whether a guest that was started before runs.
+pub(super) async fn still_runs(guest: &Guest, cancel: &Cancel) -> Result<bool, HypervisorError> {
+    if guest.has_ended() {
+        return Ok(false);
+    }
+    match serves(guest, cancel).await {
+        Ok(()) => Ok(true),
+        // It has shut down at this moment.
+        Err(HypervisorError::Start { .. }) if guest.has_ended() => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether a guest that is up is the one that is to be: no earlier one, none that awaits another's state, and none
+/// that has just shut down.
+pub(super) async fn is_current_generation(
+    guest: &Guest,
+    request: &StartRequest,
+) -> Result<bool, HypervisorError> {
+    if guest.generation < request.guest.generation {
+        tracing::warn!(guest = %request.guest.uuid, "killing a stale guest before starting it again");
+        return Ok(false);
+    }
+    let client = guest.control().await?;
+    let status = status(guest, &client).await?;
+    if status == VmStatus::Shutdown {
+        // Its mirrors are being ended in order.
+        let _forced_where_late = timeout(MIRRORS_LIMIT, guest.ended()).await;
+    }
+    Ok(!matches!(status, VmStatus::Inmigrate | VmStatus::Shutdown))
 }

@@ -18,19 +18,25 @@ mod sending;
 mod switchover;
 mod takeover;
 
-use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use muster_core::calls::MigrationLimits;
 use uuid::Uuid;
 
 use self::switchover::give_up;
-use super::{
-    super::{Destination, HypervisorError, LiveMigration, StartRequest},
-    Qemu,
-    guest::Guest,
-    machine,
+use super::{guest::Guest, guests::Guests, launch::Launcher, machine};
+use crate::{
+    cancel::Cancel,
+    guest_users::GuestUsers,
+    hypervisor::{Destination, HypervisorError, LiveMigration, StartRequest},
+    program_log::tail,
+    progress::ProgressFn,
 };
-use crate::{cancel::Cancel, program_log::tail, progress::ProgressFn};
 
 pub(super) use self::receive::{receiver_output, resume};
 
@@ -41,7 +47,16 @@ fn refused(guest: &Guest, why: impl Into<String>) -> HypervisorError {
     HypervisorError::Move { instance: guest.instance, why: why.into() }
 }
 
-impl Qemu {
+/// QEMU's implementation of [`LiveMigration`].
+pub(super) struct Migrations {
+    pub(super) guests: Arc<Guests>,
+    pub(super) launcher: Arc<Launcher>,
+    pub(super) users: GuestUsers,
+    /// The link to the directory with this node's data certificate.
+    pub(super) certificates: PathBuf,
+}
+
+impl Migrations {
     /// Runs a part that gives up when it is told to.
     fn until_told<T>(
         &self,
@@ -49,21 +64,16 @@ impl Qemu {
         cancel: &Cancel,
         part: impl Future<Output = Result<T, HypervisorError>>,
     ) -> Result<T, HypervisorError> {
-        self.runtime.block_on(async {
+        self.guests.runtime.block_on(async {
             tokio::select! {
                 done = part => done,
                 () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
             }
         })
     }
-
-    pub(super) fn guest_up(&self, instance: Uuid) -> Result<Arc<Guest>, HypervisorError> {
-        let guest = self.guest(instance).filter(|guest| !guest.has_ended());
-        guest.ok_or(HypervisorError::NotRunning(instance))
-    }
 }
 
-impl LiveMigration for Qemu {
+impl LiveMigration for Migrations {
     fn receive(
         &self,
         request: &StartRequest,
@@ -75,7 +85,7 @@ impl LiveMigration for Qemu {
         let mut request = request.clone();
         machine::accept_cpu(&mut request.guest, ignore_cpu_mismatch)?;
         // Cancelled in its middle it leaves no guest: it waits for nothing but the start, which is.
-        self.runtime.block_on(self.receive_here(&request, peer, listen, cancel))
+        self.guests.runtime.block_on(self.receive_here(&request, peer, listen, cancel))
     }
 
     fn send(
@@ -86,11 +96,11 @@ impl LiveMigration for Qemu {
         tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
-        let guest = self.guest_up(instance)?;
+        let guest = self.guests.require_up(instance)?;
         let sent = self.until_told(instance, cancel, self.send_away(&guest, to, limits, tell));
         if sent.is_err() && !guest.has_ended() {
             let keeping =
-                self.runtime.block_on(async { give_up(&guest, &*Self::control(&guest).await?).await });
+                self.guests.runtime.block_on(async { give_up(&guest, &*guest.control().await?).await });
             if let Err(error) = keeping {
                 tracing::warn!(guest = %instance, %error, "a guest whose migration failed may be left paused");
             }
@@ -110,7 +120,7 @@ impl LiveMigration for Qemu {
     ) -> Result<Vec<String>, HypervisorError> {
         let instance = request.guest.uuid;
         self.abort_takeover(instance, monitor)?;
-        let taken = self.runtime.block_on(self.pull(request, monitor, tell, cancel));
+        let taken = self.guests.runtime.block_on(self.pull(request, monitor, tell, cancel));
         // The guest must not wait for the master's undo, which reports a failure of this.
         if taken.is_err() {
             let _repeated_by_the_undo = self.abort_takeover(instance, monitor);
@@ -119,17 +129,17 @@ impl LiveMigration for Qemu {
     }
 
     fn abort_takeover(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError> {
-        self.runtime.block_on(self.abort_pull(instance, monitor))
+        self.guests.runtime.block_on(self.abort_pull(instance, monitor))
     }
 
     fn finish(&self, instance: Uuid, _cancel: &Cancel) -> Result<(), HypervisorError> {
-        let Some(guest) = self.guest(instance) else { return Ok(()) };
+        let Some(guest) = self.guests.get(instance) else { return Ok(()) };
         // Once it is told to go nothing may break it off: it has limits of its own.
-        self.runtime.block_on(self.finish_here(&guest))
+        self.guests.runtime.block_on(self.finish_here(&guest))
     }
 
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError> {
-        let Some(guest) = self.guest(instance).filter(|guest| !guest.has_ended()) else { return Ok(()) };
-        self.until_told(instance, cancel, async { give_up(&guest, &*Self::control(&guest).await?).await })
+        let Some(guest) = self.guests.get_up(instance) else { return Ok(()) };
+        self.until_told(instance, cancel, async { give_up(&guest, &*guest.control().await?).await })
     }
 }

@@ -17,7 +17,8 @@ use muster_core::{
 use muster_host::{find_program, lock, output_of};
 use muster_node::cpu_model;
 
-use super::{super::HypervisorError, PROGRAM, Qemu, probe};
+use super::probe::{self, PROGRAM};
+use crate::{guest_users::GuestUsers, hypervisor::HypervisorError};
 
 /// QEMU lists its machine types within a moment, and within some seconds on a node that swaps.
 const LIST_LIMIT: Duration = Duration::from_secs(30);
@@ -61,6 +62,39 @@ impl MachineTypeCache {
         }
         *lock(&self.0) = Some((executable, Arc::clone(&types)));
         Ok(types)
+    }
+
+    /// Returns the machine of a guest: the one that it has already, if this node can provide it, or a new one.
+    pub(super) async fn resolve(
+        &self,
+        users: &GuestUsers,
+        guest: &GuestSpec,
+    ) -> Result<Machine, HypervisorError> {
+        let refused = |words| HypervisorError::Start { instance: guest.uuid, words };
+        let types = self.get(Path::new(PROGRAM)).await;
+        let types = types.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?;
+        let wanted = guest.machine.as_ref().map_or(guest.hv.machine_version.as_str(), |it| &it.machine_type);
+        let Some(machine_type) = types.get(wanted).cloned() else {
+            let newest = ["q35", "pc"].iter().filter_map(|alias| Some(types.get(*alias)?.as_str()));
+            let newest = newest.collect::<Vec<_>>().join(" and ");
+            let advice = match guest.machine {
+                Some(_) => "migrate to a node with another QEMU version, or fail the instance over",
+                None => "change the hypervisor parameter machine_version",
+            };
+            return Err(refused(format!(
+                "this node's QEMU does not have the machine type {wanted} (its newest are {newest}); {advice}"
+            )));
+        };
+        let accel = probe::accel(guest.hv.accelerator(), users);
+        let Some(machine) = &guest.machine else {
+            let (cpu, mirrors_host) = cpu(&guest.hv.cpu_type, accel);
+            return Ok(Machine { accel, machine_type, cpu, host_cpu: mirrors_host.then(cpu_model) });
+        };
+        if machine.accel == Accel::Kvm && (accel != Accel::Kvm || !probe::has_kvm_device()) {
+            let advice = "migrate to a node with KVM, or fail the instance over";
+            return Err(refused(format!("it runs with KVM, which this node cannot use; {advice}")));
+        }
+        Ok(Machine { machine_type, ..machine.clone() })
     }
 }
 
@@ -106,37 +140,6 @@ pub(super) fn accept_cpu(guest: &mut GuestSpec, ignore_mismatch: bool) -> Result
     }
     *there = here;
     Ok(())
-}
-
-impl Qemu {
-    /// Returns the machine of a guest: the one that it has already, if this node can provide it, or a new one.
-    pub(super) async fn machine(&self, guest: &GuestSpec) -> Result<Machine, HypervisorError> {
-        let refused = |words| HypervisorError::Start { instance: guest.uuid, words };
-        let types = self.machine_types.get(Path::new(PROGRAM)).await;
-        let types = types.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?;
-        let wanted = guest.machine.as_ref().map_or(guest.hv.machine_version.as_str(), |it| &it.machine_type);
-        let Some(machine_type) = types.get(wanted).cloned() else {
-            let newest = ["q35", "pc"].iter().filter_map(|alias| Some(types.get(*alias)?.as_str()));
-            let newest = newest.collect::<Vec<_>>().join(" and ");
-            let advice = match guest.machine {
-                Some(_) => "migrate to a node with another QEMU version, or fail the instance over",
-                None => "change the hypervisor parameter machine_version",
-            };
-            return Err(refused(format!(
-                "this node's QEMU does not have the machine type {wanted} (its newest are {newest}); {advice}"
-            )));
-        };
-        let accel = probe::accel(guest.hv.accelerator(), &self.users);
-        let Some(machine) = &guest.machine else {
-            let (cpu, mirrors_host) = cpu(&guest.hv.cpu_type, accel);
-            return Ok(Machine { accel, machine_type, cpu, host_cpu: mirrors_host.then(cpu_model) });
-        };
-        if machine.accel == Accel::Kvm && (accel != Accel::Kvm || !probe::has_kvm_device()) {
-            let advice = "migrate to a node with KVM, or fail the instance over";
-            return Err(refused(format!("it runs with KVM, which this node cannot use; {advice}")));
-        }
-        Ok(Machine { machine_type, ..machine.clone() })
-    }
 }
 
 #[cfg(test)]

@@ -6,62 +6,66 @@ use muster_core::spec::GuestSpec;
 use muster_host::OpenFiles;
 
 use super::{
-    super::{Boot, HypervisorError, StartRequest},
-    Qemu, argv, file_error,
-    files::GuestFiles,
+    argv,
+    files::{GuestFiles, file_error},
 };
-use crate::host_files;
+use crate::{
+    guest_users::GuestUsers,
+    host_files,
+    hypervisor::{Boot, HypervisorError, StartRequest},
+};
 
-impl Qemu {
-    /// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.
-    pub(super) fn lend_kernel(
-        &self,
-        request: &StartRequest,
-        open: &mut OpenFiles,
-    ) -> Result<Option<Boot>, HypervisorError> {
-        let guest = &request.guest;
-        let Some(boot) = argv::boot::kernel(&guest.hv, request.boot.as_ref()) else { return Ok(None) };
-        let mut lend = |parameter: &str, path: &Path| match guest.hv.kernel_path {
-            Some(_) => self.lend_host_file(guest, parameter, path, open),
-            None => Ok(self.users.lend(path, open)?),
-        };
-        let kernel = lend("kernel_path", &boot.kernel)?;
-        let initrd = boot.initrd.as_ref().map(|initrd| lend("initrd_path", initrd)).transpose()?;
-        Ok(Some(Boot { kernel, initrd, append: boot.append }))
-    }
+/// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.
+pub(super) fn lend_kernel(
+    users: &GuestUsers,
+    request: &StartRequest,
+    open: &mut OpenFiles,
+) -> Result<Option<Boot>, HypervisorError> {
+    let guest = &request.guest;
+    let Some(boot) = argv::boot::kernel(&guest.hv, request.boot.as_ref()) else { return Ok(None) };
+    let mut lend = |parameter: &str, path: &Path| match guest.hv.kernel_path {
+        Some(_) => lend_host_file(users, guest, parameter, path, open),
+        None => Ok(users.lend(path, open)?),
+    };
+    let kernel = lend("kernel_path", &boot.kernel)?;
+    let initrd = boot.initrd.as_ref().map(|initrd| lend("initrd_path", initrd)).transpose()?;
+    Ok(Some(Boot { kernel, initrd, append: boot.append }))
+}
 
-    /// Opens the images of both CD-ROM drives, and returns the paths under which QEMU finds them.
-    pub(super) fn lend_cdroms(
-        &self,
-        guest: &GuestSpec,
-        open: &mut OpenFiles,
-    ) -> Result<[Option<PathBuf>; 2], HypervisorError> {
-        let mut lent = [None, None];
-        for drive in argv::media::drives(&guest.hv) {
-            lent[drive.index] = Some(self.lend_host_file(guest, drive.parameter, drive.image, open)?);
-        }
-        Ok(lent)
+/// Opens the images of both CD-ROM drives, and returns the paths under which QEMU finds them.
+pub(super) fn lend_cdroms(
+    users: &GuestUsers,
+    guest: &GuestSpec,
+    open: &mut OpenFiles,
+) -> Result<[Option<PathBuf>; 2], HypervisorError> {
+    let mut lent = [None, None];
+    for drive in argv::media::drives(&guest.hv) {
+        lent[drive.index] = Some(lend_host_file(users, guest, drive.parameter, drive.image, open)?);
     }
+    Ok(lent)
+}
 
-    /// Writes the cloud-init seed of a guest that has one. It may hold secrets.
-    pub(super) fn write_seed(&self, guest: &GuestSpec, files: &GuestFiles) -> Result<(), HypervisorError> {
-        let Some(seed) = &guest.cloud_init else { return Ok(()) };
-        let image =
-            crate::seed::image(guest, seed).map_err(|source| file_error("build", &files.seed, source))?;
-        Ok(self.users.write(guest.uuid, &files.seed, &image)?)
-    }
+/// Writes the cloud-init seed of a guest that has one. It may hold secrets.
+pub(super) fn write_seed(
+    users: &GuestUsers,
+    guest: &GuestSpec,
+    files: &GuestFiles,
+) -> Result<(), HypervisorError> {
+    let Some(seed) = &guest.cloud_init else { return Ok(()) };
+    let image = crate::seed::image(guest, seed).map_err(|source| file_error("build", &files.seed, source))?;
+    Ok(users.write(guest.uuid, &files.seed, &image)?)
+}
 
-    fn lend_host_file(
-        &self,
-        guest: &GuestSpec,
-        parameter: &str,
-        path: &Path,
-        open: &mut OpenFiles,
-    ) -> Result<PathBuf, HypervisorError> {
-        let file = host_files::open(path, &guest.path_roots).map_err(|why| HypervisorError::Start {
-            instance: guest.uuid,
-            words: format!("cannot use {parameter}={}: {why}", path.display()),
-        })?;
-        Ok(self.users.lend_open(file, path, open)?)
-    }
+fn lend_host_file(
+    users: &GuestUsers,
+    guest: &GuestSpec,
+    parameter: &str,
+    path: &Path,
+    open: &mut OpenFiles,
+) -> Result<PathBuf, HypervisorError> {
+    let file = host_files::open(path, &guest.path_roots).map_err(|why| HypervisorError::Start {
+        instance: guest.uuid,
+        words: format!("cannot use {parameter}={}: {why}", path.display()),
+    })?;
+    Ok(users.lend_open(file, path, open)?)
 }

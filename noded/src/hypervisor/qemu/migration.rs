@@ -2,7 +2,7 @@
 
 use muster_core::calls::MigrationLimits;
 
-use super::{ask, guest::Guest, status};
+use super::guest::{Guest, ask, status};
 use crate::{
     hypervisor::HypervisorError,
     qmp::{

@@ -7,6 +7,7 @@ use muster_node::kvm_is_usable;
 
 use crate::guest_users::GuestUsers;
 
+pub(super) const PROGRAM: &str = "qemu-system-x86_64";
 const KVM: &str = "/dev/kvm";
 
 /// Resolves `auto` to the best accelerator of this host.

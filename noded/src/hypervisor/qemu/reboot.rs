@@ -14,7 +14,10 @@ use tokio::{
 };
 
 use super::{
-    Qemu, argv::machine::reboot_action, ask, file_error, guest::Guest, io_errors, run_state, shutdown,
+    argv::machine::reboot_action,
+    files::file_error,
+    guest::{Guest, ask},
+    io_retry, run_state, shutdown,
 };
 use crate::{
     cancel::Cancel,
@@ -51,7 +54,7 @@ pub(super) async fn restore_action(guest: &Guest, client: &Qmp) -> Result<(), Qm
 pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
     let instance = guest.instance;
     let client = tokio::select! {
-        client = Qemu::control(guest) => client?,
+        client = guest.control() => client?,
         () = cancel.told() => return Err(HypervisorError::Cancelled(instance)),
     };
     let rebooting = async {
@@ -73,7 +76,7 @@ pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
 }
 
 async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), HypervisorError> {
-    io_errors::retry(guest, client).await?;
+    io_retry::retry(guest, client).await?;
     if !limit.is_zero() {
         guest.begin_reboot().map_err(|source| file_error("write", &guest.files.rebooting, source))?;
         let mut restarts = guest.restarts();
@@ -81,7 +84,7 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
             _ = restarts.changed() => return Ok(()),
             () = guest.ended() => return Err(HypervisorError::NotRunning(guest.instance)),
             never = shutdown::request(guest, limit) => match never {},
-            error = io_errors::stays_paused(guest) => return Err(error),
+            error = io_retry::stays_paused(guest) => return Err(error),
             () = sleep(limit) => {}
         }
     }

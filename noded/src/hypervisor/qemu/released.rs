@@ -18,11 +18,12 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
-    Qemu, argv,
+    argv,
     files::GuestFiles,
     guest::Guest,
     probe,
     record::{Ended, Record},
+    volumes::Volumes,
 };
 use crate::{
     process,
@@ -58,38 +59,31 @@ enum NicV1 {
     Bridge(String),
 }
 
-impl Qemu {
-    /// Converts a record of version 1. A guest whose QEMU has exited gets no devices.
-    pub(super) fn upgrade_record(&self, files: &GuestFiles, old: &RecordV1) -> Record {
-        let arguments = process::arguments(&files.pid).unwrap_or_default();
-        let mut spec = reconstruct(old, &arguments, |name| self.find_volume(name));
-        // The record has the result, not the request, which was `auto` unless that would have had another result.
-        if let (Some(spec), Some(accel)) = (&mut spec, old.accel)
-            && accel != probe::accel(Accel::Auto, &self.users)
-        {
-            spec.hv.accel = accel;
-        }
-        if let Some(spec) = &mut spec
-            && let (Some(nic), Some(tap)) = (spec.nics.first(), tap_name(files, &arguments))
-        {
-            let mut layout = argv::layout::of(spec);
-            layout.taps.insert(nic.id, tap);
-            spec.layout = Some(Box::new(layout));
-        }
-        Record {
-            instance: old.instance,
-            generation: old.generation,
-            spec: spec.map(Arc::new),
-            ended: old.ended,
-        }
+/// Converts a record of version 1. A guest whose QEMU has exited gets no devices.
+pub(super) fn upgrade_record(volumes: &Volumes, files: &GuestFiles, old: &RecordV1) -> Record {
+    let arguments = process::arguments(&files.pid).unwrap_or_default();
+    let mut spec = reconstruct(old, &arguments, |name| find_volume(volumes, name));
+    // The record has the result, not the request, which was `auto` unless that would have had another result.
+    if let (Some(spec), Some(accel)) = (&mut spec, old.accel)
+        && accel != probe::accel(Accel::Auto, &volumes.users)
+    {
+        spec.hv.accel = accel;
     }
+    if let Some(spec) = &mut spec
+        && let (Some(nic), Some(tap)) = (spec.nics.first(), tap_name(files, &arguments))
+    {
+        let mut layout = argv::layout::of(spec);
+        layout.taps.insert(nic.id, tap);
+        spec.layout = Some(Box::new(layout));
+    }
+    Record { instance: old.instance, generation: old.generation, spec: spec.map(Arc::new), ended: old.ended }
+}
 
-    /// Returns a volume with its pool, and its size in MiB.
-    fn find_volume(&self, name: Uuid) -> (VolumeRef, u64) {
-        let found = self.disks.of(name).ok();
-        let size = found.as_ref().and_then(|volume| volume.size().ok());
-        (found.map_or(name.into(), |volume| volume.reference), size.unwrap_or_default().div_ceil(MIB))
-    }
+/// Returns a volume with its pool, and its size in MiB.
+fn find_volume(volumes: &Volumes, name: Uuid) -> (VolumeRef, u64) {
+    let found = volumes.stores.of(name).ok();
+    let size = found.as_ref().and_then(|volume| volume.size().ok());
+    (found.map_or(name.into(), |volume| volume.reference), size.unwrap_or_default().div_ceil(MIB))
 }
 
 /// Replaces the alias in a reconstructed specification with the machine type that QEMU runs.

@@ -6,11 +6,11 @@ use muster_host::error_chain;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Qemu, ask, file_error, gone,
-    guest::Guest,
-    io_errors, live_migration,
+    files::{file_error, gone},
+    guest::{Guest, ask, status},
+    io_retry, live_migration,
     migration::{Migration, Stage},
-    run_state, status,
+    run_state,
 };
 use crate::{
     cancel::Cancel,
@@ -48,7 +48,7 @@ pub(super) async fn for_start(guest: &Guest, cancel: &Cancel) -> Result<(), Hype
 }
 
 async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
-    let client = Qemu::control(guest).await?;
+    let client = guest.control().await?;
     let before = status(guest, &client).await?;
     let resume = async {
         if before == VmStatus::Suspended {
@@ -63,7 +63,7 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
     if matches!(before, VmStatus::IoError | VmStatus::Inmigrate | VmStatus::Postmigrate)
         || guest.io_errors.cause().is_some()
     {
-        io_errors::confirm(guest, &client, resume).await
+        io_retry::confirm(guest, &client, resume).await
     } else {
         resume.await
     }

@@ -6,22 +6,25 @@ use std::os::{fd::AsFd, unix::net::UnixStream};
 
 use uuid::Uuid;
 
-use super::{Qemu, ask, guest::Guest};
+use super::{
+    guest::{Guest, ask},
+    guests::Guests,
+};
 use crate::{
     hypervisor::{HypervisorError, Screens},
     qmp::command,
 };
 
-impl Screens for Qemu {
+impl Screens for Guests {
     fn screen(&self, instance: Uuid) -> Result<UnixStream, HypervisorError> {
-        let guest = self.guest(instance).ok_or(HypervisorError::NotRunning(instance))?;
+        let guest = self.get(instance).ok_or(HypervisorError::NotRunning(instance))?;
         self.runtime.block_on(connect(&guest))
     }
 }
 
 async fn connect(guest: &Guest) -> Result<UnixStream, HypervisorError> {
     let instance = guest.instance;
-    let client = Qemu::control(guest).await?;
+    let client = guest.control().await?;
     // Without a VNC server, `add_client` succeeds and the connection stays silent.
     let servers = ask(guest, &client, command::query_vnc_servers()).await?;
     if servers.is_empty() {

@@ -4,15 +4,21 @@
 use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
 use tokio::time::{sleep, timeout};
-use uuid::Uuid;
 
-use super::{MIRRORS_LIMIT, Qemu, guest::Guest, guest_agents::check_port, io_errors, run_state, status};
+use super::{
+    guest::{Guest, status},
+    guest_agents::check_port,
+    guests::Guests,
+    io_retry, run_state,
+};
 use crate::{
     hypervisor::{HypervisorError, IoError},
     process,
     qmp::{command, reply::VmStatus},
 };
 
+/// How long the mirrors of a guest that is stopped by force may take to end: long enough for a peer that hangs to be cut off.
+pub(super) const MIRRORS_LIMIT: Duration = Duration::from_secs(10);
 /// The interval between requests: a guest that is still booting misses them.
 const REQUEST_AGAIN: Duration = Duration::from_secs(5);
 /// The agent's head start over the power button, which does no harm to a shutdown in progress.
@@ -60,89 +66,86 @@ pub(super) async fn shut_down(guest: &Guest, limit: Duration) {
 async fn try_to_shut_down(guest: &Guest, limit: Duration) {
     tokio::select! {
         () = guest.ended() => {}
-        _cause = io_errors::stays_paused(guest) => {}
+        _cause = io_retry::stays_paused(guest) => {}
         never = request(guest, limit) => match never {},
     }
 }
 
-impl Qemu {
-    /// Shuts a guest down within the limit, or else forces it off. Returns the I/O error for which it was paused then.
-    pub(super) async fn power_off(
-        guest: &Guest,
-        limit: Duration,
-    ) -> Result<Option<IoError>, HypervisorError> {
-        guest.end_reboot();
-        if !limit.is_zero() && Self::can_follow(guest).await {
-            let _forced_where_late = timeout(limit, try_to_shut_down(guest, limit)).await;
-        }
-        let mut unwritten = None;
-        if !guest.has_ended() {
-            tracing::info!(guest = %guest.instance, "a guest did not shut down; forcing it off");
-            let _not_clean_where_late = timeout(MIRRORS_LIMIT, Self::end_mirrors_in_order(guest)).await;
-            unwritten = guest.io_errors.cause();
-        }
-        Self::force(guest).await.map(|()| unwritten)
+/// Shuts a guest down within the limit, or else forces it off. Returns the I/O error for which it was paused then.
+pub(super) async fn power_off(guest: &Guest, limit: Duration) -> Result<Option<IoError>, HypervisorError> {
+    guest.end_reboot();
+    if !limit.is_zero() && can_follow(guest).await {
+        let _forced_where_late = timeout(limit, try_to_shut_down(guest, limit)).await;
     }
-
-    /// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
-    pub(super) async fn can_follow(guest: &Guest) -> bool {
-        let asked = async { status(guest, &*Self::control(guest).await?).await };
-        asked.await.is_ok_and(|status| {
-            !matches!(status, VmStatus::Prelaunch | VmStatus::Inmigrate | VmStatus::Postmigrate)
-        })
+    let mut unwritten = None;
+    if !guest.has_ended() {
+        tracing::info!(guest = %guest.instance, "a guest did not shut down; forcing it off");
+        let _not_clean_where_late = timeout(MIRRORS_LIMIT, end_mirrors_in_order(guest)).await;
+        unwritten = guest.io_errors.cause();
     }
+    force(guest).await.map(|()| unwritten)
+}
 
-    /// Pauses a guest that is about to be forced off and ends its mirrors, so that its replicas count as identical.
-    ///
-    /// A write that failed may have changed a part of the disk, and none of the replica. The mirrors of such a guest are
-    /// left as in a crash: the replicas have every acknowledged write, but are not identical.
-    pub(super) async fn end_mirrors_in_order(guest: &Guest) {
-        guest.io_errors.suspend_retries().await;
-        if guest.mirrors.is_idle(guest) {
-            return;
+/// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
+async fn can_follow(guest: &Guest) -> bool {
+    let asked = async { status(guest, &*guest.control().await?).await };
+    asked.await.is_ok_and(|status| {
+        !matches!(status, VmStatus::Prelaunch | VmStatus::Inmigrate | VmStatus::Postmigrate)
+    })
+}
+
+/// Pauses a guest that is about to be forced off and ends its mirrors, so that its replicas count as identical.
+///
+/// A write that failed may have changed a part of the disk, and none of the replica. The mirrors of such a guest are
+/// left as in a crash: the replicas have every acknowledged write, but are not identical.
+pub(super) async fn end_mirrors_in_order(guest: &Guest) {
+    guest.io_errors.suspend_retries().await;
+    if guest.mirrors.is_idle(guest) {
+        return;
+    }
+    if let Some(client) = guest.qmp().await
+        && client.run(run_state::stop()).await.is_ok()
+        && matches!(io_retry::refresh(guest, &client).await, Ok(None))
+    {
+        guest.has_halted.store(true, Ordering::SeqCst);
+        guest.mirrors.end_in_order(guest, &client).await;
+    }
+}
+
+/// Ends QEMU, whatever the guest does.
+pub(super) async fn force(guest: &Guest) -> Result<(), HypervisorError> {
+    let quit = async {
+        if let Some(client) = guest.qmp().await {
+            let _ends_before_it_answers = client.run(command::quit()).await;
         }
-        if let Some(client) = guest.qmp().await
-            && client.run(run_state::stop()).await.is_ok()
-            && matches!(io_errors::refresh(guest, &client).await, Ok(None))
-        {
-            guest.has_halted.store(true, Ordering::SeqCst);
-            guest.mirrors.end_in_order(guest, &client).await;
-        }
+        guest.ended().await;
+    };
+    let instance = guest.instance;
+    if timeout(QUIT_LIMIT, quit).await.is_err() {
+        tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
     }
+    killed(guest).await
+}
 
-    pub(in crate::hypervisor) fn has_halted(&self, instance: Uuid) -> bool {
-        self.guest(instance).is_some_and(|guest| guest.has_halted.load(Ordering::SeqCst))
-    }
-
-    /// Ends QEMU, whatever the guest does.
-    pub(super) async fn force(guest: &Guest) -> Result<(), HypervisorError> {
-        let quit = async {
-            if let Some(client) = guest.qmp().await {
-                let _ends_before_it_answers = client.run(command::quit()).await;
+/// Ends QEMU without asking it.
+pub(super) async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
+    let instance = guest.instance;
+    let killing = async {
+        // Also one that was not known to run: it was being started when an earlier daemon died.
+        while process::find(&guest.files.pid).is_some() {
+            if let Err(error) = process::kill(&guest.files.pid) {
+                tracing::warn!(guest = %instance, %error, "cannot kill QEMU");
             }
-            guest.ended().await;
-        };
-        let instance = guest.instance;
-        if timeout(QUIT_LIMIT, quit).await.is_err() {
-            tracing::warn!(guest = %instance, "QEMU did not quit on request; killing it");
+            sleep(GONE_AGAIN).await;
         }
-        Self::killed(guest).await
-    }
+        guest.ended().await;
+    };
+    let seconds = QUIT_LIMIT.as_secs();
+    timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
+}
 
-    /// Ends QEMU without asking it.
-    pub(super) async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
-        let instance = guest.instance;
-        let killing = async {
-            // Also one that was not known to run: it was being started when an earlier daemon died.
-            while process::find(&guest.files.pid).is_some() {
-                if let Err(error) = process::kill(&guest.files.pid) {
-                    tracing::warn!(guest = %instance, %error, "cannot kill QEMU");
-                }
-                sleep(GONE_AGAIN).await;
-            }
-            guest.ended().await;
-        };
-        let seconds = QUIT_LIMIT.as_secs();
-        timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
-    }
+/// Forces a guest off and forgets it.
+pub(super) async fn remove(guests: &Guests, guest: &Guest) -> Result<(), HypervisorError> {
+    force(guest).await?;
+    guests.forget(guest.instance)
 }

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
 use super::{
-    ask, block_jobs,
+    block_jobs,
     graph::{self, DiskNode, Graph},
-    guest::Guest,
+    guest::{Guest, ask},
 };
 use crate::{
     hypervisor::HypervisorError,

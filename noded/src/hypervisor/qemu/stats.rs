@@ -5,12 +5,8 @@
 //! - [`block`]: the counters of the disks, from QEMU. A QEMU that hangs keeps its last ones.
 
 mod block;
-mod procfs;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use muster_host::{ProcessId, lock};
 use tokio::{
@@ -19,27 +15,17 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use self::procfs::ProcessUsage;
 use super::{
-    super::{DiskStats, GuestStats, NicStats},
-    guest::Guest,
+    guest::{Guest, Sample},
+    procfs,
 };
-use crate::{network::tap_name, process};
+use crate::{hypervisor::GuestStats, network::tap_name, process};
 
 /// Half of the longest time between two state reports, so that each has new counters.
 const PERIOD: Duration = Duration::from_secs(5);
 
 /// A search reads all of `/proc`, and a restarted daemon needs one for each guest, so they take turns.
 static SEARCH: Semaphore = Semaphore::const_new(1);
-
-/// The last sample of a guest.
-#[derive(Default)]
-pub(crate) struct Sample {
-    /// With the uptime at which it was read.
-    process: Mutex<Option<(ProcessUsage, Duration)>>,
-    disks: Mutex<Vec<DiskStats>>,
-    nics: Mutex<Vec<NicStats>>,
-}
 
 /// Returns the counters of a guest that is up, without waiting for it.
 pub(super) fn report(guest: &Guest) -> Option<GuestStats> {

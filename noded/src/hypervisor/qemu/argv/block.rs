@@ -3,8 +3,10 @@
 use muster_core::params::{DiskDiscard, HvParams};
 use serde_json::{Value, json};
 
-use super::super::{disk_io::Volume, graph::DiskKey};
-use crate::qmp::objects;
+use crate::{
+    hypervisor::qemu::{disk_io::Volume, disk_key::DiskKey},
+    qmp::objects,
+};
 
 /// Describes a disk's block node, with the node of its file inside, so that one command adds or deletes both.
 pub(in super::super) fn node(hv: &HvParams, key: &DiskKey, volume: &Volume) -> Value {

@@ -7,10 +7,8 @@ use muster_core::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    super::{disk_io::Volume, graph::DiskKey},
-    Line, block, boot, layout, pci,
-};
+use super::{Line, block, boot, layout, pci};
+use crate::hypervisor::qemu::{disk_io::Volume, disk_key::DiskKey};
 
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, layout: &Layout, volumes: &[Volume]) {
     if guest.hv.disk_type == DiskType::ScsiHd {

@@ -6,7 +6,8 @@ use muster_core::{
 };
 use serde_json::json;
 
-use super::{super::graph::DiskKey, Line, Resources, disks, text};
+use super::{Line, Resources, disks, text};
+use crate::hypervisor::qemu::disk_key::DiskKey;
 
 pub(in super::super) const OVMF_CODE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
 const CODE_NODE: &str = "ovmf-code";

@@ -11,11 +11,11 @@ use crate::{
         HotplugError, HypervisorError,
         hotplug_rules::disk_label,
         qemu::{
-            Qemu,
             argv::{self, layout},
             graph::{self, DiskNode},
             run_state,
             stack::Stack,
+            volumes::Volumes,
         },
     },
     qmp::command,
@@ -28,73 +28,71 @@ async fn node(devices: &Devices<'_>, volume: Uuid) -> Result<DiskNode, Hyperviso
     Ok(open.into_iter().find(|node| node.is(volume)).ok_or(HotplugError::NotOpen(volume))?)
 }
 
-impl Qemu {
-    pub(super) async fn plug_disk(
-        &self,
-        devices: &Devices<'_>,
-        disk: &DiskSpec,
-    ) -> Result<(), HypervisorError> {
-        let (spec, node) = (devices.spec()?, node(devices, disk.volume.name).await?);
-        let slot = disk.slot.ok_or(HotplugError::NotOpen(disk.volume.name))?;
-        self.allow_writes(devices.guest, disk).await?;
-        let layout = layout::with_disk(&spec, disk.id)?;
-        let mut device = argv::disks::device(&spec, disk, slot, layout::placement(&layout, disk.id));
-        devices.save(|spec| {
-            spec.layout = Some(Box::new(layout.clone()));
-            HotplugChange::PlugDisk { disk: Box::new(disk.clone()) }.apply(spec);
-        })?;
-        // Writes to the disk's own node would bypass its mirror.
-        let stack = Stack::lock(devices.guest, devices.client).await;
-        device["drive"] = json!(stack.top(&node).await?);
-        devices.ask(command::device_add(device)).await
-    }
+pub(super) async fn plug(
+    volumes: &Volumes,
+    devices: &Devices<'_>,
+    disk: &DiskSpec,
+) -> Result<(), HypervisorError> {
+    let (spec, node) = (devices.spec()?, node(devices, disk.volume.name).await?);
+    let slot = disk.slot.ok_or(HotplugError::NotOpen(disk.volume.name))?;
+    volumes.allow_writes(devices.guest, disk).await?;
+    let layout = layout::with_disk(&spec, disk.id)?;
+    let mut device = argv::disks::device(&spec, disk, slot, layout::placement(&layout, disk.id));
+    devices.save(|spec| {
+        spec.layout = Some(Box::new(layout.clone()));
+        HotplugChange::PlugDisk { disk: Box::new(disk.clone()) }.apply(spec);
+    })?;
+    // Writes to the disk's own node would bypass its mirror.
+    let stack = Stack::lock(devices.guest, devices.client).await;
+    device["drive"] = json!(stack.top(&node).await?);
+    devices.ask(command::device_add(device)).await
+}
 
-    /// Grows a disk whose volume may be larger than the disk. QEMU notifies the guest only of a resize, and cannot resize a
-    /// node with a size limit. The limit is therefore lifted for a moment, in which the guest must not read the size.
-    async fn grow_within_volume(
-        &self,
-        devices: &Devices<'_>,
-        disk: &DiskSpec,
-        top: &str,
-    ) -> Result<(), HypervisorError> {
-        let (_, whole) = self.give_disk(devices.guest.instance, disk)?;
-        let mut limited = self.block_node(devices.guest, disk).await?;
-        limited["file"] = limited["file"]["node-name"].clone();
-        let mut unlimited = limited.clone();
-        let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
-        let resize = async {
-            devices.ask(command::blockdev_reopen(&[unlimited])).await?;
-            devices.ask(command::block_resize(top, whole)).await
-        };
-        if !has_limit {
-            return resize.await;
-        }
-        devices.ask(run_state::stop()).await?;
-        let resized = resize.await.and(devices.ask(command::blockdev_reopen(&[limited])).await);
-        resized.and(devices.ask(run_state::cont()).await)
+/// Grows a disk whose volume may be larger than the disk. QEMU notifies the guest only of a resize, and cannot resize a
+/// node with a size limit. The limit is therefore lifted for a moment, in which the guest must not read the size.
+async fn grow_within_volume(
+    volumes: &Volumes,
+    devices: &Devices<'_>,
+    disk: &DiskSpec,
+    top: &str,
+) -> Result<(), HypervisorError> {
+    let (_, whole) = volumes.give_disk(devices.guest.instance, disk)?;
+    let mut limited = volumes.block_node(devices.guest, disk).await?;
+    limited["file"] = limited["file"]["node-name"].clone();
+    let mut unlimited = limited.clone();
+    let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
+    let resize = async {
+        devices.ask(command::blockdev_reopen(&[unlimited])).await?;
+        devices.ask(command::block_resize(top, whole)).await
+    };
+    if !has_limit {
+        return resize.await;
     }
+    devices.ask(run_state::stop()).await?;
+    let resized = resize.await.and(devices.ask(command::blockdev_reopen(&[limited])).await);
+    resized.and(devices.ask(run_state::cont()).await)
+}
 
-    pub(super) async fn grow_disk(
-        &self,
-        devices: &Devices<'_>,
-        volume: Uuid,
-        size_mib: u64,
-    ) -> Result<(), HypervisorError> {
-        let (spec, node) = (devices.spec()?, node(devices, volume).await?);
-        let disk = spec.disks.iter().find(|disk| disk.volume.name == volume);
-        let disk = disk.ok_or(HotplugError::NotOpen(volume))?;
-        let bytes = self.allow_writes(devices.guest, disk).await?;
-        if bytes / MIB < size_mib {
-            return Err(HotplugError::NotGrown { volume, bytes, size_mib }.into());
-        }
-        let stack = Stack::lock(devices.guest, devices.client).await;
-        let top = stack.top(&node).await?;
-        if disk.volume.info.is_some() {
-            return self.grow_within_volume(devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
-        }
-        // QEMU truncates the file to the size that it is given, so that is the file's own.
-        devices.ask(command::block_resize(&top, bytes)).await
+pub(super) async fn grow(
+    volumes: &Volumes,
+    devices: &Devices<'_>,
+    volume: Uuid,
+    size_mib: u64,
+) -> Result<(), HypervisorError> {
+    let (spec, node) = (devices.spec()?, node(devices, volume).await?);
+    let disk = spec.disks.iter().find(|disk| disk.volume.name == volume);
+    let disk = disk.ok_or(HotplugError::NotOpen(volume))?;
+    let bytes = volumes.allow_writes(devices.guest, disk).await?;
+    if bytes / MIB < size_mib {
+        return Err(HotplugError::NotGrown { volume, bytes, size_mib }.into());
     }
+    let stack = Stack::lock(devices.guest, devices.client).await;
+    let top = stack.top(&node).await?;
+    if disk.volume.info.is_some() {
+        return grow_within_volume(volumes, devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
+    }
+    // QEMU truncates the file to the size that it is given, so that is the file's own.
+    devices.ask(command::block_resize(&top, bytes)).await
 }
 
 pub(super) async fn unplug(

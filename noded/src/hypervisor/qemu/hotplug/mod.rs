@@ -21,7 +21,11 @@ use muster_core::{calls::HotplugChange, spec::GuestSpec};
 use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
-use super::{Qemu, ask, file_error, guest::Guest, status};
+use super::{
+    files::file_error,
+    guest::{Guest, ask, status},
+    volumes::Volumes,
+};
 use crate::{
     cancel::Cancel,
     hypervisor::{HotplugError, HypervisorError, hotplug_rules::Action},
@@ -87,46 +91,44 @@ impl<'a> Devices<'a> {
     }
 }
 
-impl Qemu {
-    pub(super) async fn change_devices(
-        &self,
-        guest: &Guest,
-        change: &HotplugChange,
-        cancel: &Cancel,
-    ) -> Result<(), HypervisorError> {
-        let client = Self::control(guest).await?;
-        let devices = Devices::lock(guest, &client).await;
-        reconcile(&devices).await?;
-        let changed = self.change_locked(&devices, change, cancel).await;
-        let reconciled = reconcile(&devices).await;
-        (self.changed)();
-        changed.and(reconciled)
-    }
+pub(super) async fn change_devices(
+    volumes: &Volumes,
+    guest: &Guest,
+    change: &HotplugChange,
+    cancel: &Cancel,
+) -> Result<(), HypervisorError> {
+    let client = guest.control().await?;
+    let devices = Devices::lock(guest, &client).await;
+    reconcile(&devices).await?;
+    let changed = change_locked(volumes, &devices, change, cancel).await;
+    let reconciled = reconcile(&devices).await;
+    (guest.changed)();
+    changed.and(reconciled)
+}
 
-    async fn change_locked(
-        &self,
-        devices: &Devices<'_>,
-        change: &HotplugChange,
-        cancel: &Cancel,
-    ) -> Result<(), HypervisorError> {
-        let spec = devices.spec()?;
-        if requests::note(&devices.guest.files, &spec, change)? == requests::Call::Undo {
-            return Ok(());
-        }
-        let action = Action::of(&spec, change)?;
-        if action.involves_guest() && status(devices.guest, devices.client).await? != VmStatus::Running {
-            return Err(HotplugError::Paused.into());
-        }
-        match action {
-            Action::Record => {}
-            Action::PlugDisk(disk) => self.plug_disk(devices, disk).await?,
-            Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,
-            Action::GrowDisk { volume, size_mib } => self.grow_disk(devices, volume, size_mib).await?,
-            Action::PlugNic { index, nic } => nics::plug(devices, index, nic).await?,
-            Action::UnplugNic(nic) => return nics::unplug(devices, nic, cancel).await,
-            Action::RewireNic { index, old, new } => nics::rewire(&spec, index, old, new).await?,
-            Action::ReplaceNic { index, old, new } => nics::replace(devices, index, old, new, cancel).await?,
-        }
-        devices.save(|spec| change.apply(spec))
+async fn change_locked(
+    volumes: &Volumes,
+    devices: &Devices<'_>,
+    change: &HotplugChange,
+    cancel: &Cancel,
+) -> Result<(), HypervisorError> {
+    let spec = devices.spec()?;
+    if requests::note(&devices.guest.files, &spec, change)? == requests::Call::Undo {
+        return Ok(());
     }
+    let action = Action::of(&spec, change)?;
+    if action.involves_guest() && status(devices.guest, devices.client).await? != VmStatus::Running {
+        return Err(HotplugError::Paused.into());
+    }
+    match action {
+        Action::Record => {}
+        Action::PlugDisk(disk) => disks::plug(volumes, devices, disk).await?,
+        Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,
+        Action::GrowDisk { volume, size_mib } => disks::grow(volumes, devices, volume, size_mib).await?,
+        Action::PlugNic { index, nic } => nics::plug(devices, index, nic).await?,
+        Action::UnplugNic(nic) => return nics::unplug(devices, nic, cancel).await,
+        Action::RewireNic { index, old, new } => nics::rewire(&spec, index, old, new).await?,
+        Action::ReplaceNic { index, old, new } => nics::replace(devices, index, old, new, cancel).await?,
+    }
+    devices.save(|spec| change.apply(spec))
 }

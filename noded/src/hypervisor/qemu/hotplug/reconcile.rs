@@ -29,11 +29,11 @@ use crate::{
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keeps the specification true when the guest releases a device after the call has given up. Ends with the guest.
-pub(in super::super) async fn watch(guest: Arc<Guest>, changed: Arc<dyn Fn() + Send + Sync>) {
+pub(in super::super) async fn watch(guest: Arc<Guest>) {
     let mut last_error = String::new();
     while let Some(client) = guest.qmp().await {
         let followed = tokio::select! {
-            followed = follow(&guest, &client, &*changed) => followed,
+            followed = follow(&guest, &client) => followed,
             () = guest.ended() => return,
         };
         let error = followed.err().map(|error| error_chain(&error)).unwrap_or_default();
@@ -47,17 +47,13 @@ pub(in super::super) async fn watch(guest: Arc<Guest>, changed: Arc<dyn Fn() + S
 }
 
 /// Reconciles now and after each deletion, until the connection ends.
-async fn follow(
-    guest: &Guest,
-    client: &Qmp,
-    changed: &(dyn Fn() + Send + Sync),
-) -> Result<(), HypervisorError> {
+async fn follow(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     let mut events = client.events();
     loop {
         let before = guest.spec();
         let reconciled = reconcile(&Devices::lock(guest, client).await).await;
         if guest.spec() != before {
-            changed();
+            (guest.changed)();
         }
         reconciled?;
         tokio::select! {

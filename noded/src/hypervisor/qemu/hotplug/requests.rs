@@ -9,11 +9,12 @@ use muster_core::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::super::{
-    super::HypervisorError,
-    file_error,
-    files::GuestFiles,
-    record::{read_record, write_record},
+use crate::hypervisor::{
+    HypervisorError,
+    qemu::{
+        files::{GuestFiles, file_error},
+        record::{read_record, write_record},
+    },
 };
 
 /// The purpose of a request to release a NIC.

@@ -4,7 +4,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::{
-    hypervisor::{IoError, qemu::graph::DiskKey},
+    hypervisor::{IoError, qemu::disk_key::DiskKey},
     qmp::{
         Event,
         reply::{BlockDevice, IoStatus, Medium},

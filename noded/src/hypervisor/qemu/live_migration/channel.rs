@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
+use super::Migrations;
 use crate::{
     hypervisor::{
         HypervisorError,
-        qemu::{Qemu, ask, guest::Guest},
+        qemu::guest::{Guest, ask},
     },
     qmp::{
         Qmp, command,
@@ -22,7 +23,7 @@ use crate::{
 /// QEMU, whose return path reads the session in a second thread. NBD connections have one thread, and keep the faster AES.
 const TLS_PRIORITY: &str = "NORMAL:-CIPHER-ALL:+CHACHA20-POLY1305";
 
-impl Qemu {
+impl Migrations {
     /// Makes credentials out of the node's certificate as it is now.
     pub(super) async fn make_credentials(
         &self,

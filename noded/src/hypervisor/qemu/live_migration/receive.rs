@@ -6,21 +6,20 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    LOOK_PERIOD,
+    LOOK_PERIOD, Migrations,
     channel::{port, renew_object, set_capabilities, uri},
     refused,
 };
 use crate::{
     cancel::Cancel,
     hypervisor::{
-        HypervisorError,
+        HypervisorError, StartRequest,
         qemu::{
-            Qemu, StartRequest,
             argv::StartMode,
-            ask, file_error, gone,
-            guest::Guest,
+            files::{file_error, gone},
+            guest::{Guest, ask, status},
             record::{read_record, write_record},
-            run_state, status,
+            run_state, shutdown,
         },
     },
     program_log::{last_lines, tail},
@@ -46,7 +45,7 @@ struct Incoming {
 
 /// Makes a guest compute that was started paused or has arrived.
 pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
-    let client = Qemu::control(guest).await?;
+    let client = guest.control().await?;
     let deadline = Instant::now() + ARRIVAL_LIMIT;
     loop {
         match status(guest, &client).await? {
@@ -84,7 +83,7 @@ pub(crate) fn receiver_output(guest: &Guest) -> Option<String> {
     (!output.is_empty()).then(|| format!("the receiving QEMU said: {output}"))
 }
 
-impl Qemu {
+impl Migrations {
     /// The port at which a guest already awaits this peer.
     async fn awaits(guest: &Guest, peer: &str) -> Result<Option<u16>, HypervisorError> {
         let files = &guest.files;
@@ -98,7 +97,7 @@ impl Qemu {
         if guest.has_ended() || known.peer != peer {
             return Ok(None);
         }
-        let client = Self::control(guest).await?;
+        let client = guest.control().await?;
         if status(guest, &client).await? != VmStatus::Inmigrate {
             return Ok(None);
         }
@@ -112,13 +111,13 @@ impl Qemu {
         peer: &str,
         cancel: &Cancel,
     ) -> Result<Arc<Guest>, HypervisorError> {
-        let files = self.files(request.guest.uuid);
+        let files = self.guests.files(request.guest.uuid);
         fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         // Before there is a process: a later daemon must not take it for a running guest.
         write_record(&files.incoming, &Incoming { peer: peer.to_owned() })
             .map_err(|source| file_error("write", &files.incoming, source))?;
-        self.launch_or_none(request, StartMode::Incoming, cancel).await?;
-        self.guest(request.guest.uuid).ok_or(HypervisorError::NotRunning(request.guest.uuid))
+        self.launcher.launch_or_none(request, StartMode::Incoming, cancel).await?;
+        self.guests.get(request.guest.uuid).ok_or(HypervisorError::NotRunning(request.guest.uuid))
     }
 
     pub(super) async fn receive_here(
@@ -128,11 +127,11 @@ impl Qemu {
         listen: IpAddr,
         cancel: &Cancel,
     ) -> Result<u16, HypervisorError> {
-        if let Some(guest) = self.guest(request.guest.uuid) {
+        if let Some(guest) = self.guests.get(request.guest.uuid) {
             if let Some(port) = Self::awaits(&guest, peer).await? {
                 return Ok(port);
             }
-            self.end(&guest).await?;
+            shutdown::remove(&self.guests, &guest).await?;
         }
         let guest = self.launch_receiver(request, peer, cancel).await?;
         let error = match self.listen(&guest, peer, listen).await {
@@ -140,12 +139,12 @@ impl Qemu {
             Err(error) => muster_host::error_chain(&error),
         };
         let words = format!("{error}{}", tail(&guest.files.log));
-        self.end(&guest).await?;
+        shutdown::remove(&self.guests, &guest).await?;
         Err(HypervisorError::Start { instance: guest.instance, words })
     }
 
     async fn listen(&self, guest: &Guest, peer: &str, listen: IpAddr) -> Result<u16, HypervisorError> {
-        let client = Self::control(guest).await?;
+        let client = guest.control().await?;
         self.make_credentials(guest, &client, CREDENTIALS_IN, End::Server).await?;
         renew_object(guest, &client, PEERS, objects::only_peer(PEERS, peer)).await?;
         set_capabilities(guest, &client).await?;

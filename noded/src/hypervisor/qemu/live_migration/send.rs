@@ -7,7 +7,7 @@ use muster_proto::v1::{CopyKind, CopyProgress};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    LOOK_PERIOD,
+    LOOK_PERIOD, Migrations,
     channel::{set_capabilities, uri},
     convergence::{Convergence, diverges},
     refused,
@@ -18,10 +18,10 @@ use crate::{
     hypervisor::{
         Destination, HypervisorError,
         qemu::{
-            Qemu, ask, block_jobs, graph,
-            guest::Guest,
+            block_jobs, graph,
+            guest::{Guest, ask, status},
             migration::{self, Migration, Stage},
-            quiesce, run_state, status,
+            mirror, quiesce, run_state,
         },
     },
     progress::{Progress, ProgressFn},
@@ -40,7 +40,7 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 /// The object's name within QEMU.
 const CREDENTIALS_OUT: &str = "move-out";
 
-impl Qemu {
+impl Migrations {
     /// Begins to send a guest.
     async fn begin(&self, guest: &Guest, client: &Qmp, to: &Destination) -> Result<(), HypervisorError> {
         if quiesce::is_marked(&guest.files) {
@@ -80,7 +80,7 @@ impl Qemu {
         limits: MigrationLimits,
         tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
-        let client = Self::control(guest).await?;
+        let client = guest.control().await?;
         ask(guest, &client, migration::set_limits(limits)).await?;
         let known = Sending::read(&guest.files)?.filter(|known| known.is_to(to));
         match Migration::look(guest, &client).await?.stage {
@@ -105,7 +105,7 @@ impl Qemu {
             copy: None,
         });
         let disks = mirrored(guest, &client, to).await?;
-        let ended = if disks == 0 { Vec::new() } else { self.end_mirrors_of(guest).await? };
+        let ended = if disks == 0 { Vec::new() } else { mirror::end_mirrors_of(guest).await? };
         if ended.len() < disks {
             return Err(refused(
                 guest,

@@ -5,12 +5,12 @@ use std::{fs, net::IpAddr};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::super::{
-    super::{Destination, HypervisorError},
-    file_error,
-    files::GuestFiles,
-    gone,
-    record::{read_record, write_record},
+use crate::hypervisor::{
+    Destination, HypervisorError,
+    qemu::{
+        files::{GuestFiles, file_error, gone},
+        record::{read_record, write_record},
+    },
 };
 
 /// A guest that is sent.

@@ -5,15 +5,14 @@ use std::time::Duration;
 use muster_host::error_chain;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{LOOK_PERIOD, refused, sending::Sending};
+use super::{LOOK_PERIOD, Migrations, refused, sending::Sending};
 use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            Qemu, ask,
-            guest::Guest,
+            guest::{Guest, ask, status},
             migration::{Migration, Stage},
-            run_state, status,
+            run_state, shutdown,
         },
     },
     qmp::{Qmp, command, reply::VmStatus},
@@ -24,7 +23,7 @@ const FINISH_LIMIT: Duration = Duration::from_secs(60);
 /// How long QEMU may take to give up sending; half of it is for doing so by itself.
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 
-impl Qemu {
+impl Migrations {
     pub(super) async fn finish_here(&self, guest: &Guest) -> Result<(), HypervisorError> {
         let known = Sending::read(&guest.files)?;
         let is_gone = known.as_ref().is_some_and(|known| known.gone);
@@ -36,7 +35,7 @@ impl Qemu {
             ));
         };
         if !is_gone {
-            let client = Self::control(guest).await?;
+            let client = guest.control().await?;
             complete(guest, &client, sending.ran).await?;
         }
         self.remove_source(guest, sending).await;
@@ -54,13 +53,13 @@ impl Qemu {
         };
         log(Sending { gone: true, ..sending.clone() }.write(&guest.files));
         // Unlisted first, because the exit of a listed guest's QEMU is reported as a crash.
-        self.lock().remove(&guest.instance);
-        let ended = Self::force(guest).await;
+        self.guests.unlist(guest.instance);
+        let ended = shutdown::force(guest).await;
         if ended.is_ok() {
             // Without this record the replicas are resynced.
-            log(self.trust_copies(guest.instance, &sending.ended.unwrap_or_default(), &[]));
+            log(guest.mirrors.records.trust(guest.instance, &sending.ended.unwrap_or_default(), &[]));
         }
-        log(ended.and_then(|()| self.forget(guest.instance)));
+        log(ended.and_then(|()| self.guests.forget(guest.instance)));
     }
 }
 

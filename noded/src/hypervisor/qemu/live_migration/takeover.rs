@@ -23,17 +23,17 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{receiver_output, refused, send::follow};
+use super::{Migrations, receiver_output, refused, send::follow};
 use crate::{
     cancel::Cancel,
     hypervisor::{
         HypervisorError, StartRequest,
         qemu::{
-            Qemu, ask, file_error,
-            guest::Guest,
+            files::file_error,
+            guest::{Guest, ask, status},
             migration::{self, Migration, Stage},
             record::{read_record, write_record},
-            run_state, status,
+            run_state, shutdown,
         },
     },
     progress::ProgressFn,
@@ -65,7 +65,7 @@ impl Sender {
 pub(super) async fn check_sender(guest: &Guest) -> Result<(), HypervisorError> {
     let known: Option<Sender> = read_record(&guest.files.sender)?;
     if guest.files.incoming.exists() && known.is_some_and(|known| known != Sender::at(&known.monitor)) {
-        Qemu::killed(guest).await?;
+        shutdown::killed(guest).await?;
         return Err(refused(
             guest,
             "Ganeti has stopped or moved it during the import, so its memory is discarded",
@@ -107,7 +107,7 @@ async fn transfer(
     spec: &GuestSpec,
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
-    let (receiver, uri) = (Qemu::control(guest).await?, format!("fd:{STREAM}"));
+    let (receiver, uri) = (guest.control().await?, format!("fd:{STREAM}"));
     let (one, other) =
         UnixStream::pair().map_err(|why| refused(guest, format!("cannot create a socket pair: {why}")))?;
     for (client, end) in [(&*receiver, one), (sender, other)] {
@@ -126,7 +126,7 @@ async fn transfer(
     settle(guest, async || Ok(status(guest, &receiver).await? != VmStatus::Inmigrate)).await
 }
 
-impl Qemu {
+impl Migrations {
     pub(super) async fn pull(
         &self,
         request: &StartRequest,
@@ -162,7 +162,7 @@ impl Qemu {
         let mut actual = request.guest.clone();
         let kvm = sender.run(command::query_kvm()).await.map_err(failed)?;
         actual.hv.kvm_flag = Some(if kvm.enabled { KvmFlag::Enabled } else { KvmFlag::Disabled });
-        request.guest.machine = Some(self.machine(&actual).await?);
+        request.guest.machine = Some(self.launcher.machine_types.resolve(&self.users, &actual).await?);
         let guest = self.launch_receiver(&request, "Ganeti", cancel).await?;
         write_record(&guest.files.sender, &Sender::at(monitor))
             .map_err(|source| file_error("write", &guest.files.sender, source))?;
@@ -181,16 +181,16 @@ impl Qemu {
     }
 
     pub(super) async fn abort_pull(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError> {
-        let Some(guest) = self.guest(instance) else { return Ok(()) };
+        let Some(guest) = self.guests.get(instance) else { return Ok(()) };
         if !guest.files.incoming.exists() {
             return if guest.has_ended() {
-                self.forget(instance)
+                self.guests.forget(instance)
             } else {
                 Err(refused(&guest, "it already runs in Muster"))
             };
         }
         // The receiver holds the locks on the disks once it has the state.
-        Self::killed(&guest).await?;
+        shutdown::killed(&guest).await?;
         match Qmp::connect(monitor).await {
             // Ganeti's process is gone, and its watcher starts another.
             Err(QmpError::Connect { source, .. })
@@ -213,6 +213,6 @@ impl Qemu {
                 set_capabilities(&guest, &sender, &[]).await?;
             }
         }
-        self.forget(instance)
+        self.guests.forget(instance)
     }
 }

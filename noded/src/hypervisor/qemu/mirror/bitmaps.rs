@@ -11,9 +11,8 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            ask,
             graph::{self, DiskNode},
-            guest::Guest,
+            guest::{Guest, ask},
         },
     },
     qmp::{
@@ -24,9 +23,6 @@ use crate::{
 
 /// The least that a backup job copies.
 pub(super) const CHUNK_BYTES: u64 = 64 * 1024;
-
-/// A replica's bitmaps, each with the mirror's byte count at which it was last cleared. The first is cleared next.
-pub(super) type Rotation = Vec<(Bitmap, Option<u64>)>;
 
 pub(super) async fn add(guest: &Guest, client: &Qmp, bitmap: &Bitmap) -> Result<(), HypervisorError> {
     ask(guest, client, command::bitmap_add(bitmap, CHUNK_BYTES)).await

@@ -16,10 +16,9 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            ask,
             block_jobs::{self, Limit},
             graph::{self, DiskNode},
-            guest::Guest,
+            guest::{Guest, ask},
             stack::{JOB_ROOT, Stack},
         },
     },

@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     io::ErrorKind,
-    sync::{Arc, Mutex, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -17,36 +17,24 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::{
-    super::{
-        Qemu,
+use super::{Mirroring, liveness::SILENCE_LIMIT};
+use crate::{
+    hypervisor::qemu::{
         guest::{Guest, State},
+        replicas::{CopyRecord, GuestMirrors},
     },
-    GuestMirrors,
-    liveness::SILENCE_LIMIT,
-    records::CopyRecord,
+    nbd_handshake::probe,
+    process,
 };
-use crate::{nbd_handshake::probe, process};
 
 const PROBE_PERIOD: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_millis(LEASE_MS);
 /// The time that a restarted daemon has for its first probe.
 const FIRST_PROBE_LIMIT: Duration = Duration::from_secs(2);
 
-/// The leases of one guest.
-#[derive(Default)]
-pub(super) struct Leases(Mutex<LeaseState>);
-
-#[derive(Default)]
-struct LeaseState {
-    /// The end of each guarded replica's lease, on the boot clock.
-    ends: BTreeMap<Uuid, Duration>,
-    is_frozen: bool,
-}
-
 impl GuestMirrors {
     pub(in super::super) fn is_frozen(&self) -> bool {
-        lock(&self.leases.0).is_frozen
+        lock(&self.leases).is_frozen
     }
 
     /// Whether the guest's writes, and QEMU's answers with them, may wait for a permit.
@@ -56,16 +44,16 @@ impl GuestMirrors {
 
     /// Takes over a guest that an earlier daemon may have frozen.
     pub(in super::super) fn adopt_freeze(&self, guest: &Guest) {
-        lock(&self.leases.0).is_frozen = self.is_guarded(guest) && process::is_stopped(&guest.files.pid);
+        lock(&self.leases).is_frozen = self.is_guarded(guest) && process::is_stopped(&guest.files.pid);
     }
 
     fn renew(&self, copy: Uuid, since: Duration) {
-        lock(&self.leases.0).ends.insert(copy, since + LEASE);
+        lock(&self.leases).ends.insert(copy, since + LEASE);
     }
 
     /// Freezes or thaws the guest according to its leases.
     fn enforce_leases(&self, guest: &Guest) {
-        let mut state = lock(&self.leases.0);
+        let mut state = lock(&self.leases);
         let (guarded, now) = (self.records.guards.of(guest.instance), boot_clock());
         let first_end = if state.is_frozen { now } else { now + FIRST_PROBE_LIMIT };
         state.ends =
@@ -101,7 +89,7 @@ impl GuestMirrors {
         if answer.is_ok() {
             self.renew(copy, sent);
         }
-        let is_late = lock(&self.leases.0)
+        let is_late = lock(&self.leases)
             .ends
             .get(&copy)
             .is_some_and(|end| boot_clock() + LEASE >= *end + SILENCE_LIMIT);
@@ -136,7 +124,7 @@ pub(super) async fn keep(guest: &Guest) {
     tokio::join!(probes, checks);
 }
 
-impl Qemu {
+impl Mirroring {
     /// Ends the guards that these permits name, and lets their guests continue without the replicas.
     pub(super) fn apply_permits(&self, permits: &[Permit]) {
         let mut by_instance: BTreeMap<Uuid, Vec<Permit>> = BTreeMap::new();
@@ -149,7 +137,7 @@ impl Qemu {
             }
         }
         for (instance, permits) in by_instance {
-            let guest = self.guest(instance).filter(|guest| !guest.has_ended());
+            let guest = self.guests.get_up(instance);
             // Thaw first: the next daemon would not thaw a guest that has no guard.
             if let Some(guest) = &guest {
                 permits.iter().for_each(|permit| guest.mirrors.renew(permit.replica, boot_clock()));
@@ -159,7 +147,7 @@ impl Qemu {
                 permits.into_iter().filter_map(|it| Some((it.replica, self.records.apply_permit(it)?)));
             let ended: Vec<_> = ended.collect();
             if let Some(guest) = guest {
-                self.runtime.spawn(disconnect(guest, ended));
+                self.guests.runtime.spawn(disconnect(guest, ended));
             }
         }
     }

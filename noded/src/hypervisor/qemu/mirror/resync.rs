@@ -22,12 +22,9 @@ use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 use uuid::Uuid;
 
 use super::{
-    GuestMirrors,
     bitmaps::{self, CHUNK_BYTES},
     disk_node,
     job::{self, Job, Names},
-    records::Status,
-    refused,
     watch::COPYING_HANG_LIMIT,
 };
 use crate::{
@@ -35,10 +32,10 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            ask,
             block_jobs::{self, Limit},
             graph,
-            guest::Guest,
+            guest::{Guest, ask},
+            replicas::{GuestMirrors, Status, refused},
             stack::Stack,
         },
     },

@@ -7,20 +7,24 @@ use muster_core::{calls::HotplugChange, text};
 use muster_host::error_chain;
 use uuid::Uuid;
 
-use super::{
-    super::{
-        super::HypervisorError,
-        Qemu,
-        graph::{self, DiskNode},
-        guest::Guest,
+use super::Mirroring;
+use crate::{
+    cancel::Cancel,
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            graph::{self, DiskNode},
+            guest::Guest,
+            hotplug,
+            replicas::refused,
+        },
     },
-    refused,
+    qmp::Qmp,
 };
-use crate::{cancel::Cancel, qmp::Qmp};
 
 const MIB: u64 = 1024 * 1024;
 
-impl Qemu {
+impl Mirroring {
     /// Completes the growth of a disk whose file and replica have grown already. Refuses any other difference in size.
     pub(super) async fn match_replica_size(
         &self,
@@ -38,13 +42,13 @@ impl Qemu {
         let size_mib = replica_bytes / MIB;
         let (own, replica) = (text::size(bytes / MIB), text::size(size_mib));
         let sizes = format!("disk {volume} has {own} in the running guest, but its replica has {replica}");
-        let file_bytes = self.disks.of(volume).and_then(|it| it.size());
+        let file_bytes = self.volumes.stores.of(volume).and_then(|it| it.size());
         let file_bytes = file_bytes.map_err(|source| HypervisorError::Disk { instance, source })?;
         if bytes > replica_bytes || file_bytes != replica_bytes {
             return Err(refused(instance, format!("{sizes} and its file {}", text::size(file_bytes / MIB))));
         }
         let growth = HotplugChange::GrowDisk { volume, size_mib };
-        self.change_devices(guest, &growth, &Cancel::default()).await.map_err(|error| {
+        hotplug::change_devices(&self.volumes, guest, &growth, &Cancel::default()).await.map_err(|error| {
             let cause = error_chain(&error);
             refused(
                 instance,

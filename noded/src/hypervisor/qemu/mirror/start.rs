@@ -8,17 +8,19 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::{
-    WAIT_PERIOD, bitmaps, disk_node,
+    Mirroring, WAIT_PERIOD, bitmaps, disk_node,
     job::{self, Job, Names, Peer},
-    records::{CopyRecord, Status},
-    refused,
     resync::{Changes, Resync},
 };
 use crate::{
     checksums::Hasher,
     hypervisor::{
         HypervisorError, MirrorTarget,
-        qemu::{Qemu, graph::DiskNode, guest::Guest, status},
+        qemu::{
+            graph::DiskNode,
+            guest::{Guest, status},
+            replicas::{CopyRecord, Status, refused},
+        },
     },
     nbd_handshake::greets,
     progress::{ProgressFn, copied},
@@ -35,7 +37,7 @@ fn is_firmware_store(guest: &Guest, disk: &DiskNode) -> bool {
     disk.key.is_flash() || volume.is_some_and(|volume| disk.is(volume))
 }
 
-impl Qemu {
+impl Mirroring {
     async fn begin_all(
         &self,
         guest: &Arc<Guest>,
@@ -44,7 +46,8 @@ impl Qemu {
     ) -> Result<(), HypervisorError> {
         let instance = guest.instance;
         let _turn = guest.mirrors.turn.lock().await;
-        let certificates = self.users.certificates(instance, &self.certificates, &guest.files.folder)?;
+        let certificates =
+            self.volumes.users.certificates(instance, &self.certificates, &guest.files.folder)?;
         if status(guest, client).await? != VmStatus::Running {
             // QEMU 10 leaves the disks of a guest that has arrived inactive until it goes on; an older one has no such command.
             let _refused = client.run(command::blockdev_set_active()).await;
@@ -146,7 +149,8 @@ impl Qemu {
         port: u16,
     ) -> Result<Changes, HypervisorError> {
         let file = self
-            .disks
+            .volumes
+            .stores
             .of(disk)
             .and_then(|it| it.open_read())
             .map_err(|source| HypervisorError::Disk { instance, source })?;
@@ -198,7 +202,7 @@ impl Qemu {
         target: &MirrorTarget,
         tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
-        let client = Self::control(guest).await?;
+        let client = guest.control().await?;
         self.begin_all(guest, &client, target).await?;
         if target.wait || target.sync == Sync::Same {
             self.wait_for_copies(guest, &client, target, tell).await?;

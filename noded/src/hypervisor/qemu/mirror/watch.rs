@@ -14,13 +14,14 @@ use futures::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use uuid::Uuid;
 
-use super::{
-    super::guest::Guest,
-    GuestMirrors, LOOK_LIMIT, disk_node, job, lease,
-    liveness::is_alive,
-    records::{CopyRecord, Status},
+use super::{LOOK_LIMIT, disk_node, job, lease, liveness::is_alive};
+use crate::{
+    hypervisor::qemu::{
+        guest::Guest,
+        replicas::{CopyRecord, GuestMirrors, Status},
+    },
+    qmp::Qmp,
 };
-use crate::qmp::Qmp;
 
 /// How often a guest's mirrors are looked at.
 const WATCH_PERIOD: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::undo;
 use crate::{
-    hypervisor::qemu::{Qemu, agent::AgentClient, files::GuestFiles, guest::Guest},
+    hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, guests::Guests},
     qmp::Qmp,
 };
 
@@ -24,13 +24,13 @@ pub(super) const HOLD_LIMIT: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// Starts the guard of a guest that is marked already. It exits when the marks are gone.
-pub(super) fn spawn(qemu: &Qemu, guest: &Guest) -> io::Result<()> {
+pub(super) fn spawn(guests: &Guests, guest: &Guest) -> io::Result<()> {
     let mut files = OpenFiles::default();
     files.add(undo::share_lock(&guest.files)?.file().try_clone()?);
     let arguments = [
         ARGUMENT.to_owned(),
-        qemu.state.display().to_string(),
-        qemu.run.display().to_string(),
+        guests.state.display().to_string(),
+        guests.run.display().to_string(),
         guest.instance.to_string(),
         std::process::id().to_string(),
     ];

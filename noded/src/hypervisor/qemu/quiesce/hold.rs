@@ -12,7 +12,12 @@ use super::{
 use crate::{
     hypervisor::{
         AgentError, CaptureRequest,
-        qemu::{Qemu, guest::Guest, guest_agents::check_port, run_state, status},
+        qemu::{
+            guest::{Guest, status},
+            guest_agents::check_port,
+            guests::Guests,
+            run_state,
+        },
     },
     qmp::{Qmp, reply::VmStatus},
 };
@@ -70,7 +75,7 @@ impl<'a> Hold<'a> {
     /// Freezes the file systems if an agent answers, and then pauses the guest, as far as the request wants that.
     pub(in crate::hypervisor::qemu) async fn begin(
         &mut self,
-        qemu: &Qemu,
+        guests: &Guests,
         request: &CaptureRequest<'_>,
     ) -> Result<(), Failure> {
         let (files, freezes) = (&self.guest.files, request.freezes && self.can_freeze().await);
@@ -80,7 +85,7 @@ impl<'a> Hold<'a> {
         }
         if freezes || pauses {
             self.begun = Some(Instant::now());
-            guard::spawn(qemu, self.guest)
+            guard::spawn(guests, self.guest)
                 .map_err(|error| format!("cannot start the thaw guard: {error}"))?;
         }
         if freezes {

@@ -6,7 +6,7 @@ use muster_host::{FileLock, remove_file};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    hypervisor::qemu::{Qemu, agent::AgentClient, files::GuestFiles, guest::Guest, run_state},
+    hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, run_state},
     qmp::{Qmp, reply::VmStatus},
 };
 
@@ -63,7 +63,7 @@ pub(in crate::hypervisor::qemu) fn recover(guest: &Arc<Guest>) {
     let (lock, guest) = (share_lock(&guest.files), Arc::clone(guest));
     tokio::spawn(async move {
         let attempt = || async {
-            let client = Qemu::control(&guest).await?;
+            let client = guest.control().await?;
             resume(&guest.files, &client).await?;
             thaw(&guest.files, &guest.agent).await
         };

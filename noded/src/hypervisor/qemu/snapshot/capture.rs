@@ -15,15 +15,15 @@ use std::{
 use muster_host::{MODE_PRIVATE, error_chain};
 use uuid::Uuid;
 
-use super::{clear, failed, nodes};
+use super::{Capturer, clear, failed, nodes};
 use crate::{
     hypervisor::{
         CAPTURE_GRANULARITY, CaptureRequest, Captured, CapturedDisk, Captures, HypervisorError,
         qemu::{
-            Qemu, ask, file_error, gone,
+            files::{file_error, gone},
             graph::{self, DiskNode},
-            guest::Guest,
-            io_errors,
+            guest::{Guest, ask},
+            io_retry,
             quiesce::Hold,
         },
     },
@@ -92,17 +92,17 @@ async fn export(
     Ok(NbdExport { socket: guest.files.capture.clone(), name: view, bitmap })
 }
 
-impl Qemu {
+impl Capturer {
     /// Runs on the caller's thread, which `at_instant` may block.
     async fn start_capture(
         &self,
         guest: &Arc<Guest>,
         request: &CaptureRequest<'_>,
     ) -> Result<Captured, HypervisorError> {
-        let client = Self::control(guest).await?;
+        let client = guest.control().await?;
         let _turn = guest.snapshot_turn.lock().await;
         clear(guest, &client).await?;
-        io_errors::retry(guest, &client).await?;
+        io_retry::retry(guest, &client).await?;
         let mut hold = Hold::new(guest, &client).await.map_err(|why| failed(guest, why.to_string()))?;
         let (open, mut disks, mut scratches) = (graph::disks(guest, &client).await?, Vec::new(), Vec::new());
         for volume in request.volumes {
@@ -110,7 +110,7 @@ impl Qemu {
                 .iter()
                 .find(|node| node.is(*volume))
                 .ok_or_else(|| failed(guest, format!("it is running without disk {volume}")))?;
-            self.disks.own().check_reserve().map_err(|why| failed(guest, error_chain(&why)))?;
+            self.volumes.stores.own().check_reserve().map_err(|why| failed(guest, error_chain(&why)))?;
             scratches.push(self.add_filter(guest, &client, disk, *volume).await?);
             if let Some(tracking) = request.tracking {
                 track(guest, &client, disk, tracking).await?;
@@ -118,7 +118,7 @@ impl Qemu {
             disks.push(disk);
         }
         let taken = async {
-            hold.begin(self, request).await.map_err(|why| failed(guest, why.to_string()))?;
+            hold.begin(&self.guests, request).await.map_err(|why| failed(guest, why.to_string()))?;
             nodes::activate(guest, &client, &disks).await?;
             (request.at_instant)().map_err(|why| failed(guest, error_chain(&why)))
         }
@@ -136,9 +136,12 @@ impl Qemu {
     }
 }
 
-impl Captures for Qemu {
+impl Captures for Capturer {
     fn capture(&self, request: &CaptureRequest<'_>) -> Result<Captured, HypervisorError> {
-        let captured = self.runtime.block_on(self.start_capture(&self.guest_up(request.instance)?, request));
+        let captured = self
+            .guests
+            .runtime
+            .block_on(self.start_capture(&self.guests.require_up(request.instance)?, request));
         if captured.is_err()
             && let Err(error) = self.release(request.instance)
         {
@@ -148,9 +151,9 @@ impl Captures for Qemu {
     }
 
     fn release(&self, instance: Uuid) -> Result<(), HypervisorError> {
-        self.if_up(instance, async |guest| {
+        self.guests.if_up(instance, async |guest| {
             let _turn = guest.snapshot_turn.lock().await;
-            clear(guest, &*Self::control(guest).await?).await
+            clear(guest, &*guest.control().await?).await
         })
     }
 }

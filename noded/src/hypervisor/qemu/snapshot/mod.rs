@@ -24,9 +24,11 @@ use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::{
-    Qemu, block_jobs,
+    block_jobs,
     graph::{self, DiskNode},
     guest::Guest,
+    guests::Guests,
+    volumes::Volumes,
 };
 use crate::{
     cancel::Cancel,
@@ -49,7 +51,13 @@ fn scratch_of(disk: Uuid) -> Uuid {
     Uuid::from_u128(!disk.as_u128())
 }
 
-impl Qemu {
+/// QEMU's implementation of [`crate::hypervisor::Captures`].
+pub(super) struct Capturer {
+    pub(super) guests: Arc<Guests>,
+    pub(super) volumes: Volumes,
+}
+
+impl Capturer {
     /// Adds the nodes of one disk's snapshot, which is not taken yet. Returns its scratch file.
     async fn add_filter(
         &self,
@@ -58,7 +66,7 @@ impl Qemu {
         node: &DiskNode,
         disk: Uuid,
     ) -> Result<File, HypervisorError> {
-        let scratch = self.disks.exactly(&scratch_of(disk).into()).map_err(disk_error(guest))?;
+        let scratch = self.volumes.stores.exactly(&scratch_of(disk).into()).map_err(disk_error(guest))?;
         // First, because a later daemon looks for a scratch volume only if it finds nodes.
         nodes::add_roots(guest, client, node).await?;
         let _scratch = ScratchVolume(scratch.clone());
@@ -67,7 +75,7 @@ impl Qemu {
             .remove()
             .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }));
         let address = created.and_then(|_| scratch.address()).map_err(disk_error(guest))?;
-        self.users.give(guest.instance, address.path())?;
+        self.volumes.users.give(guest.instance, address.path())?;
         nodes::add_filter(guest, client, node, &address).await?;
         scratch.open_read().map_err(disk_error(guest))
     }

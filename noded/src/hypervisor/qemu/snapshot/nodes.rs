@@ -9,9 +9,8 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            ask,
             graph::{self, DiskNode},
-            guest::Guest,
+            guest::{Guest, ask},
             stack::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT, Stack},
         },
     },
@@ -117,11 +116,12 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::hypervisor::qemu::disk_key::DiskKey;
 
     #[test]
     fn names_fit_into_qemu_and_no_prefix_contains_another() {
         let prefixes = [ROOT, FILTER, BASE, SCRATCH, VIEW];
-        let key = graph::DiskKey::of(Uuid::nil());
+        let key = DiskKey::of(Uuid::nil());
         let nodes =
             prefixes.map(|prefix| BlockNode { node_name: format!("{prefix}{key}"), ..BlockNode::default() });
         assert_eq!(named(&nodes, PREFIX).len(), prefixes.len());

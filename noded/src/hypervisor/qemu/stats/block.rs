@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::{
     hypervisor::{
         DiskStats,
-        qemu::{graph::DiskKey, guest::Guest},
+        qemu::{disk_key::DiskKey, guest::Guest},
     },
     qmp::{Qmp, QmpError, command, reply::BlockStats},
 };

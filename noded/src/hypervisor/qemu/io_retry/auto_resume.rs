@@ -10,11 +10,11 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{
-    super::{super::IoError, guest::Guest},
-    retry,
+use super::retry;
+use crate::{
+    hypervisor::{IoError, qemu::guest::Guest},
+    storage::DiskStores,
 };
-use crate::storage::DiskStores;
 
 /// The C library's text for ESHUTDOWN, Ceph's error for a blocklisted client. No retry of that process can succeed.
 const BLOCKLISTED: &str = "transport endpoint shutdown";

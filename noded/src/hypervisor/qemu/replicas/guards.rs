@@ -11,34 +11,36 @@ use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
-use super::{
-    super::{
-        super::HypervisorError,
-        file_error,
-        record::{read_record, write_record},
+use super::refused;
+use crate::{
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            files::file_error,
+            record::{read_record, write_record},
+        },
     },
-    refused,
+    storage::{file_uuid, names},
 };
-use crate::storage::{file_uuid, names};
 
 /// How long a call waits for a permit. It covers an election.
 const PERMIT_LIMIT: Duration = Duration::from_secs(30);
 
 /// A guard, and the reasons for which this node wants a permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Held {
-    pub(super) instance: Uuid,
-    pub(super) disk: Option<Uuid>,
-    pub(super) guard: Guard,
+pub(crate) struct Held {
+    pub(crate) instance: Uuid,
+    pub(crate) disk: Option<Uuid>,
+    pub(crate) guard: Guard,
     /// A call is about to end the mirror itself.
     #[serde(skip)]
     is_awaited: bool,
     /// The replica's server does not answer. This ends with its next answer.
     #[serde(skip)]
-    pub(super) is_silent: bool,
+    pub(crate) is_silent: bool,
     /// The mirror hangs or has failed.
     #[serde(skip)]
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
 }
 
 impl Held {
@@ -49,7 +51,7 @@ impl Held {
 }
 
 /// The guards, by replica. [`super::Records`] serializes adding and removing them.
-pub(super) struct Guards {
+pub(crate) struct Guards {
     folder: PathBuf,
     held: watch::Sender<BTreeMap<Uuid, Held>>,
     changed: Arc<dyn Fn() + Send + Sync>,
@@ -74,7 +76,7 @@ impl Guards {
         self.folder.join(format!("{copy}.guard"))
     }
 
-    pub(super) fn get(&self, copy: Uuid) -> Option<Held> {
+    pub(crate) fn get(&self, copy: Uuid) -> Option<Held> {
         self.held.borrow().get(&copy).copied()
     }
 
@@ -83,11 +85,11 @@ impl Guards {
         self.held.borrow().iter().filter(|(_, held)| matches(held)).map(|(copy, _)| *copy).collect()
     }
 
-    pub(super) fn of(&self, instance: Uuid) -> Vec<Uuid> {
+    pub(crate) fn of(&self, instance: Uuid) -> Vec<Uuid> {
         self.find(|held| held.instance == instance)
     }
 
-    pub(super) fn holds_any(&self, copies: &[Uuid]) -> bool {
+    pub(crate) fn holds_any(&self, copies: &[Uuid]) -> bool {
         copies.iter().any(|copy| self.get(*copy).is_some())
     }
 
@@ -117,7 +119,7 @@ impl Guards {
     }
 
     /// Changes the reasons for a permit, if the replica has a guard.
-    pub(super) fn update(&self, copy: Uuid, change: impl FnOnce(&mut Held)) {
+    pub(crate) fn update(&self, copy: Uuid, change: impl FnOnce(&mut Held)) {
         let has_changed = self.held.send_if_modified(|all| {
             let before = all.get(&copy).copied();
             all.get_mut(&copy).map(change);
@@ -129,7 +131,7 @@ impl Guards {
     }
 
     /// Requests permits for those replicas that have a guard, and waits for them.
-    pub(super) async fn release(&self, instance: Uuid, copies: &[Uuid]) -> Result<(), HypervisorError> {
+    pub(crate) async fn release(&self, instance: Uuid, copies: &[Uuid]) -> Result<(), HypervisorError> {
         let mut changes = self.held.subscribe();
         let released = async {
             while self.holds_any(copies) {
@@ -143,7 +145,7 @@ impl Guards {
         })
     }
 
-    pub(super) fn report(&self) -> Vec<GuardReport> {
+    pub(crate) fn report(&self) -> Vec<GuardReport> {
         let report = |(copy, held): (&Uuid, &Held)| GuardReport {
             instance: held.instance,
             replica: *copy,

@@ -19,13 +19,17 @@ use muster_host::remove_file_durably;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::super::{
-    super::{HypervisorError, MirrorReport},
-    file_error,
-    record::{read_record, write_record},
-};
 use super::guards::Guards;
-use crate::storage::{file_uuid, names};
+use crate::{
+    hypervisor::{
+        HypervisorError, MirrorReport,
+        qemu::{
+            files::file_error,
+            record::{read_record, write_record},
+        },
+    },
+    storage::{file_uuid, names},
+};
 
 /// The recorded status of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,12 +66,12 @@ pub(crate) struct CopyRecord {
 
 impl CopyRecord {
     /// Describes a replica without a mirror.
-    pub(super) fn new(instance: Uuid, disk: Option<Uuid>, status: Status) -> Self {
+    pub(crate) fn new(instance: Uuid, disk: Option<Uuid>, status: Status) -> Self {
         CopyRecord { instance, disk, at: None, status, guard: None, progress: (0, 0) }
     }
 
     /// Whether it has a mirror.
-    pub(super) fn is_going(&self) -> bool {
+    pub(crate) fn is_going(&self) -> bool {
         matches!(self.status, Status::Syncing | Status::Resyncing | Status::Ready)
     }
 }
@@ -76,10 +80,10 @@ impl CopyRecord {
 pub(crate) struct Records {
     folder: PathBuf,
     copies: Mutex<BTreeMap<Uuid, CopyRecord>>,
-    pub(super) guards: Guards,
+    pub(crate) guards: Guards,
     /// Held by whoever changes something, from what it goes by until that is written.
     changing: Mutex<()>,
-    pub(super) changed: Arc<dyn Fn() + Send + Sync>,
+    pub(crate) changed: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl Records {
@@ -172,7 +176,7 @@ impl Records {
     }
 
     /// Keeps a mirror from getting its guard, and returns whether it may be disconnected. Requests a permit if it has one.
-    pub(super) fn prepare_cut(&self, copy: Uuid) -> bool {
+    pub(crate) fn prepare_cut(&self, copy: Uuid) -> bool {
         if self.get(copy).is_some_and(|known| known.guard.is_some() && known.status != Status::Ready) {
             let turn = self.change();
             if self.guards.get(copy).is_none() {
@@ -192,7 +196,7 @@ impl Records {
     }
 
     /// Ends the guard that a permit names. Returns the record of its mirror if that must be disconnected now.
-    pub(super) fn apply_permit(&self, permit: Permit) -> Option<CopyRecord> {
+    pub(crate) fn apply_permit(&self, permit: Permit) -> Option<CopyRecord> {
         let _turn = self.change();
         let held = self.guards.get(permit.replica).filter(|held| held.guard == permit.guard)?;
         self.guards.remove(permit.replica);
@@ -279,13 +283,26 @@ impl Records {
         });
         reports.collect()
     }
-}
 
-impl super::Qemu {
-    pub(in crate::hypervisor) fn recorded_replicas(&self) -> Vec<MirrorReport> {
-        let instances =
-            std::collections::BTreeSet::from_iter(self.records.lock().values().map(|it| it.instance));
-        instances.into_iter().flat_map(|instance| self.records.report(instance, false)).collect()
+    /// Somebody vouches for copies: they are the same as their disks, and the guest is not up here.
+    pub(crate) fn trust(
+        &self,
+        instance: Uuid,
+        copies: &[Uuid],
+        disks: &[Uuid],
+    ) -> Result<(), HypervisorError> {
+        for (place, copy) in copies.iter().enumerate() {
+            let known = self.get(*copy).and_then(|known| known.disk);
+            let disk = disks.get(place).copied().or(known);
+            self.put(*copy, CopyRecord::new(instance, disk, Status::Clean))?;
+        }
+        Ok(())
+    }
+
+    /// Reports the replicas of all instances, as if their guests were down.
+    pub(crate) fn report_all(&self) -> Vec<MirrorReport> {
+        let instances = std::collections::BTreeSet::from_iter(self.lock().values().map(|it| it.instance));
+        instances.into_iter().flat_map(|instance| self.report(instance, false)).collect()
     }
 }
 

@@ -1,0 +1,53 @@
+//! Makes volumes accessible to a guest's QEMU, which runs as a user of its own.
+
+use muster_core::spec::DiskSpec;
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::{argv, disk_io, disk_key::DiskKey, guest::Guest};
+use crate::{
+    guest_users::{GuestUsers, raise_file_limit},
+    hypervisor::{HotplugError, HypervisorError},
+    process,
+    storage::{DiskAddress, DiskStores},
+};
+
+/// The node's volumes, and the users to whom they are given.
+#[derive(Clone)]
+pub(super) struct Volumes {
+    pub(super) stores: DiskStores,
+    pub(super) users: GuestUsers,
+}
+
+impl Volumes {
+    /// Gives a disk's volume to the guest's user. Returns its address and its size in bytes.
+    pub(super) fn give_disk(
+        &self,
+        instance: Uuid,
+        disk: &DiskSpec,
+    ) -> Result<(DiskAddress, u64), HypervisorError> {
+        let failed = |source| HypervisorError::Disk { instance, source };
+        let (address, bytes) =
+            self.stores.of_volume(&disk.volume).and_then(|volume| volume.attach(None)).map_err(failed)?;
+        self.users.give(instance, address.path())?;
+        Ok((address, bytes))
+    }
+
+    /// Gives a disk's volume to a running guest's user, and describes its block node.
+    pub(super) async fn block_node(&self, guest: &Guest, disk: &DiskSpec) -> Result<Value, HypervisorError> {
+        let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
+        let volume = disk_io::resolve(&self.users, &hv, disk, self.give_disk(guest.instance, disk)?).await;
+        Ok(argv::block::node(&hv, &DiskKey::of(disk.volume.name), &volume))
+    }
+
+    /// Raises QEMU's file size limit so that it can write a volume to its end. Returns the volume's size in bytes.
+    pub(super) async fn allow_writes(&self, guest: &Guest, disk: &DiskSpec) -> Result<u64, HypervisorError> {
+        let (instance, volume) = (guest.instance, disk.volume.name);
+        let size = self.stores.of_volume(&disk.volume).and_then(|store| store.size());
+        let bytes = size.map_err(|source| HypervisorError::Disk { instance, source })?;
+        let qemu = process::find(&guest.files.pid).ok_or(HypervisorError::NotRunning(instance))?;
+        let raised = raise_file_limit(qemu.pid, bytes).await;
+        raised.map_err(|source| HotplugError::FileLimit { volume, bytes, source })?;
+        Ok(bytes)
+    }
+}
