@@ -25,7 +25,8 @@ pub trait DiskMoves {
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;
 
-    /// Closes the old or the new volumes, and resumes the guest. Does nothing if it is down or has no such move.
+    /// Closes the old or the new volumes, and resumes the guest unless it is paused for another reason too.
+    /// Does nothing if it is down or has no such move.
     fn end_move(&self, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError>;
 
     /// Lists the new volumes of a move that has not ended.

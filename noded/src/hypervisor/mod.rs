@@ -237,6 +237,8 @@ pub trait LiveMigration {
 
     /// Sends a guest's state, all but the last; then the guest is stopped and its mirrors have ended. A repeated call goes
     /// on. On failure the guest runs on, with its mirrors where they had not ended.
+    ///
+    /// A guest that is paused for an unknown reason is refused, because the destination would resume it.
     fn send(
         &self,
         instance: Uuid,

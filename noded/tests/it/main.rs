@@ -17,6 +17,7 @@ mod mirrors;
 mod moves;
 mod opened_disks;
 mod oses;
+mod pauses;
 mod pool_contract;
 mod process;
 mod program;

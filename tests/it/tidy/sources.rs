@@ -122,3 +122,31 @@ fn scripts_stop_at_the_first_error() {
         assert!(source.text.contains("\nset -eu"), "{} has `set -eu`", source.path);
     }
 }
+
+const RUN_STATE: &str = "hypervisor/qemu/run_state.rs";
+const BLOCK_JOBS: &str = "hypervisor/qemu/block_jobs.rs";
+
+#[test]
+fn each_qmp_command_is_sent_by_its_owner() {
+    let mut sources = sources("rs");
+    sources.retain(|source| source.path.starts_with("noded/src/"));
+    let files_with = |text: &str| {
+        let found =
+            sources.iter().filter(|it| it.product_lines().iter().any(|(_, line)| line.contains(text)));
+        Vec::from_iter(found.filter_map(|it| it.path.strip_prefix("noded/src/")))
+    };
+    for (text, owners) in [
+        (r#""cont""#, &[RUN_STATE][..]),
+        // The word is also a policy for I/O errors.
+        (r#""stop", "#, &[RUN_STATE]),
+        (r#""query-status""#, &[RUN_STATE]),
+        // `query-block-jobs` and `query-jobs`.
+        (r#"-jobs""#, &[BLOCK_JOBS]),
+        ("Command::action(", &[RUN_STATE, "qmp/command.rs"]),
+        (r#"::query(""#, &[BLOCK_JOBS, RUN_STATE, "qmp/command.rs"]),
+        // The guest agent has a protocol of its own.
+        (r#".execute(""#, &["hypervisor/qemu/agent/mod.rs", "qmp/client.rs"]),
+    ] {
+        assert_eq!(files_with(text), owners, "the files with {text}");
+    }
+}

@@ -27,7 +27,7 @@ use super::{
     guests::Guests,
     mirror,
     record::{Moving, read_record, write_record},
-    run_state,
+    run_state::Reason,
     stack::Stack,
     volumes::Volumes,
 };
@@ -113,10 +113,10 @@ async fn wait_until_ready(
 
 /// Pauses the guest, completes the copies, and connects its devices to them.
 async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), HypervisorError> {
+    let announced = guest.run_state.announce(client, Reason::DiskMove).await?;
     save(guest, &Moving { targets: targets(disks), paused: true })?;
-    // This waits for a retry that began before the record.
-    guest.io_errors.suspend_retries().await;
-    ask(guest, client, run_state::stop()).await?;
+    guest.io_errors.await_retry().await;
+    guest.run_state.pause(client, announced).await?;
     let stack = Stack::lock(guest, client).await;
     let (count, jobs) = (disks.volumes.len(), block_jobs::list(guest, client, JOB).await?);
     check_jobs(guest, &jobs, count)?;
@@ -133,15 +133,13 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     for (old, new) in &disks.volumes {
         stack.set_top(node_of(&open, *old)?, &DiskKey::of(new.name).node()).await?;
     }
-    // It flushes all volumes, also in a paused guest.
-    ask(guest, client, run_state::stop()).await
+    guest.run_state.flush(client).await
 }
 
 async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
-    let Some(moving) = read_record::<Moving>(&guest.files.moving)?.filter(|it| it.targets == targets(disks))
-    else {
+    if read_record::<Moving>(&guest.files.moving)?.is_none_or(|it| it.targets != targets(disks)) {
         return Ok(());
-    };
+    }
     let client = guest.control().await?;
     let stack = Stack::lock(guest, &client).await;
     let open = graph::disks(guest, &client).await?;
@@ -166,10 +164,7 @@ async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), Hyp
     if end == MoveEnd::Commit {
         guest.publish_spec(|spec| disks.apply(spec))?;
     }
-    if moving.paused {
-        guest.io_errors.allow_retries();
-        ask(guest, &client, run_state::cont()).await?;
-    }
+    guest.run_state.release(&client, Reason::DiskMove).await?;
     gone(std::fs::remove_file(&guest.files.moving))
         .map_err(|source| file_error("remove", &guest.files.moving, source))
 }

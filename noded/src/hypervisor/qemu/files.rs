@@ -38,6 +38,12 @@ pub(crate) struct GuestFiles {
     pub(crate) paused: PathBuf,
     /// Locked by whoever may still undo either.
     pub(crate) thaw_lock: PathBuf,
+    /// There once the guest is being forced off.
+    pub(crate) powering_off: PathBuf,
+    /// There if the last operation that needed a pause found the guest paused for an unknown reason.
+    pub(crate) found_paused: PathBuf,
+    /// There while the size limit of a disk may be lifted.
+    pub(crate) growing: PathBuf,
     /// The socket of a capture's NBD server.
     pub(crate) capture: PathBuf,
     pub(crate) log: PathBuf,
@@ -77,6 +83,9 @@ impl GuestFiles {
             frozen: folder.join("frozen"),
             paused: folder.join("paused"),
             thaw_lock: folder.join("thaw_lock"),
+            powering_off: folder.join("powering_off"),
+            found_paused: folder.join("found_paused"),
+            growing: folder.join("growing.json"),
             capture: socket("n"),
             log: folder.join("qemu.log"),
             console_log: folder.join("console.log"),

@@ -20,7 +20,7 @@ use super::{
     procfs::ProcessUsage,
     record::{Ended, Record},
     replicas::{GuestMirrors, Records},
-    run_state,
+    run_state::{self, RunControl},
 };
 use crate::{
     hypervisor::{DiskStats, HypervisorError, NicStats},
@@ -81,6 +81,7 @@ pub(crate) struct Guest {
     pub(super) mirrors: GuestMirrors,
     /// Set before its mirrors are ended for its exit: see [`crate::hypervisor::Hypervisors::has_halted`].
     pub(super) has_halted: AtomicBool,
+    pub(super) run_state: RunControl,
     pub(super) io_errors: IoErrors,
     /// Has the node report its state.
     pub(super) changed: Arc<dyn Fn() + Send + Sync>,
@@ -101,6 +102,7 @@ impl Guest {
         changed: Arc<dyn Fn() + Send + Sync>,
     ) -> Self {
         Guest {
+            run_state: RunControl::load(record.instance, &files),
             io_errors: IoErrors::new(record.instance, Arc::clone(&changed)),
             vnc_address: fs::read_to_string(&files.vnc_address).ok().map(|text| text.trim().to_owned()),
             disk_io: disk_io::describe(&files),

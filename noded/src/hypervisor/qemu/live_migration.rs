@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::calls::MigrationLimits;
+use muster_core::{calls::MigrationLimits, params::Accel};
 use uuid::Uuid;
 
 use self::switchover::give_up;
@@ -42,6 +42,11 @@ pub(super) use self::receive::{receiver_output, resume};
 
 /// Between two looks at a state that is on its way: short for a guest that stands still meanwhile.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
+
+/// Whether a guest is paused for the whole transfer. Without KVM it would arrive with old pages.
+fn is_sent_paused(guest: &Guest) -> bool {
+    guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm)
+}
 
 fn refused(guest: &Guest, why: impl Into<String>) -> HypervisorError {
     HypervisorError::Move { instance: guest.instance, why: why.into() }

@@ -1,8 +1,14 @@
-//! The limits of a migration, and its progress as reported by QEMU.
+//! The limits of a migration, its progress as reported by QEMU, and the leftovers of one that failed.
+
+use std::fs;
 
 use muster_core::calls::MigrationLimits;
 
-use super::guest::{Guest, ask, status};
+use super::{
+    files::{file_error, gone},
+    guest::{Guest, ask, status},
+    run_state::Reason,
+};
 use crate::{
     hypervisor::HypervisorError,
     qmp::{
@@ -93,6 +99,19 @@ impl Migration {
         }
         Ok(migration)
     }
+}
+
+/// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
+pub(super) async fn leave(guest: &Guest, client: &Qmp, status: VmStatus) -> Result<(), HypervisorError> {
+    let sending = &guest.files.sending;
+    if status == VmStatus::Postmigrate || sending.exists() {
+        if !matches!(Migration::look(guest, client).await?.stage, Stage::None | Stage::Over) {
+            let words = "it is paused for a migration to another node, and cannot be resumed here";
+            return Err(HypervisorError::Control { instance: guest.instance, words: words.to_owned() });
+        }
+        gone(fs::remove_file(sending)).map_err(|source| file_error("remove", sending, source))?;
+    }
+    guest.run_state.withdraw(&[Reason::Migration]).await
 }
 
 #[cfg(test)]

@@ -99,10 +99,13 @@ async fn listen(guest: &Guest, client: &Arc<Qmp>, events: &mut Receiver<Event>) 
             VmStatus::Shutdown if guest.is_rebooting() => {
                 client.run(command::system_reset()).await?;
             }
-            VmStatus::Prelaunch if guest.is_rebooting() => {
-                client.run(run_state::cont()).await?;
-                guest.count_restart();
-            }
+            VmStatus::Prelaunch if guest.is_rebooting() => match guest.run_state.resume(client).await {
+                Ok(()) => guest.count_restart(),
+                Err(error) => {
+                    tracing::warn!(guest = %guest.instance, %error, "cannot resume a guest after its reset");
+                    guest.set_state(State::Paused);
+                }
+            },
             VmStatus::Shutdown => {
                 guest.has_halted.store(true, Ordering::SeqCst);
                 guest.mirrors.end_in_order(guest, client).await;

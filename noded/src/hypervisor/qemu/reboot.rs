@@ -16,8 +16,8 @@ use tokio::{
 use super::{
     argv::machine::reboot_action,
     files::file_error,
-    guest::{Guest, ask},
-    io_retry, run_state, shutdown,
+    guest::{Guest, ask, status},
+    io_retry, migration, shutdown,
 };
 use crate::{
     cancel::Cancel,
@@ -76,6 +76,8 @@ pub(super) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
 }
 
 async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), HypervisorError> {
+    // After a reset, QEMU would no longer tell that the guest has left.
+    migration::leave(guest, client, status(guest, client).await?).await?;
     io_retry::retry(guest, client).await?;
     if !limit.is_zero() {
         guest.begin_reboot().map_err(|source| file_error("write", &guest.files.rebooting, source))?;
@@ -90,7 +92,7 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
     }
     ask(guest, client, command::system_reset()).await?;
     // Also resumes a guest that was paused.
-    ask(guest, client, run_state::cont()).await
+    guest.run_state.resume(client).await
 }
 
 /// Waits until the firmware has stopped resetting the machine.

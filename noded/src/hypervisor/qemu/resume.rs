@@ -1,16 +1,13 @@
 //! Resumes a paused guest on request, whatever paused it, unless it is migrating to another host.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use muster_host::error_chain;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    files::{file_error, gone},
     guest::{Guest, ask, status},
-    io_retry, live_migration,
-    migration::{Migration, Stage},
-    run_state,
+    io_retry, live_migration, migration,
 };
 use crate::{
     cancel::Cancel,
@@ -54,9 +51,11 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
         if before == VmStatus::Suspended {
             wake(guest, &client).await?;
         } else if !matches!(before, VmStatus::Running | VmStatus::Inmigrate) {
-            leave_migration(guest, &client, before).await?;
+            migration::leave(guest, &client, before).await?;
+            if before == VmStatus::Postmigrate {
+                guest.run_state.resume(&client).await?;
+            }
         }
-        guest.io_errors.allow_retries();
         live_migration::resume(guest).await
     };
     // A migration hides the run state that the guest had before.
@@ -67,26 +66,6 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
     } else {
         resume.await
     }
-}
-
-/// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
-async fn leave_migration(guest: &Guest, client: &Qmp, status: VmStatus) -> Result<(), HypervisorError> {
-    let sending = &guest.files.sending;
-    if status != VmStatus::Postmigrate && !sending.exists() {
-        return Ok(());
-    }
-    match Migration::look(guest, client).await?.stage {
-        Stage::None | Stage::Over => {}
-        Stage::Going | Stage::Ready | Stage::Leaving | Stage::Completed => {
-            let words = "it is paused for a migration to another node, and cannot be resumed here".to_owned();
-            return Err(HypervisorError::Control { instance: guest.instance, words });
-        }
-    }
-    gone(fs::remove_file(sending)).map_err(|source| file_error("remove", sending, source))?;
-    if status == VmStatus::Postmigrate {
-        ask(guest, client, run_state::cont()).await?;
-    }
-    Ok(())
 }
 
 /// Wakes a guest that has suspended itself to RAM. QEMU accepts `cont` for such a guest and ignores it.

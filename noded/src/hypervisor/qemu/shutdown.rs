@@ -9,7 +9,7 @@ use super::{
     guest::{Guest, status},
     guest_agents::check_port,
     guests::Guests,
-    io_retry, run_state,
+    io_retry,
 };
 use crate::{
     hypervisor::{HypervisorError, IoError},
@@ -99,12 +99,13 @@ async fn can_follow(guest: &Guest) -> bool {
 /// A write that failed may have changed a part of the disk, and none of the replica. The mirrors of such a guest are
 /// left as in a crash: the replicas have every acknowledged write, but are not identical.
 pub(super) async fn end_mirrors_in_order(guest: &Guest) {
-    guest.io_errors.suspend_retries().await;
+    guest.run_state.announce_power_off().await;
+    guest.io_errors.await_retry().await;
     if guest.mirrors.is_idle(guest) {
         return;
     }
     if let Some(client) = guest.qmp().await
-        && client.run(run_state::stop()).await.is_ok()
+        && guest.run_state.halt(&client).await.is_ok()
         && matches!(io_retry::refresh(guest, &client).await, Ok(None))
     {
         guest.has_halted.store(true, Ordering::SeqCst);

@@ -47,7 +47,7 @@ fn root_options(root: &str, below: &str) -> Value {
     })
 }
 
-/// Exclusive access to the stacks of a guest's disks. No other lock of the guest is taken while it is held.
+/// Exclusive access to the stacks of a guest's disks. Only the run state is locked while it is held.
 pub(super) struct Stack<'a> {
     pub(super) guest: &'a Guest,
     pub(super) client: &'a Qmp,

@@ -4,7 +4,7 @@ use muster_core::{calls::HotplugChange, spec::DiskSpec};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{Devices, reconcile::forget_missing, release::release};
+use super::{Devices, growth, reconcile::forget_missing, release::release};
 use crate::{
     cancel::Cancel,
     hypervisor::{
@@ -13,15 +13,13 @@ use crate::{
         qemu::{
             argv::{self, layout},
             graph::{self, DiskNode},
-            run_state,
             stack::Stack,
             volumes::Volumes,
         },
     },
     qmp::command,
+    storage::MIB,
 };
-
-const MIB: u64 = 1024 * 1024;
 
 async fn node(devices: &Devices<'_>, volume: Uuid) -> Result<DiskNode, HypervisorError> {
     let open = graph::disks(devices.guest, devices.client).await?;
@@ -48,31 +46,6 @@ pub(super) async fn plug(
     devices.ask(command::device_add(device)).await
 }
 
-/// Grows a disk whose volume may be larger than the disk. QEMU notifies the guest only of a resize, and cannot resize a
-/// node with a size limit. The limit is therefore lifted for a moment, in which the guest must not read the size.
-async fn grow_within_volume(
-    volumes: &Volumes,
-    devices: &Devices<'_>,
-    disk: &DiskSpec,
-    top: &str,
-) -> Result<(), HypervisorError> {
-    let (_, whole) = volumes.give_disk(devices.guest.instance, disk)?;
-    let mut limited = volumes.block_node(devices.guest, disk).await?;
-    limited["file"] = limited["file"]["node-name"].clone();
-    let mut unlimited = limited.clone();
-    let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
-    let resize = async {
-        devices.ask(command::blockdev_reopen(&[unlimited])).await?;
-        devices.ask(command::block_resize(top, whole)).await
-    };
-    if !has_limit {
-        return resize.await;
-    }
-    devices.ask(run_state::stop()).await?;
-    let resized = resize.await.and(devices.ask(command::blockdev_reopen(&[limited])).await);
-    resized.and(devices.ask(run_state::cont()).await)
-}
-
 pub(super) async fn grow(
     volumes: &Volumes,
     devices: &Devices<'_>,
@@ -89,7 +62,7 @@ pub(super) async fn grow(
     let stack = Stack::lock(devices.guest, devices.client).await;
     let top = stack.top(&node).await?;
     if disk.volume.info.is_some() {
-        return grow_within_volume(volumes, devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
+        return growth::within_volume(volumes, devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
     }
     // QEMU truncates the file to the size that it is given, so that is the file's own.
     devices.ask(command::block_resize(&top, bytes)).await

@@ -6,6 +6,7 @@
 //! releases a device later than it was given time for.
 
 mod disks;
+mod growth;
 mod nics;
 mod reconcile;
 mod release;

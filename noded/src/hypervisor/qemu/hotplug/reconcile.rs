@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    Devices, nics,
+    Devices, growth, nics,
     release::DELETED,
     requests::{self, Request},
 };
@@ -74,10 +74,12 @@ async fn next_deletion(events: &mut Receiver<Event>) {
 }
 
 /// Forgets the devices that QEMU does not have, and completes the replacement of NICs that the guest has released.
+/// Also ends an interrupted growth.
 pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorError> {
     if devices.guest.spec().is_none() {
         return Ok(());
     }
+    growth::recover(devices).await?;
     forget_missing(devices).await?;
     let (files, spec) = (&devices.guest.files, devices.spec()?);
     let is_released = |(id, _): &(_, Request)| spec.nics.iter().all(|nic| nic.id != *id);

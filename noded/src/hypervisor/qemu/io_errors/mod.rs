@@ -6,10 +6,7 @@
 
 mod cause;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::Arc;
 
 use muster_core::spec::GuestSpec;
 use tokio::sync::{
@@ -37,8 +34,6 @@ pub(super) struct IoErrors {
     cause: watch::Sender<Option<IoError>>,
     /// Held from a `cont` until its outcome is known, and during every other update of the cause.
     turn: Mutex<Listener>,
-    /// Set while the guest is being forced off.
-    is_suspended: AtomicBool,
     changed: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -65,8 +60,7 @@ impl Listener {
 impl IoErrors {
     /// `changed` is called whenever the cause changes.
     pub(super) fn new(instance: Uuid, changed: Arc<dyn Fn() + Send + Sync>) -> Self {
-        let (turn, is_suspended) = Default::default();
-        IoErrors { instance, cause: watch::Sender::new(None), turn, is_suspended, changed }
+        IoErrors { instance, cause: watch::Sender::new(None), turn: Mutex::default(), changed }
     }
 
     /// Returns the error for which the guest is paused.
@@ -80,23 +74,14 @@ impl IoErrors {
         *self.turn.lock().await = listener;
     }
 
-    /// Prevents retries until [`IoErrors::allow_retries`], and waits for one that is in progress.
-    pub(super) async fn suspend_retries(&self) {
-        self.is_suspended.store(true, Ordering::SeqCst);
-        drop(self.turn.lock().await);
-    }
-
-    pub(super) fn allow_retries(&self) {
-        self.is_suspended.store(false, Ordering::SeqCst);
+    /// Waits for the outcome of a retry that is in progress.
+    pub(super) async fn await_retry(&self) {
+        drop(self.turn().await);
     }
 
     /// Waits until there is a cause, or until there is none.
     pub(super) async fn wait_until(&self, is_wanted: fn(&Option<IoError>) -> bool) -> Option<IoError> {
         self.cause.subscribe().wait_for(is_wanted).await.ok().and_then(|cause| cause.clone())
-    }
-
-    pub(super) fn is_suspended(&self) -> bool {
-        self.is_suspended.load(Ordering::SeqCst)
     }
 
     /// Waits for an update or a retry in progress, and keeps others from starting.

@@ -7,10 +7,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::{
-    guest::{Guest, ask, status},
+    guest::{Guest, status},
     migration::{Migration, Stage},
-    record::{Moving, read_record},
-    run_state,
 };
 use crate::{
     hypervisor::{HypervisorError, IoError},
@@ -54,24 +52,20 @@ pub(super) async fn retry(guest: &Guest, client: &Qmp) -> Result<(), HypervisorE
         return Ok(());
     }
     let resume = async {
-        let is_held = read_record::<Moving>(&guest.files.moving)?.is_some_and(|it| it.paused);
-        if !is_held && is_only_reason(guest, client).await? {
-            ask(guest, client, run_state::cont()).await?;
+        if is_paused_by_error(guest, client).await? {
+            guest.run_state.retry_io(client).await?;
         }
         Ok(())
     };
     confirm(guest, client, resume).await
 }
 
-/// Whether an I/O error is all that keeps a guest paused.
-async fn is_only_reason(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
+/// Whether QEMU's run state is that of an I/O error.
+async fn is_paused_by_error(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
     let status = status(guest, client).await?;
     // QEMU 7.2 does not restore the run state of a paused guest whose migration was canceled.
-    let is_paused_by_error = status == VmStatus::IoError
-        || (status == VmStatus::Postmigrate && Migration::look(guest, client).await?.stage == Stage::Over);
-    // `stop` does not change the run state of a guest that is paused already, so these reasons don't show in it.
-    let is_migrating = guest.files.incoming.exists() || guest.files.sending.exists();
-    Ok(is_paused_by_error && !is_migrating && !guest.io_errors.is_suspended())
+    Ok(status == VmStatus::IoError
+        || (status == VmStatus::Postmigrate && Migration::look(guest, client).await?.stage == Stage::Over))
 }
 
 /// Retries at once whenever a guest is paused by an I/O error. Returns the error when a retry has failed.

@@ -19,7 +19,8 @@ use crate::{
             files::{file_error, gone},
             guest::{Guest, ask, status},
             record::{read_record, write_record},
-            run_state, shutdown,
+            run_state::Reason,
+            shutdown,
         },
     },
     program_log::{last_lines, tail},
@@ -49,7 +50,10 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
     let deadline = Instant::now() + ARRIVAL_LIMIT;
     loop {
         match status(guest, &client).await? {
-            VmStatus::Running => break,
+            VmStatus::Running => {
+                guest.run_state.withdraw(&[Reason::Arrival, Reason::PowerOff]).await?;
+                break;
+            }
             VmStatus::Inmigrate if guest.has_ended() => {}
             // Told to go on now it would compute as soon as it is there, whatever became of this call.
             VmStatus::Inmigrate if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
@@ -67,7 +71,7 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
             | VmStatus::Shutdown
             | VmStatus::Other => {
                 super::takeover::check_sender(guest).await?;
-                ask(guest, &client, run_state::cont()).await?;
+                guest.run_state.resume(&client).await?;
                 break;
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use muster_core::{calls::MigrationLimits, params::Accel};
+use muster_core::calls::MigrationLimits;
 use muster_proto::v1::{CopyKind, CopyProgress};
 use tokio::time::{Instant, sleep};
 
@@ -10,7 +10,7 @@ use super::{
     LOOK_PERIOD, Migrations,
     channel::{set_capabilities, uri},
     convergence::{Convergence, diverges},
-    refused,
+    is_sent_paused, refused,
     sending::Sending,
     switchover::give_up,
 };
@@ -19,16 +19,17 @@ use crate::{
         Destination, HypervisorError,
         qemu::{
             block_jobs, graph,
-            guest::{Guest, ask, status},
+            guest::{Guest, ask},
             migration::{self, Migration, Stage},
-            mirror, quiesce, run_state,
+            mirror, quiesce,
+            run_state::Reason,
         },
     },
     progress::{Progress, ProgressFn},
     qmp::{
         Qmp, command,
         objects::End,
-        reply::{Capability, JobKind, VmStatus},
+        reply::{Capability, JobKind},
     },
 };
 
@@ -56,14 +57,20 @@ impl Migrations {
             let why = format!("only {ready} of its {disks} disks have a mirror in sync");
             return Err(refused(guest, why));
         }
+        let announced = guest.run_state.announce(client, Reason::Migration).await?;
+        if announced.was_found_paused {
+            // The target cannot tell this pause from that of the migration.
+            let why = "it is paused, and a migration would resume it; resume it with `gnt-instance start`, \
+                       or use `gnt-instance failover`";
+            return Err(refused(guest, why));
+        }
         // One that an earlier daemon stopped, and did not come to send, ran.
         let known = Sending::read(&guest.files)?;
-        let ran = status(guest, client).await? == VmStatus::Running || known.is_some_and(|known| known.ran);
+        let ran = announced.was_live || known.is_some_and(|known| known.ran);
         let Destination { peer, address, port, .. } = to.clone();
         Sending { peer, address, port, ran, ended: None, gone: false }.write(&guest.files)?;
-        if guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm) {
-            // It would arrive with old pages.
-            ask(guest, client, run_state::stop()).await?;
+        if is_sent_paused(guest) {
+            guest.run_state.pause(client, announced).await?;
         }
         self.make_credentials(guest, client, CREDENTIALS_OUT, End::Client).await?;
         set_capabilities(guest, client).await?;

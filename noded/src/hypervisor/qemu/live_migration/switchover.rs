@@ -5,14 +5,15 @@ use std::time::Duration;
 use muster_host::error_chain;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{LOOK_PERIOD, Migrations, refused, sending::Sending};
+use super::{LOOK_PERIOD, Migrations, is_sent_paused, refused, sending::Sending};
 use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
             guest::{Guest, ask, status},
             migration::{Migration, Stage},
-            run_state, shutdown,
+            run_state::Reason,
+            shutdown,
         },
     },
     qmp::{Qmp, command, reply::VmStatus},
@@ -108,10 +109,12 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
 
 /// A guest that was not sent in the end goes on here: mostly by itself, but not one that was stopped before.
 async fn go_on(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
-    if ran && status(guest, client).await? != VmStatus::Running {
-        ask(guest, client, run_state::cont()).await?;
+    // If the migration has sent no `stop`, someone else has.
+    if ran && (is_sent_paused(guest) || status(guest, client).await? != VmStatus::Paused) {
+        guest.run_state.release(client, Reason::Migration).await
+    } else {
+        guest.run_state.withdraw(&[Reason::Migration]).await
     }
-    Ok(())
 }
 
 /// Cuts a migration's connection, also one that hangs.

@@ -119,7 +119,7 @@ async fn transfer(
     ask(guest, &receiver, command::migrate_incoming(&uri)).await?;
     if spec.machine.as_ref().is_none_or(|it| it.accel != Accel::Kvm) {
         // TCG misses some of the writes made during a migration.
-        ask(guest, sender, run_state::stop()).await?;
+        guest.run_state.pause_sender(sender).await?;
     }
     ask(guest, sender, command::migrate(&uri)).await?;
     follow(guest, sender, Stage::Completed, limits, tell).await?;
@@ -206,7 +206,7 @@ impl Migrations {
                 };
                 settle(&guest, is_over).await?;
                 // It refuses until it has cleaned up, and until the kernel has released the receiver's locks.
-                let resume = async || ask(&guest, &sender, run_state::cont()).await;
+                let resume = async || guest.run_state.resume_sender(&sender).await;
                 if settle(&guest, async || Ok(resume().await.is_ok())).await.is_err() {
                     resume().await?;
                 }

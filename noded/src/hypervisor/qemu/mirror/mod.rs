@@ -4,7 +4,7 @@
 //! unresponsive or whose disk hangs is first disconnected out of band, because everything else, including the guest,
 //! would block on it.
 //!
-//! A mirror with a write guard (`replicas`, `lease`) is disconnected only after the masters have permitted it.
+//! A mirror with a write guard (`lease`) is disconnected only after the masters have permitted it.
 
 mod bitmaps;
 mod calls;

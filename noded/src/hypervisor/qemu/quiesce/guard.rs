@@ -11,10 +11,17 @@ use std::{
 
 use muster_host::{LogFormat, OpenFiles, init_logging, spawn_detached};
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::undo;
 use crate::{
-    hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, guests::Guests},
+    hypervisor::qemu::{
+        agent::AgentClient,
+        files::GuestFiles,
+        guest::Guest,
+        guests::Guests,
+        run_state::{Reason, RunControl},
+    },
     qmp::Qmp,
 };
 
@@ -42,17 +49,18 @@ pub(super) fn spawn(guests: &Guests, guest: &Guest) -> io::Result<()> {
 pub fn thaw_guard_main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
     let [word, state, run, instance, daemon] = <[OsString; 5]>::try_from(Vec::from_iter(arguments)).ok()?;
     let daemon: u32 = daemon.to_str().filter(|_| word == ARGUMENT)?.parse().ok()?;
-    let files = GuestFiles::of(Path::new(&state), Path::new(&run), instance.to_str()?.parse().ok()?);
+    let instance = instance.to_str()?.parse().ok()?;
+    let files = GuestFiles::of(Path::new(&state), Path::new(&run), instance);
     let _only_a_name = std::fs::write("/proc/self/comm", ARGUMENT);
     let _without_log = init_logging(LogFormat::default(), None);
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
         return Some(ExitCode::FAILURE);
     };
-    runtime.block_on(guard(&files, daemon));
+    runtime.block_on(guard(instance, &files, daemon));
     Some(ExitCode::SUCCESS)
 }
 
-async fn guard(files: &GuestFiles, daemon: u32) {
+async fn guard(instance: Uuid, files: &GuestFiles, daemon: u32) {
     let (begun, agent) = (Instant::now(), AgentClient::new(files.agent.clone()));
     while undo::is_marked(files) && parent_id() == daemon && begun.elapsed() < HOLD_LIMIT {
         sleep(POLL_PERIOD).await;
@@ -64,7 +72,7 @@ async fn guard(files: &GuestFiles, daemon: u32) {
                 Err(_) => Qmp::connect(&files.control).await?,
                 Ok(client) => client,
             };
-            undo::resume(files, &client).await?;
+            RunControl::load(instance, files).release(&client, Reason::Capture).await?;
         }
         undo::thaw(files, &agent).await
     };

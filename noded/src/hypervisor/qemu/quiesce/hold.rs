@@ -12,14 +12,9 @@ use super::{
 use crate::{
     hypervisor::{
         AgentError, CaptureRequest,
-        qemu::{
-            guest::{Guest, status},
-            guest_agents::check_port,
-            guests::Guests,
-            run_state,
-        },
+        qemu::{guest::Guest, guest_agents::check_port, guests::Guests, run_state::Reason},
     },
-    qmp::{Qmp, reply::VmStatus},
+    qmp::Qmp,
 };
 
 const STATUS_LIMIT: Duration = Duration::from_secs(10);
@@ -79,11 +74,15 @@ impl<'a> Hold<'a> {
         request: &CaptureRequest<'_>,
     ) -> Result<(), Failure> {
         let (files, freezes) = (&self.guest.files, request.freezes && self.can_freeze().await);
-        let pauses = request.pauses && status(self.guest, self.client).await? == VmStatus::Running;
-        for marker in freezes.then_some(&files.frozen).into_iter().chain(pauses.then_some(&files.paused)) {
-            File::create(marker)?;
+        let run_state = &self.guest.run_state;
+        let pause = match request.pauses {
+            true => Some(run_state.announce(self.client, Reason::Capture).await?),
+            false => None,
+        };
+        if freezes {
+            File::create(&files.frozen)?;
         }
-        if freezes || pauses {
+        if freezes || request.pauses {
             self.begun = Some(Instant::now());
             guard::spawn(guests, self.guest)
                 .map_err(|error| format!("cannot start the thaw guard: {error}"))?;
@@ -96,8 +95,8 @@ impl<'a> Hold<'a> {
                 Err(error) => self.warn(error),
             }
         }
-        if pauses {
-            self.client.run(run_state::stop()).await?;
+        if let Some(announced) = pause {
+            run_state.pause(self.client, announced).await?;
         }
         Ok(())
     }
@@ -105,7 +104,7 @@ impl<'a> Hold<'a> {
     /// Resumes and thaws the guest. Returns whether its file systems were frozen until now.
     pub(in crate::hypervisor::qemu) async fn end(&mut self) -> Result<bool, Failure> {
         let is_late = self.begun.is_some_and(|begun| begun.elapsed() >= HOLD_LIMIT);
-        let resumed = undo::resume(&self.guest.files, self.client).await;
+        let resumed = self.guest.run_state.release(self.client, Reason::Capture).await;
         let thawed = undo::thaw(&self.guest.files, &self.guest.agent).await;
         undo::recover(self.guest);
         resumed?;

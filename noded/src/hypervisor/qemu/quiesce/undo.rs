@@ -5,10 +5,7 @@ use std::{error::Error, fs::File, future::Future, io, sync::Arc, time::Duration}
 use muster_host::{FileLock, remove_file};
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, run_state},
-    qmp::{Qmp, reply::VmStatus},
-};
+use crate::hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, run_state::Reason};
 
 const THAW_LIMIT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -23,13 +20,6 @@ pub(in crate::hypervisor::qemu) fn is_marked(files: &GuestFiles) -> bool {
 
 pub(super) fn share_lock(files: &GuestFiles) -> io::Result<FileLock> {
     FileLock::shared(File::open(&files.thaw_lock)?)?.ok_or_else(|| io::ErrorKind::WouldBlock.into())
-}
-
-pub(super) async fn resume(files: &GuestFiles, client: &Qmp) -> Result<(), Failure> {
-    if files.paused.exists() && run_state::query(client).await? == VmStatus::Paused {
-        client.run(run_state::cont()).await?;
-    }
-    Ok(remove_file(&files.paused)?)
 }
 
 /// Returns the number of file systems that were still frozen.
@@ -64,7 +54,7 @@ pub(in crate::hypervisor::qemu) fn recover(guest: &Arc<Guest>) {
     tokio::spawn(async move {
         let attempt = || async {
             let client = guest.control().await?;
-            resume(&guest.files, &client).await?;
+            guest.run_state.release(&client, Reason::Capture).await?;
             thaw(&guest.files, &guest.agent).await
         };
         persist(&guest.files, attempt).await;
