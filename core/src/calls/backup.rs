@@ -1,9 +1,11 @@
 //! The node calls and the images of snapshots and backup generations.
 
+use std::slice::from_ref;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::DumpName;
+use super::{Description, DumpName, GuestEffect};
 use crate::{names::GenerationName, node_access::FilePath, storage::VolumeRef};
 
 /// A new volume, and the one in the same pool whose content it gets.
@@ -67,33 +69,31 @@ fn numbers(names: &[GenerationName]) -> String {
 }
 
 impl BackupCall {
-    pub(super) fn text(&self) -> String {
-        match self {
-            BackupCall::Snapshot { instance, .. } => format!("snapshot the disks of {instance}"),
-            BackupCall::Restore { instance, .. } => format!("restore the disks of {instance}"),
-            BackupCall::Discard { instance, .. } => format!("remove the new volumes of {instance}"),
-            BackupCall::Capture { instance, .. } => format!("capture the disks of {instance}"),
-            BackupCall::Release { instance } => format!("release the disks of {instance}"),
-            BackupCall::Stage { name, .. } => format!("prepare {}", numbers(std::slice::from_ref(name))),
-            BackupCall::Publish { name, .. } => format!("publish {}", numbers(std::slice::from_ref(name))),
-            BackupCall::Prune { names, .. } => format!("prune {}", numbers(names)),
-            BackupCall::Verify { names, .. } => format!("verify {}", numbers(names)),
-        }
-    }
-
-    /// Returns the instance or the backup directory.
-    pub(super) fn object(&self) -> Uuid {
-        match self {
-            BackupCall::Snapshot { instance, .. }
-            | BackupCall::Restore { instance, .. }
-            | BackupCall::Discard { instance, .. }
-            | BackupCall::Capture { instance, .. }
-            | BackupCall::Release { instance } => *instance,
-            BackupCall::Stage { directory, .. }
-            | BackupCall::Publish { directory, .. }
-            | BackupCall::Prune { directory, .. }
-            | BackupCall::Verify { directory, .. } => *directory,
-        }
+    pub(super) fn describe(&self) -> Description<'_> {
+        let generations = |verb: &str, directory: &Uuid, names: &[GenerationName]| {
+            Description::new(format!("{verb} {}", numbers(names))).about(*directory)
+        };
+        let disks = |verb: &str, instance: &Uuid| {
+            Description::new(format!("{verb} the disks of {instance}")).about(*instance)
+        };
+        let description = match self {
+            BackupCall::Snapshot { instance, .. } => {
+                disks("snapshot", instance).affects(*instance, GuestEffect::Change)
+            }
+            BackupCall::Restore { instance, .. } => disks("restore", instance),
+            BackupCall::Discard { instance, .. } => {
+                Description::new(format!("remove the new volumes of {instance}")).about(*instance)
+            }
+            BackupCall::Capture { instance, .. } => {
+                disks("capture", instance).affects(*instance, GuestEffect::Copy)
+            }
+            BackupCall::Release { instance } => disks("release", instance),
+            BackupCall::Stage { directory, name, .. } => generations("prepare", directory, from_ref(name)),
+            BackupCall::Publish { directory, name, .. } => generations("publish", directory, from_ref(name)),
+            BackupCall::Prune { directory, names } => generations("prune", directory, names).destructive(),
+            BackupCall::Verify { directory, names } => generations("verify", directory, names),
+        };
+        description.using(self.copies().iter().flat_map(|it| [&it.from, &it.to]))
     }
 
     pub fn copies(&self) -> &[VolumeCopy] {

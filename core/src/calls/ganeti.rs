@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::{Description, GuestEffect};
 use crate::{names::InstanceName, node_access::FilePath, spec::GuestSpec, storage::VolumeRef};
 
 /// Ganeti's record of an instance.
@@ -53,54 +54,40 @@ pub enum GanetiCall {
 }
 
 impl GanetiCall {
-    pub(super) fn text(&self) -> String {
+    /// Returns the call's properties. The object is always an instance.
+    pub fn describe(&self) -> Description<'_> {
+        let of = |record: &GanetiRecord, text: String| Description::new(text).about(record.uuid);
+        let on = |volumes: &[GanetiVolume], text: &str| {
+            Description::new(text).using(volumes.iter().map(|it| &it.volume))
+        };
         match self {
-            GanetiCall::Verify { record, .. } => format!("check {} in Ganeti", record.name),
-            GanetiCall::Retire { record, .. } => format!("take {} offline in Ganeti", record.name),
-            GanetiCall::Restore { record, start: true } => format!("start {} in Ganeti", record.name),
-            GanetiCall::Restore { record, start: false } => format!("mark {} online in Ganeti", record.name),
-            GanetiCall::Resync { record } => format!("replace the DRBD secondary of {}", record.name),
-            GanetiCall::Probe { .. } => "check Ganeti's volumes".to_owned(),
-            GanetiCall::Take { .. } => "adopt Ganeti's volumes".to_owned(),
-            GanetiCall::Return { .. } => "return the volumes to Ganeti".to_owned(),
-            GanetiCall::Discard { volume } => {
-                format!("delete Ganeti's volume {}/{}", volume.pool, volume.id())
+            GanetiCall::Verify { record, .. } => of(record, format!("check {} in Ganeti", record.name)),
+            GanetiCall::Retire { record, .. } => {
+                of(record, format!("take {} offline in Ganeti", record.name))
             }
-            GanetiCall::Unlink { path } => format!("remove Ganeti's link {path}"),
-            GanetiCall::Receive { guest } => format!("migrate {} from Ganeti", guest.name),
-            GanetiCall::Abort { name, .. } => format!("resume {name} in Ganeti"),
-        }
-    }
-
-    pub fn instance(&self) -> Option<Uuid> {
-        match self {
-            GanetiCall::Verify { record, .. }
-            | GanetiCall::Retire { record, .. }
-            | GanetiCall::Restore { record, .. }
-            | GanetiCall::Resync { record } => Some(record.uuid),
-            GanetiCall::Receive { guest } => Some(guest.uuid),
-            GanetiCall::Abort { instance, .. } => Some(*instance),
-            GanetiCall::Probe { .. }
-            | GanetiCall::Take { .. }
-            | GanetiCall::Return { .. }
-            | GanetiCall::Discard { .. }
-            | GanetiCall::Unlink { .. } => None,
-        }
-    }
-
-    pub fn volumes(&self) -> Vec<VolumeRef> {
-        match self {
-            GanetiCall::Probe { volumes }
-            | GanetiCall::Take { volumes, .. }
-            | GanetiCall::Return { volumes } => volumes.iter().map(|it| it.volume.clone()).collect(),
-            GanetiCall::Discard { volume } => vec![volume.clone()],
-            GanetiCall::Receive { guest } => guest.disks.iter().map(|disk| disk.volume.clone()).collect(),
-            GanetiCall::Verify { .. }
-            | GanetiCall::Retire { .. }
-            | GanetiCall::Restore { .. }
-            | GanetiCall::Resync { .. }
-            | GanetiCall::Abort { .. }
-            | GanetiCall::Unlink { .. } => Vec::new(),
+            GanetiCall::Restore { record, start: true } => {
+                of(record, format!("start {} in Ganeti", record.name))
+            }
+            GanetiCall::Restore { record, start: false } => {
+                of(record, format!("mark {} online in Ganeti", record.name))
+            }
+            GanetiCall::Resync { record } => {
+                of(record, format!("replace the DRBD secondary of {}", record.name))
+            }
+            GanetiCall::Probe { volumes } => on(volumes, "check Ganeti's volumes"),
+            GanetiCall::Take { volumes, .. } => on(volumes, "adopt Ganeti's volumes"),
+            GanetiCall::Return { volumes } => on(volumes, "return the volumes to Ganeti"),
+            GanetiCall::Discard { volume } => {
+                Description::new(format!("delete Ganeti's volume {}/{}", volume.pool, volume.id()))
+                    .using([volume])
+            }
+            GanetiCall::Unlink { path } => Description::new(format!("remove Ganeti's link {path}")),
+            GanetiCall::Receive { guest } => Description::new(format!("migrate {} from Ganeti", guest.name))
+                .about_spec(guest)
+                .affects(guest.uuid, GuestEffect::Start),
+            GanetiCall::Abort { instance, name } => {
+                Description::new(format!("resume {name} in Ganeti")).affects(*instance, GuestEffect::Change)
+            }
         }
     }
 }

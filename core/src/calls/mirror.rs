@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::{Description, GuestEffect};
 use crate::{
     names::{InstanceName, NodeName},
     spec::GuestSpec,
@@ -146,35 +147,40 @@ pub enum MirrorCall {
 }
 
 impl MirrorCall {
-    pub(super) fn text(&self) -> String {
+    pub(super) fn describe(&self) -> Description<'_> {
         match self {
-            MirrorCall::Serve { peer, .. } => format!("serve replicas to {peer}"),
-            MirrorCall::Release { .. } => "stop serving replicas".to_owned(),
-            MirrorCall::Clean { .. } => "check that replicas are in sync".to_owned(),
-            MirrorCall::Trust { .. } => "mark replicas in sync".to_owned(),
-            MirrorCall::Start { name, peer, sync: Sync::Same | Sync::Unproven, .. } => {
-                format!("mirror {name} to {peer}")
+            MirrorCall::Serve { copies, volumes, peer, .. } => {
+                Description::new(format!("serve replicas to {peer}"))
+                    .about(copies.first().map(|(copy, _)| *copy))
+                    .using(volumes)
             }
-            MirrorCall::Start { name, peer, sync: Sync::Full, .. } => {
-                format!("copy the disks of {name} to {peer} and mirror them")
+            MirrorCall::Release { copies } => {
+                Description::new("stop serving replicas").about(copies.first().copied())
             }
-            MirrorCall::Revoke { peer, .. } => format!("revoke {peer}'s access to the replicas"),
-            MirrorCall::Stop { .. } => "stop mirroring".to_owned(),
-            MirrorCall::Check { .. } => "check mirror status".to_owned(),
-            MirrorCall::Served { peer, .. } => format!("check that replicas are still served to {peer}"),
-        }
-    }
-
-    pub(super) fn object(&self) -> Option<Uuid> {
-        match self {
-            MirrorCall::Revoke { copies, .. } => copies.first().map(|(copy, _)| *copy),
-            MirrorCall::Serve { copies, .. } => copies.first().map(|(copy, _)| *copy),
-            MirrorCall::Release { copies } | MirrorCall::Served { copies, .. } => copies.first().copied(),
-            MirrorCall::Clean { instance, .. }
-            | MirrorCall::Trust { instance, .. }
-            | MirrorCall::Start { instance, .. }
-            | MirrorCall::Stop { instance, .. }
-            | MirrorCall::Check { instance, .. } => Some(*instance),
+            MirrorCall::Clean { instance, .. } => {
+                Description::new("check that replicas are in sync").about(*instance)
+            }
+            MirrorCall::Trust { instance, .. } => Description::new("mark replicas in sync").about(*instance),
+            MirrorCall::Start { instance, name, peer, sync, .. } => {
+                let text = match sync {
+                    Sync::Same | Sync::Unproven => format!("mirror {name} to {peer}"),
+                    Sync::Full => format!("copy the disks of {name} to {peer} and mirror them"),
+                };
+                Description::new(text).affects(*instance, GuestEffect::Change).destructive()
+            }
+            MirrorCall::Revoke { copies, peer } => {
+                Description::new(format!("revoke {peer}'s access to the replicas"))
+                    .about(copies.first().map(|(copy, _)| *copy))
+                    .needs(3, "automatic recovery")
+            }
+            MirrorCall::Stop { instance, .. } => {
+                Description::new("stop mirroring").affects(*instance, GuestEffect::Change)
+            }
+            MirrorCall::Check { instance, .. } => Description::new("check mirror status").about(*instance),
+            MirrorCall::Served { copies, peer } => {
+                Description::new(format!("check that replicas are still served to {peer}"))
+                    .about(copies.first().copied())
+            }
         }
     }
 }
@@ -228,26 +234,38 @@ pub enum MigrationCall {
 }
 
 impl MigrationCall {
-    pub(super) fn text(&self) -> String {
+    pub(super) fn describe(&self) -> Description<'_> {
+        const FEATURE: &str = "live migration under this master";
         match self {
-            MigrationCall::Machine { name, .. } => format!("query the running parameters of {name}"),
-            MigrationCall::Receive { guest, peer, .. } => {
-                format!("prepare to receive {} from {peer}", guest.name)
+            MigrationCall::Machine { instance, name } => {
+                Description::new(format!("query the running parameters of {name}"))
+                    .about(*instance)
+                    .needs(3, FEATURE)
             }
-            MigrationCall::Send { name, peer, .. } => format!("send {name} to {peer}"),
-            MigrationCall::Finish { name, .. } => format!("finish sending {name}"),
-            MigrationCall::Cancel { name, .. } => format!("cancel the migration of {name}"),
+            MigrationCall::Receive { guest, peer, .. } => {
+                Description::new(format!("prepare to receive {} from {peer}", guest.name))
+                    .about_spec(guest)
+                    .affects(guest.uuid, GuestEffect::Start)
+                    .needs(3, FEATURE)
+            }
+            MigrationCall::Send { instance, name, peer, .. } => {
+                Description::new(format!("send {name} to {peer}"))
+                    .affects(*instance, GuestEffect::Change)
+                    .needs(3, FEATURE)
+            }
+            // These need no feature: a migration that an older master began must be able to end.
+            MigrationCall::Finish { instance, name } => {
+                Description::new(format!("finish sending {name}")).affects(*instance, GuestEffect::Stop)
+            }
+            MigrationCall::Cancel { instance, name } => {
+                Description::new(format!("cancel the migration of {name}"))
+                    .affects(*instance, GuestEffect::Change)
+            }
         }
     }
 
     pub fn instance(&self) -> Uuid {
-        match self {
-            MigrationCall::Receive { guest, .. } => guest.uuid,
-            MigrationCall::Machine { instance, .. }
-            | MigrationCall::Send { instance, .. }
-            | MigrationCall::Finish { instance, .. }
-            | MigrationCall::Cancel { instance, .. } => *instance,
-        }
+        self.describe().object.expect("every migration call is about a guest")
     }
 }
 

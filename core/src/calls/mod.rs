@@ -1,4 +1,17 @@
 //! Calls that the engine makes to nodes and to the master itself. They are plain values and are executed elsewhere.
+//!
+//! # Adding a node call
+//!
+//! 1. Add the variant to its family in this directory, and its arm to the `describe` below it. The compiler
+//!    cannot check that arm: give the call's volumes, its [`GuestEffect`], and the first protocol that has it.
+//! 2. Add its message to the family's `oneof` in `proto/proto`, and run `cargo run -p muster-codegen`.
+//! 3. Add a row to the family's `variants!` table in `proto/src/convert`.
+//! 4. Execute it in the node daemon, starting from `noded/src/calls.rs`. It must be safe to repeat.
+//! 5. If it is an undo, say in `core/src/ops/job/repair.rs` when a repair still wants it.
+//! 6. Model it for the laws, starting from `core/tests/it/world.rs`.
+//! 7. Model it for the simulator, in `tests/sim/src/holdings`.
+//!
+//! Other code reads the [`Description`] and does not list calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +30,7 @@ use crate::{
 };
 
 mod backup;
+mod description;
 mod ganeti;
 mod host;
 mod hotplug;
@@ -26,6 +40,7 @@ mod os;
 mod volume;
 
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
+pub use description::{Description, Feature, GuestEffect};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
@@ -263,7 +278,7 @@ impl Call {
     /// The call in a few words, for logs and progress.
     pub fn text(&self) -> String {
         match self {
-            Call::Node(_, call) => call.text(),
+            Call::Node(_, call) => call.describe().text,
             Call::Master(call) => call.text(),
         }
     }
@@ -283,20 +298,19 @@ impl Call {
 
     /// Whether, as a cleanup, it deletes or overwrites a volume or a backup.
     pub fn destroys_data(&self) -> bool {
-        matches!(
-            self,
-            Call::Node(
-                _,
-                NodeCall::DiskRemove { .. }
-                    | NodeCall::ExportRemove { .. }
-                    | NodeCall::Backup(BackupCall::Prune { .. })
-                    | NodeCall::Mirror(MirrorCall::Start { .. })
-            )
-        )
+        matches!(self, Call::Node(_, call) if call.describe().destroys_data)
+    }
+
+    /// Whether it reports progress only while it waits, and then says for what.
+    pub fn explains_waits(&self) -> bool {
+        match self {
+            Call::Node(_, call) => call.describe().explains_waits,
+            Call::Master(call) => matches!(call, MasterCall::Host(_)),
+        }
     }
 
     pub fn uses_pool(&self, pool: &PoolName) -> bool {
-        matches!(self, Call::Node(_, call) if call.pools().contains(pool))
+        matches!(self, Call::Node(_, call) if call.describe().pools().contains(pool))
     }
 
     /// Whether this call does what that one should have done.

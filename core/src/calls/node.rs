@@ -1,11 +1,14 @@
 //! Calls that the engine makes to node daemons.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{GanetiCall, HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync, VolumeCall};
+use super::{
+    Description, Feature, GanetiCall, GuestEffect, HotplugChange, MigrationCall, MirrorCall, OsContext,
+    Output, Sync, VolumeCall,
+};
 use crate::{
     calls::BackupCall,
     devices::PoolName,
@@ -173,132 +176,118 @@ pub enum NodeCall {
     Ganeti(GanetiCall),
 }
 
+/// Describes a call that runs an OS definition on a guest's disks.
+fn describe_os<'a>(text: String, guest: &'a GuestSpec, context: &OsContext) -> Description<'a> {
+    let description = Description::new(text).about_spec(guest);
+    if guest.os_params.is_empty() && context.private.is_empty() && context.secret.is_empty() {
+        return description;
+    }
+    description.needs(3, format!("the OS parameters of {}", guest.name))
+}
+
 impl NodeCall {
-    pub(super) fn text(&self) -> String {
-        match self {
-            NodeCall::DiskCreate { disk, size_mib, .. } => {
-                format!("create disk {disk} ({})", size(*size_mib))
+    /// Returns the call's properties.
+    #[expect(clippy::too_many_lines, reason = "an arm for each call")]
+    pub fn describe(&self) -> Description<'_> {
+        const LIVE_DISKS: &str = "adding or removing a disk of a running instance";
+        let description = match self {
+            NodeCall::DiskCreate { disk, size_mib, pool, info } => {
+                let volume = VolumeRef { pool: pool.clone(), name: *disk, info: info.clone() };
+                Description::new(format!("create disk {disk} ({})", size(*size_mib))).about_volumes([&volume])
             }
-            NodeCall::DiskRemove { disk } => format!("remove disk {}", disk.name),
-            NodeCall::DiskAbsent { disk } => format!("verify that disk {} is absent", disk.name),
-            NodeCall::DiskPresent { disk, .. } => format!("verify that disk {} exists", disk.name),
-            NodeCall::DiskOpen { disk, .. } => format!("open disk {}", disk.volume.name),
-            NodeCall::DiskClose { disk, .. } => format!("close disk {disk}"),
-            NodeCall::Hotplug { name, change, .. } => change.text(name),
-            NodeCall::GuestStart { guest, .. } => format!("start {}", guest.name),
-            NodeCall::GuestResume { name, .. } => format!("resume {name}"),
-            NodeCall::GuestStop { name, .. } => format!("stop {name}"),
-            NodeCall::GuestReboot { name, .. } => format!("reboot {name}"),
-            NodeCall::OsCreate { guest, context, .. } if context.dumps.is_some() => {
-                format!("import the disks of {} with {}", guest.name, guest.os)
+            NodeCall::DiskRemove { disk } => {
+                Description::new(format!("remove disk {}", disk.name)).about_volumes([disk]).destructive()
             }
-            NodeCall::OsCreate { guest, reinstall: false, .. } => {
-                format!("install {} on {}", guest.os, guest.name)
+            NodeCall::DiskAbsent { disk } => {
+                Description::new(format!("verify that disk {} is absent", disk.name)).about_volumes([disk])
             }
-            NodeCall::OsCreate { guest, reinstall: true, .. } => {
-                format!("reinstall {} on {}", guest.os, guest.name)
+            NodeCall::DiskPresent { disk, .. } => {
+                Description::new(format!("verify that disk {} exists", disk.name)).about_volumes([disk])
             }
-            NodeCall::OsRename { guest, old_name, .. } => {
-                format!("rename {old_name} to {} on its disks", guest.name)
-            }
-            NodeCall::OsVerify { os, .. } => format!("verify the parameters of OS {os}"),
-            NodeCall::ImagePublish { image, .. } => format!("store image {}", image.name),
-            NodeCall::ImageRemove { image } => format!("remove image {image}"),
             NodeCall::DiskResize { disk, size_mib } => {
-                format!("resize disk {} to {}", disk.name, size(*size_mib))
+                Description::new(format!("resize disk {} to {}", disk.name, size(*size_mib)))
+                    .about_volumes([disk])
             }
-            NodeCall::ExportStage { export } => format!("prepare export {export}"),
-            NodeCall::ExportPublish { export, .. } => format!("publish export {export}"),
-            NodeCall::ExportRemove { export } => format!("remove export {export}"),
-            NodeCall::ExportCheck { export } => format!("check export {export}"),
-            NodeCall::DisksSnapshot { name, .. } => format!("snapshot the disks of {name}"),
-            NodeCall::Mirror(call) => call.text(),
-            NodeCall::Migration(call) => call.text(),
-            NodeCall::Volume(call) => call.text(),
-            NodeCall::Backup(call) => call.text(),
-            NodeCall::Ganeti(call) => call.text(),
-        }
+            NodeCall::DiskOpen { instance, disk, .. } => {
+                Description::new(format!("open disk {}", disk.volume.name))
+                    .about_volumes([&disk.volume])
+                    .affects(*instance, GuestEffect::Change)
+                    .needs(3, LIVE_DISKS)
+            }
+            NodeCall::DiskClose { instance, disk, .. } => Description::new(format!("close disk {disk}"))
+                .about(*disk)
+                .affects(*instance, GuestEffect::Change)
+                .needs(3, LIVE_DISKS),
+            NodeCall::Hotplug { instance, name, change } => Description::new(change.text(name))
+                .affects(*instance, GuestEffect::Change)
+                .needs(3, "changing the disks or NICs of a running guest"),
+            NodeCall::GuestStart { guest, .. } => {
+                let start = Description::new(format!("start {}", guest.name)).about_spec(guest);
+                Description { explains_waits: true, ..start.affects(guest.uuid, GuestEffect::Start) }
+            }
+            NodeCall::GuestResume { instance, name } => {
+                Description::new(format!("resume {name}")).affects(*instance, GuestEffect::Start)
+            }
+            NodeCall::GuestStop { instance, name, .. } => {
+                Description::new(format!("stop {name}")).affects(*instance, GuestEffect::Stop)
+            }
+            NodeCall::GuestReboot { instance, name, .. } => {
+                Description::new(format!("reboot {name}")).affects(*instance, GuestEffect::Start)
+            }
+            NodeCall::OsCreate { guest, context, .. } if context.dumps.is_some() => {
+                let text = format!("import the disks of {} with {}", guest.name, guest.os);
+                describe_os(text, guest, context).needs(3, Feature::BACKUPS)
+            }
+            NodeCall::OsCreate { guest, reinstall, context } => {
+                let verb = if *reinstall { "reinstall" } else { "install" };
+                describe_os(format!("{verb} {} on {}", guest.os, guest.name), guest, context)
+            }
+            NodeCall::OsRename { guest, old_name, context } => {
+                describe_os(format!("rename {old_name} to {} on its disks", guest.name), guest, context)
+            }
+            NodeCall::OsVerify { os, .. } => {
+                Description::new(format!("verify the parameters of OS {os}")).needs(3, "OS parameters")
+            }
+            NodeCall::ImagePublish { image, .. } => Description::new(format!("store image {}", image.name))
+                .about(image.uuid)
+                .needs(3, Feature::IMAGES),
+            NodeCall::ImageRemove { image } => {
+                Description::new(format!("remove image {image}")).about(*image).needs(3, Feature::IMAGES)
+            }
+            NodeCall::ExportStage { export } => {
+                Description::new(format!("prepare export {export}")).about(*export)
+            }
+            NodeCall::ExportPublish { export, .. } => {
+                Description::new(format!("publish export {export}")).about(*export)
+            }
+            NodeCall::ExportRemove { export } => {
+                Description::new(format!("remove export {export}")).about(*export).destructive()
+            }
+            NodeCall::ExportCheck { export } => {
+                Description::new(format!("check export {export}")).about(*export)
+            }
+            NodeCall::DisksSnapshot { instance, name, .. } => {
+                Description::new(format!("snapshot the disks of {name}"))
+                    .affects(*instance, GuestEffect::Copy)
+            }
+            NodeCall::Mirror(call) => call.describe(),
+            NodeCall::Migration(call) => call.describe(),
+            NodeCall::Volume(call) => call.describe().needs(3, Feature::POOLS),
+            NodeCall::Backup(call) => call.describe().needs(3, Feature::BACKUPS),
+            NodeCall::Ganeti(call) => call.describe().needs(3, Feature::GANETI),
+        };
+        let uses_added_pool = description.volumes.iter().any(|volume| volume.info.is_some());
+        if uses_added_pool { description.needs(3, Feature::POOLS) } else { description }
     }
 
-    /// The disk file, export or guest that the call is about; the first where there are several.
+    /// Returns [`Description::object`].
     pub fn object(&self) -> Option<Uuid> {
-        match self {
-            NodeCall::DiskCreate { disk, .. } | NodeCall::DiskClose { disk, .. } => Some(*disk),
-            NodeCall::DiskRemove { disk }
-            | NodeCall::DiskAbsent { disk }
-            | NodeCall::DiskPresent { disk, .. }
-            | NodeCall::DiskResize { disk, .. } => Some(disk.name),
-            NodeCall::Volume(call) => call.volumes().first().map(|volume| volume.name),
-            NodeCall::DiskOpen { disk, .. } => Some(disk.volume.name),
-            NodeCall::GuestStart { guest, .. }
-            | NodeCall::OsCreate { guest, .. }
-            | NodeCall::OsRename { guest, .. } => Some(guest.uuid),
-            NodeCall::GuestStop { instance, .. }
-            | NodeCall::Hotplug { instance, .. }
-            | NodeCall::GuestResume { instance, .. }
-            | NodeCall::GuestReboot { instance, .. }
-            | NodeCall::DisksSnapshot { instance, .. } => Some(*instance),
-            NodeCall::ExportStage { export }
-            | NodeCall::ExportPublish { export, .. }
-            | NodeCall::ExportRemove { export }
-            | NodeCall::ExportCheck { export } => Some(*export),
-            NodeCall::OsVerify { .. } => None,
-            NodeCall::ImagePublish { image, .. } => Some(image.uuid),
-            NodeCall::ImageRemove { image } => Some(*image),
-            NodeCall::Mirror(call) => call.object(),
-            NodeCall::Migration(call) => Some(call.instance()),
-            NodeCall::Backup(call) => Some(call.object()),
-            NodeCall::Ganeti(call) => call.instance(),
-        }
+        self.describe().object
     }
 
-    /// Lists the volumes that the call describes. It names others only by UUID, because the node has them attached.
+    /// Returns [`Description::volumes`].
     pub fn volumes(&self) -> Vec<VolumeRef> {
-        match self {
-            NodeCall::DiskCreate { disk, pool, info, .. } => {
-                vec![VolumeRef { pool: pool.clone(), name: *disk, info: info.clone() }]
-            }
-            NodeCall::DiskRemove { disk }
-            | NodeCall::DiskAbsent { disk }
-            | NodeCall::DiskPresent { disk, .. }
-            | NodeCall::DiskResize { disk, .. } => vec![disk.clone()],
-            NodeCall::DiskOpen { disk, .. } => vec![disk.volume.clone()],
-            NodeCall::GuestStart { guest, .. }
-            | NodeCall::OsCreate { guest, .. }
-            | NodeCall::OsRename { guest, .. }
-            | NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
-                guest.disks.iter().map(|disk| disk.volume.clone()).collect()
-            }
-            NodeCall::Mirror(MirrorCall::Serve { volumes, .. }) => volumes.clone(),
-            NodeCall::Volume(call) => call.volumes(),
-            NodeCall::Ganeti(call) => call.volumes(),
-            NodeCall::Backup(call) => {
-                call.copies().iter().flat_map(|it| [it.from.clone(), it.to.clone()]).collect()
-            }
-            NodeCall::DiskClose { .. }
-            | NodeCall::Hotplug { .. }
-            | NodeCall::GuestResume { .. }
-            | NodeCall::GuestStop { .. }
-            | NodeCall::GuestReboot { .. }
-            | NodeCall::OsVerify { .. }
-            | NodeCall::ImagePublish { .. }
-            | NodeCall::ImageRemove { .. }
-            | NodeCall::ExportStage { .. }
-            | NodeCall::ExportPublish { .. }
-            | NodeCall::ExportRemove { .. }
-            | NodeCall::ExportCheck { .. }
-            | NodeCall::DisksSnapshot { .. }
-            | NodeCall::Mirror(_)
-            | NodeCall::Migration(_) => Vec::new(),
-        }
-    }
-
-    /// Lists the pools whose definitions the node needs for the call.
-    pub fn pools(&self) -> BTreeSet<PoolName> {
-        if let NodeCall::Volume(VolumeCall::CheckPool { pool }) = self {
-            return [pool.clone()].into();
-        }
-        self.volumes().into_iter().map(|volume| volume.pool).collect()
+        self.describe().volumes
     }
 
     /// Fills in what only an earlier step's output knows: the ports at which copies and guests are awaited, which copies

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::{Description, GuestEffect};
 use crate::{
     names::NodeName,
     spec::GuestSpec,
@@ -23,6 +24,11 @@ pub struct DiskMove {
 }
 
 impl DiskMove {
+    fn describe(&self, text: String, effect: GuestEffect) -> Description<'_> {
+        let new = self.volumes.iter().map(|(_, new)| new);
+        Description::new(text).about_volumes(new).affects(self.instance, effect)
+    }
+
     /// Records the completed move in the specification of the guest.
     pub fn apply(&self, guest: &mut GuestSpec) {
         for (old, new) in &self.volumes {
@@ -66,38 +72,34 @@ pub enum VolumeCall {
 }
 
 impl VolumeCall {
-    pub(super) fn text(&self) -> String {
-        let ids =
-            || Vec::from_iter(self.volumes().iter().map(|it| format!("{}/{}", it.pool, it.id()))).join(", ");
+    pub(super) fn describe(&self) -> Description<'_> {
+        let ids = |volumes: &[VolumeRef]| {
+            Vec::from_iter(volumes.iter().map(|it| format!("{}/{}", it.pool, it.id()))).join(", ")
+        };
+        let on = |volumes: &[VolumeRef], text: &str| Description::new(text).about_volumes(volumes);
         match self {
-            VolumeCall::CheckPool { pool } => format!("check storage pool {pool}"),
-            VolumeCall::Adopt { .. } => format!("adopt volume {}", ids()),
-            VolumeCall::Disown { .. } => format!("release volume {}", ids()),
-            VolumeCall::Activate { .. } => "activate the disks".to_owned(),
-            VolumeCall::Locate { .. } => "locate the disks".to_owned(),
-            VolumeCall::Deactivate { .. } => "deactivate the disks".to_owned(),
-            VolumeCall::Share { .. } => "open the disks for shared access".to_owned(),
-            VolumeCall::Unshare { .. } => "open the disks for exclusive access".to_owned(),
-            VolumeCall::Fence { node, .. } => format!("blocklist the storage clients of {node}"),
-            VolumeCall::MoveStart(it) => format!("copy the disks of {} to their new volumes", it.instance),
-            VolumeCall::MoveCommit(it) => format!("resume {} with its new volumes", it.instance),
-            VolumeCall::MoveAbort(it) => format!("cancel the disk move of {}", it.instance),
-        }
-    }
-
-    pub(super) fn volumes(&self) -> Vec<VolumeRef> {
-        match self {
-            VolumeCall::CheckPool { .. } => Vec::new(),
-            VolumeCall::Adopt { volumes }
-            | VolumeCall::Disown { volumes }
-            | VolumeCall::Activate { volumes }
-            | VolumeCall::Locate { volumes }
-            | VolumeCall::Deactivate { volumes }
-            | VolumeCall::Share { volumes }
-            | VolumeCall::Unshare { volumes }
-            | VolumeCall::Fence { volumes, .. } => volumes.clone(),
-            VolumeCall::MoveStart(it) | VolumeCall::MoveCommit(it) | VolumeCall::MoveAbort(it) => {
-                it.volumes.iter().map(|(_, new)| new.clone()).collect()
+            VolumeCall::CheckPool { pool } => {
+                Description { pool: Some(pool), ..Description::new(format!("check storage pool {pool}")) }
+            }
+            VolumeCall::Adopt { volumes } => on(volumes, &format!("adopt volume {}", ids(volumes))),
+            VolumeCall::Disown { volumes } => on(volumes, &format!("release volume {}", ids(volumes))),
+            VolumeCall::Activate { volumes } => on(volumes, "activate the disks"),
+            VolumeCall::Locate { volumes } => on(volumes, "locate the disks"),
+            VolumeCall::Deactivate { volumes } => on(volumes, "deactivate the disks"),
+            VolumeCall::Share { volumes } => on(volumes, "open the disks for shared access"),
+            VolumeCall::Unshare { volumes } => on(volumes, "open the disks for exclusive access"),
+            VolumeCall::Fence { node, volumes } => {
+                on(volumes, &format!("blocklist the storage clients of {node}"))
+            }
+            VolumeCall::MoveStart(it) => it.describe(
+                format!("copy the disks of {} to their new volumes", it.instance),
+                GuestEffect::Copy,
+            ),
+            VolumeCall::MoveCommit(it) => {
+                it.describe(format!("resume {} with its new volumes", it.instance), GuestEffect::Change)
+            }
+            VolumeCall::MoveAbort(it) => {
+                it.describe(format!("cancel the disk move of {}", it.instance), GuestEffect::Change)
             }
         }
     }

@@ -7,10 +7,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{
-        BackupCall, Call, CallAnswer, GanetiCall, HostCall, MasterCall, MigrationCall, MirrorCall, NodeCall,
-        VolumeCall,
-    },
+    calls::{Call, CallAnswer, HostCall, MasterCall, NodeCall},
     engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
     names::NodeName,
@@ -223,9 +220,7 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
     let progress: OnProgress = {
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
         let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
-        // These report progress only while they wait, and then say for what.
-        let shows_text =
-            matches!(call, Call::Node(_, NodeCall::GuestStart { .. }) | Call::Master(MasterCall::Host(_)));
+        let shows_text = call.explains_waits();
         Arc::new(move |progress| {
             let step = match shows_text {
                 true => {
@@ -244,7 +239,7 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
     let answer: CallAnswer = match call {
         Call::Node(node, call) => {
             let answer = execute_on(handle, &node, &id, &call, &progress).await;
-            if changes_guests(&call) {
+            if call.describe().changes_guest() {
                 // Whoever is told of the job's end sees its effect in the next list.
                 handle.nodes.refresh_live(std::slice::from_ref(&node)).await;
             }
@@ -263,54 +258,6 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
         }
     };
     handle.answer(Input::CallAnswered(id, answer)).await;
-}
-
-/// Whether guests, or their mirrors, are other ones after the call.
-fn changes_guests(call: &NodeCall) -> bool {
-    match call {
-        NodeCall::GuestStart { .. }
-        | NodeCall::GuestResume { .. }
-        | NodeCall::GuestStop { .. }
-        | NodeCall::GuestReboot { .. }
-        | NodeCall::Hotplug { .. }
-        | NodeCall::DiskOpen { .. }
-        | NodeCall::DiskClose { .. }
-        | NodeCall::Migration(
-            MigrationCall::Receive { .. }
-            | MigrationCall::Send { .. }
-            | MigrationCall::Finish { .. }
-            | MigrationCall::Cancel { .. },
-        )
-        | NodeCall::Mirror(MirrorCall::Start { .. } | MirrorCall::Stop { .. }) => true,
-        NodeCall::Ganeti(call) => matches!(call, GanetiCall::Receive { .. } | GanetiCall::Abort { .. }),
-        NodeCall::Backup(call) => matches!(call, BackupCall::Snapshot { .. }),
-        NodeCall::Volume(call) => matches!(call, VolumeCall::MoveCommit(_) | VolumeCall::MoveAbort(_)),
-        NodeCall::Mirror(
-            MirrorCall::Serve { .. }
-            | MirrorCall::Release { .. }
-            | MirrorCall::Clean { .. }
-            | MirrorCall::Trust { .. }
-            | MirrorCall::Check { .. }
-            | MirrorCall::Revoke { .. }
-            | MirrorCall::Served { .. },
-        )
-        | NodeCall::Migration(MigrationCall::Machine { .. })
-        | NodeCall::DiskCreate { .. }
-        | NodeCall::DiskRemove { .. }
-        | NodeCall::DiskAbsent { .. }
-        | NodeCall::DiskPresent { .. }
-        | NodeCall::DiskResize { .. }
-        | NodeCall::DisksSnapshot { .. }
-        | NodeCall::OsCreate { .. }
-        | NodeCall::OsRename { .. }
-        | NodeCall::OsVerify { .. }
-        | NodeCall::ImagePublish { .. }
-        | NodeCall::ImageRemove { .. }
-        | NodeCall::ExportStage { .. }
-        | NodeCall::ExportPublish { .. }
-        | NodeCall::ExportRemove { .. }
-        | NodeCall::ExportCheck { .. } => false,
-    }
 }
 
 async fn execute_on(

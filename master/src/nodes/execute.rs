@@ -64,7 +64,7 @@ impl NodeClient {
             context: None,
             call_id: call_id.to_owned(),
             job_id: job,
-            pools: self.definitions(call.pools()),
+            pools: self.definitions(call.describe().pools()),
             call: Some(call.clone().into()),
         };
         self.execute_tries(call, request, on_progress).await.unwrap_or_else(CallError::into_answer)
@@ -79,9 +79,7 @@ impl NodeClient {
         let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
-            if link.info.is_protocol_2()
-                && let Some(what) = protocol2::unsupported_call(call)
-            {
+            if let Some(what) = protocol2::unsupported_in(link.info.protocol, call) {
                 return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), &what)));
             }
             match link

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::calls::{BackupCall, GanetiCall, MigrationCall, MirrorCall, NodeCall};
+use muster_core::calls::{GuestEffect, NodeCall};
 use muster_host::lock;
 use uuid::Uuid;
 
@@ -18,71 +18,10 @@ const CALL_GRACE: Duration = Duration::from_secs(2);
 /// The interval at which a waiting call checks whether the master has canceled it.
 const CANCEL_POLL: Duration = Duration::from_millis(50);
 
-/// The way in which a host shutdown treats a call that changes a guest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// Refused while the node is stopping, and canceled if it is running.
-    Start,
-    /// May run until the deadline: it does the same work, and a guest that it stops must stay down.
-    Stop,
-    /// Canceled if it is running.
-    Change,
-}
-
-/// Returns the guest that a call changes, if there is one.
-fn classify(call: &NodeCall) -> Option<(Uuid, Kind)> {
-    match call {
-        NodeCall::GuestStart { guest, .. }
-        | NodeCall::Migration(MigrationCall::Receive { guest, .. })
-        | NodeCall::Ganeti(GanetiCall::Receive { guest }) => Some((guest.uuid, Kind::Start)),
-        NodeCall::GuestResume { instance, .. } | NodeCall::GuestReboot { instance, .. } => {
-            Some((*instance, Kind::Start))
-        }
-        NodeCall::GuestStop { instance, .. }
-        | NodeCall::Migration(MigrationCall::Finish { instance, .. }) => Some((*instance, Kind::Stop)),
-        NodeCall::Hotplug { instance, .. }
-        | NodeCall::DiskOpen { instance, .. }
-        | NodeCall::DiskClose { instance, .. }
-        | NodeCall::DisksSnapshot { instance, .. }
-        | NodeCall::Backup(BackupCall::Snapshot { instance, .. } | BackupCall::Capture { instance, .. })
-        | NodeCall::Mirror(MirrorCall::Start { instance, .. } | MirrorCall::Stop { instance, .. })
-        | NodeCall::Migration(
-            MigrationCall::Send { instance, .. } | MigrationCall::Cancel { instance, .. },
-        ) => Some((*instance, Kind::Change)),
-        NodeCall::Mirror(
-            MirrorCall::Serve { .. }
-            | MirrorCall::Release { .. }
-            | MirrorCall::Clean { .. }
-            | MirrorCall::Trust { .. }
-            | MirrorCall::Check { .. }
-            | MirrorCall::Served { .. }
-            | MirrorCall::Revoke { .. },
-        )
-        | NodeCall::Migration(MigrationCall::Machine { .. })
-        | NodeCall::Volume(_)
-        | NodeCall::Backup(_)
-        | NodeCall::Ganeti(_)
-        | NodeCall::DiskCreate { .. }
-        | NodeCall::DiskRemove { .. }
-        | NodeCall::DiskAbsent { .. }
-        | NodeCall::DiskPresent { .. }
-        | NodeCall::DiskResize { .. }
-        | NodeCall::OsCreate { .. }
-        | NodeCall::OsRename { .. }
-        | NodeCall::OsVerify { .. }
-        | NodeCall::ImagePublish { .. }
-        | NodeCall::ImageRemove { .. }
-        | NodeCall::ExportStage { .. }
-        | NodeCall::ExportPublish { .. }
-        | NodeCall::ExportRemove { .. }
-        | NodeCall::ExportCheck { .. } => None,
-    }
-}
-
 #[derive(Debug)]
 struct RunningCall {
     instance: Uuid,
-    kind: Kind,
+    effect: GuestEffect,
     cancel: Cancel,
     /// The host shutdown, not the master, has canceled it.
     is_interrupted: bool,
@@ -123,19 +62,24 @@ impl GuestCalls {
         cancel: &Cancel,
         perform: impl FnOnce() -> Result<T, String>,
     ) -> Result<T, String> {
-        let Some((instance, kind)) = classify(call) else { return perform() };
-        let registration = self.register(instance, kind, cancel)?;
+        let Some((instance, effect)) = call.describe().guest else { return perform() };
+        let registration = self.register(instance, effect, cancel)?;
         perform().map_err(|error| match lock(&self.state).calls[&registration.1].is_interrupted {
             true => "interrupted, because this node's host is shutting down".to_owned(),
             false => error,
         })
     }
 
-    fn register(&self, instance: Uuid, kind: Kind, cancel: &Cancel) -> Result<Registration<'_>, String> {
+    fn register(
+        &self,
+        instance: Uuid,
+        effect: GuestEffect,
+        cancel: &Cancel,
+    ) -> Result<Registration<'_>, String> {
         // The marker is read under the lock, so a start either sees it or is seen by the shutdown.
         let mut state = lock(&self.state);
         loop {
-            if kind == Kind::Start && self.marker.is_set() {
+            if effect == GuestEffect::Start && self.marker.is_set() {
                 return Err(
                     "this node accepts no guests, because its host is shutting down; if it is to stay up, \
                             run `systemctl restart muster-guests` or `muster-noded allow-guests` there"
@@ -153,7 +97,9 @@ impl GuestCalls {
         }
         let id = state.next_id;
         state.next_id += 1;
-        state.calls.insert(id, RunningCall { instance, kind, cancel: cancel.clone(), is_interrupted: false });
+        state
+            .calls
+            .insert(id, RunningCall { instance, effect, cancel: cancel.clone(), is_interrupted: false });
         Ok(Registration(self, id))
     }
 
@@ -185,17 +131,21 @@ impl Claim<'_> {
     pub(super) fn end_calls(&self, deadline: Instant, limit: Instant) -> bool {
         let Claim(calls, instance) = *self;
         let is_idle = |state: &State| state.calls.values().all(|call| call.instance != instance);
-        let interrupt = |state: &mut State, kinds: &[Kind]| {
-            let is_due = |call: &&mut RunningCall| call.instance == instance && kinds.contains(&call.kind);
+        let interrupt = |state: &mut State, effects: &[GuestEffect]| {
+            let is_due =
+                |call: &&mut RunningCall| call.instance == instance && effects.contains(&call.effect);
             for call in state.calls.values_mut().filter(is_due) {
                 call.is_interrupted = true;
                 call.cancel.cancel();
             }
         };
-        let mut state = calls.wait(lock(&calls.state), deadline.min(Instant::now() + CALL_GRACE), is_idle);
-        interrupt(&mut state, &[Kind::Start, Kind::Change]);
+        let mut state = lock(&calls.state);
+        // A disk move that completed in the grace period would leave the guest paused, unable to shut down.
+        interrupt(&mut state, &[GuestEffect::Copy]);
+        state = calls.wait(state, deadline.min(Instant::now() + CALL_GRACE), is_idle);
+        interrupt(&mut state, &[GuestEffect::Start, GuestEffect::Change]);
         state = calls.wait(state, deadline, is_idle);
-        interrupt(&mut state, &[Kind::Stop]);
+        interrupt(&mut state, &[GuestEffect::Stop]);
         is_idle(&calls.wait(state, limit, is_idle))
     }
 }
@@ -218,6 +168,8 @@ impl Drop for Claim<'_> {
 mod tests {
     use std::thread;
 
+    use muster_core::calls::{DiskMove, VolumeCall};
+
     use super::*;
 
     const GUEST: Uuid = Uuid::from_u128(1);
@@ -236,12 +188,12 @@ mod tests {
     #[test]
     fn only_starts_are_refused_while_the_marker_is_set() {
         let (_folder, calls) = calls();
-        let register = |kind| calls.register(GUEST, kind, &Cancel::default()).map(drop);
+        let register = |effect| calls.register(GUEST, effect, &Cancel::default()).map(drop);
         calls.marker.set().unwrap();
-        assert!(register(Kind::Start).unwrap_err().contains("its host is shutting down"));
-        assert_eq!([register(Kind::Stop), register(Kind::Change)], [Ok(()), Ok(())]);
+        assert!(register(GuestEffect::Start).unwrap_err().contains("its host is shutting down"));
+        assert_eq!([register(GuestEffect::Stop), register(GuestEffect::Change)], [Ok(()), Ok(())]);
         calls.marker.clear().unwrap();
-        assert_eq!(register(Kind::Start), Ok(()));
+        assert_eq!(register(GuestEffect::Start), Ok(()));
     }
 
     #[test]
@@ -249,10 +201,10 @@ mod tests {
         let (_folder, calls) = calls();
         let [start, stop, other] = [(); 3].map(|()| Cancel::default());
         let running = [
-            calls.register(GUEST, Kind::Start, &start).unwrap(),
-            calls.register(GUEST, Kind::Stop, &stop).unwrap(),
+            calls.register(GUEST, GuestEffect::Start, &start).unwrap(),
+            calls.register(GUEST, GuestEffect::Stop, &stop).unwrap(),
         ];
-        let _other = calls.register(OTHER, Kind::Start, &other).unwrap();
+        let _other = calls.register(OTHER, GuestEffect::Start, &other).unwrap();
         assert_eq!(calls.busy_guests(), [GUEST, OTHER].into());
         thread::scope(|scope| {
             let ended = scope.spawn(|| calls.claim(GUEST, far()).unwrap().end_calls(far(), far()));
@@ -265,10 +217,22 @@ mod tests {
     }
 
     #[test]
+    fn a_disk_move_is_canceled() {
+        let (_folder, calls) = calls();
+        let disks = DiskMove { instance: GUEST, volumes: vec![(Uuid::nil(), Uuid::max().into())] };
+        let cancel = Cancel::default();
+        let moved = calls.run(&NodeCall::Volume(VolumeCall::MoveStart(disks)), &cancel, || {
+            calls.claim(GUEST, far()).unwrap().end_calls(Instant::now(), Instant::now());
+            if cancel.is_cancelled() { Err(ENDED.to_owned()) } else { Ok(()) }
+        });
+        assert_eq!(moved.unwrap_err(), "interrupted, because this node's host is shutting down");
+    }
+
+    #[test]
     fn a_call_that_ignores_its_cancellation_is_reported() {
         let (_folder, calls) = calls();
         let stop = Cancel::default();
-        let _running = calls.register(GUEST, Kind::Stop, &stop).unwrap();
+        let _running = calls.register(GUEST, GuestEffect::Stop, &stop).unwrap();
         assert!(!calls.claim(GUEST, far()).unwrap().end_calls(Instant::now(), Instant::now()));
         assert!(stop.is_cancelled());
     }
@@ -278,7 +242,7 @@ mod tests {
         let (_folder, calls) = calls();
         let canceled = Cancel::default();
         canceled.cancel();
-        let register = |instance| calls.register(instance, Kind::Stop, &canceled).map(drop);
+        let register = |instance| calls.register(instance, GuestEffect::Stop, &canceled).map(drop);
         let claim = calls.claim(GUEST, far()).unwrap();
         assert!(calls.claim(GUEST, Instant::now()).is_none());
         assert_eq!([register(GUEST), register(OTHER)], [Err(ENDED.to_owned()), Ok(())]);

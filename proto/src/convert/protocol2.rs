@@ -2,7 +2,7 @@
 //! refuse what would be carried out wrongly.
 
 use muster_core::{
-    calls::{Image, MigrationCall, MirrorCall, NodeCall},
+    calls::{Feature, Image, NodeCall},
     model::Export,
 };
 use prost::Message;
@@ -11,58 +11,23 @@ use super::guest::protocol2;
 use crate::v1;
 
 /// The name of a feature that it lacks.
-pub const POOLS: &str = "storage pools";
-pub const BACKUPS: &str = "snapshots, backup generations or imports from a path";
-pub const GANETI: &str = "imports from Ganeti";
+pub const POOLS: &str = Feature::POOLS;
+pub const BACKUPS: &str = Feature::BACKUPS;
+pub const GANETI: &str = Feature::GANETI;
 
-/// Describes what a node of protocol 2 cannot do of a call, to follow `does not support`; `None` if it can do all of it.
+/// Names the part of a call that a node of some protocol lacks, to follow `does not support`.
+pub fn unsupported_in(protocol: u32, call: &NodeCall) -> Option<String> {
+    let description = call.describe();
+    if let Some(feature) = description.feature.filter(|feature| feature.protocol > protocol) {
+        return Some(feature.name);
+    }
+    let spec = description.spec.filter(|_| protocol == 2)?;
+    protocol2::unsupported(spec).map(|what| format!("the {what} of {}", spec.name))
+}
+
+/// Names the part of a call that a node of protocol 2 lacks.
 pub fn unsupported_call(call: &NodeCall) -> Option<String> {
-    if call.volumes().iter().any(|volume| volume.info.is_some()) {
-        return Some(POOLS.to_owned());
-    }
-    match call {
-        NodeCall::Volume(_) => Some(POOLS.to_owned()),
-        NodeCall::Ganeti(_) => Some(GANETI.to_owned()),
-        NodeCall::Backup(_) => Some(BACKUPS.to_owned()),
-        NodeCall::GuestStart { guest, .. } => {
-            protocol2::unsupported(guest).map(|what| format!("the {what} of {}", guest.name))
-        }
-        NodeCall::Mirror(MirrorCall::Revoke { .. }) => Some("automatic recovery".to_owned()),
-        NodeCall::OsCreate { context, .. } if context.dumps.is_some() => Some(BACKUPS.to_owned()),
-        NodeCall::OsVerify { .. } => Some("OS parameters".to_owned()),
-        NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => Some("uploaded images".to_owned()),
-        NodeCall::OsCreate { guest, context, .. } | NodeCall::OsRename { guest, context, .. } => {
-            let has_params =
-                !guest.os_params.is_empty() || !context.private.is_empty() || !context.secret.is_empty();
-            let os_params = has_params.then(|| "OS parameters".to_owned());
-            os_params
-                .or_else(|| protocol2::unsupported(guest))
-                .map(|what| format!("the {what} of {}", guest.name))
-        }
-        NodeCall::DiskOpen { .. } | NodeCall::DiskClose { .. } => {
-            Some("adding or removing a disk of a running instance".to_owned())
-        }
-        NodeCall::Hotplug { .. } => Some("changing the disks or NICs of a running guest".to_owned()),
-        NodeCall::Migration(
-            MigrationCall::Machine { .. } | MigrationCall::Receive { .. } | MigrationCall::Send { .. },
-        ) => Some("live migration under this master".to_owned()),
-        // A migration that an older master began must be able to end.
-        NodeCall::Migration(MigrationCall::Finish { .. } | MigrationCall::Cancel { .. })
-        | NodeCall::DiskCreate { .. }
-        | NodeCall::DiskRemove { .. }
-        | NodeCall::DiskAbsent { .. }
-        | NodeCall::DiskPresent { .. }
-        | NodeCall::DiskResize { .. }
-        | NodeCall::DisksSnapshot { .. }
-        | NodeCall::GuestResume { .. }
-        | NodeCall::GuestStop { .. }
-        | NodeCall::GuestReboot { .. }
-        | NodeCall::ExportStage { .. }
-        | NodeCall::ExportPublish { .. }
-        | NodeCall::ExportRemove { .. }
-        | NodeCall::ExportCheck { .. }
-        | NodeCall::Mirror(_) => None,
-    }
+    unsupported_in(2, call)
 }
 
 /// Does the same for an image that the node is to read or write.

@@ -88,7 +88,7 @@ fn plan_discard(mut plan: Plan, cluster: &Cluster, origin: &Origin) -> Plan {
         origin.leftovers.iter().map(|it| (&it.node, GanetiCall::Discard { volume: it.volume.clone() }));
     for (node, call) in links.chain(volumes) {
         let is_possible = cluster.nodes.contains_key(node)
-            && call.volumes().iter().all(|it| cluster.pools.get(&it.pool).is_some());
+            && call.describe().volumes.iter().all(|it| cluster.pools.get(&it.pool).is_some());
         let call = common::call(node, call);
         if is_possible {
             plan = plan.cleanup(call);

@@ -92,8 +92,9 @@ fn volume_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &VolumeCall) 
 
 /// The undo of an import applies only while Ganeti has the instance, and that of a return only while Muster has it.
 fn ganeti_call_is_wanted(cluster: &Cluster, call: &GanetiCall) -> bool {
-    let is_imported = cluster.instances.values().any(|it| Some(it.uuid) == call.instance())
-        || call.volumes().iter().any(|it| is_configured(cluster, it));
+    let description = call.describe();
+    let is_imported = cluster.instances.values().any(|it| Some(it.uuid) == description.object)
+        || description.volumes.iter().any(|it| is_configured(cluster, it));
     is_imported == matches!(call, GanetiCall::Take { .. })
 }
 

@@ -10,7 +10,7 @@ impl World {
     pub(super) fn apply_ganeti(&mut self, node: &NodeName, call: &GanetiCall) -> Result<(), String> {
         match call {
             GanetiCall::Take { .. } => {
-                for volume in call.volumes() {
+                for volume in call.describe().volumes {
                     let new = File {
                         size_mib: volume.info.ok_or("no size")?.size_mib,
                         content: IMPORTED.to_owned(),
@@ -21,7 +21,7 @@ impl World {
                 }
             }
             GanetiCall::Return { .. } => {
-                for volume in call.volumes() {
+                for volume in call.describe().volumes {
                     let file = self
                         .disks
                         .remove(&self.at(node, volume.name))

@@ -290,6 +290,7 @@ impl SimNode {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most calls have no mutation")]
     pub(super) fn apply(&mut self, call: &NodeCall, context: &mut Context) -> CallAnswer {
         let is_left_out = match call {
             NodeCall::GuestStop { .. } => context.mutated(Mutation::StopsNoGuest),
@@ -304,30 +305,7 @@ impl SimNode {
                 self.holdings.generations.retain(|name, _| !names.contains(name));
                 true
             }
-            NodeCall::DiskCreate { .. }
-            | NodeCall::DiskClose { .. }
-            | NodeCall::Hotplug { .. }
-            | NodeCall::DiskAbsent { .. }
-            | NodeCall::DiskPresent { .. }
-            | NodeCall::DiskResize { .. }
-            | NodeCall::GuestStart { .. }
-            | NodeCall::GuestReboot { .. }
-            | NodeCall::OsCreate { .. }
-            | NodeCall::OsRename { .. }
-            | NodeCall::ExportStage { .. }
-            | NodeCall::ExportPublish { .. }
-            | NodeCall::ExportRemove { .. }
-            | NodeCall::ExportCheck { .. }
-            | NodeCall::OsVerify { .. }
-            | NodeCall::ImagePublish { .. }
-            | NodeCall::ImageRemove { .. }
-            | NodeCall::GuestResume { .. }
-            | NodeCall::DisksSnapshot { .. }
-            | NodeCall::Volume(_)
-            | NodeCall::Backup(_)
-            | NodeCall::Ganeti(_)
-            | NodeCall::Mirror(_)
-            | NodeCall::Migration(_) => false,
+            _ => false,
         };
         if is_left_out { CallAnswer::Done(Default::default()) } else { self.holdings.apply(call) }
     }

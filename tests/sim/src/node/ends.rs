@@ -80,28 +80,6 @@ impl SimNode {
                 *result = scripts::ended();
                 true
             }
-            Work::Call(
-                NodeCall::GuestStart { .. }
-                | NodeCall::GuestStop { .. }
-                | NodeCall::GuestReboot { .. }
-                | NodeCall::OsCreate { .. }
-                | NodeCall::OsRename { .. }
-                | NodeCall::GuestResume { .. }
-                | NodeCall::DisksSnapshot { .. }
-                | NodeCall::ExportCheck { .. }
-                | NodeCall::OsVerify { .. }
-                | NodeCall::ImagePublish { .. }
-                | NodeCall::ImageRemove { .. }
-                | NodeCall::Volume(_)
-                | NodeCall::Backup(_)
-                | NodeCall::Ganeti(_)
-                | NodeCall::Mirror(_)
-                | NodeCall::Migration(_),
-                fate,
-            ) => {
-                *fate = *context.random.pick(&[Fate::Works, Fate::FailsBefore, Fate::FailsAfter]);
-                true
-            }
             // Short file work.
             Work::Call(
                 NodeCall::DiskCreate { .. }
@@ -117,6 +95,10 @@ impl SimNode {
                 | NodeCall::ExportRemove { .. },
                 _,
             ) => false,
+            Work::Call(_, fate) => {
+                *fate = *context.random.pick(&[Fate::Works, Fate::FailsBefore, Fate::FailsAfter]);
+                true
+            }
         }
     }
 
