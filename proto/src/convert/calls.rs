@@ -4,19 +4,16 @@ use muster_core::{
     calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output, disk_path_key},
     devices::{DISKS_MAX, PoolName},
     model::Export,
-    names::InstanceName,
     spec::DiskSpec,
-    storage::VolumeRef,
     text::visible_line,
 };
 use uuid::Uuid;
 
 use super::{
-    WireError, fields, guest, hotplug,
-    label::{read_present, write_present},
-    message::Field,
-    mirror, os,
-    storage::{read_disk, write_disk},
+    WireError, fields, guest,
+    message::{Field, variants},
+    mirror,
+    storage::split_volume,
 };
 use crate::v1;
 
@@ -38,195 +35,60 @@ fn read_create(wire: v1::DiskCreate) -> Result<NodeCall, WireError> {
     })
 }
 
-fn with_disk<T>(disk: VolumeRef, message: impl FnOnce(String, Option<v1::Volume>) -> T) -> T {
-    let (uuid, volume) = write_disk(disk);
-    message(uuid, volume)
-}
-
-fn write_open(instance: Uuid, name: InstanceName, disk: DiskSpec) -> v1::DiskOpen {
-    v1::DiskOpen { instance_uuid: instance.to_string(), name: name.into(), disk: Some(disk.into()) }
-}
-
-fn write_stop(instance: Uuid, name: InstanceName, timeout_ms: u64) -> v1::GuestStop {
-    v1::GuestStop { instance_uuid: instance.to_string(), name: name.into(), timeout_ms }
-}
-
-fn write_snapshot(instance: Uuid, name: InstanceName, disks: Vec<(Uuid, Uuid)>) -> v1::DisksSnapshot {
-    let disk = |(disk, snapshot): (Uuid, Uuid)| v1::DiskSnapshot {
-        disk_uuid: disk.to_string(),
-        snapshot_uuid: snapshot.to_string(),
-    };
-    let disks = disks.into_iter().map(disk).collect();
-    v1::DisksSnapshot { instance_uuid: instance.to_string(), name: name.into(), disks }
-}
-
-fn read_snapshot(wire: &v1::DisksSnapshot) -> Result<NodeCall, WireError> {
-    let disk = |disk: &v1::DiskSnapshot| -> Result<(Uuid, Uuid), WireError> {
-        let snapshot = fields::uuid("disks.snapshot_uuid", &disk.snapshot_uuid)?;
-        Ok((fields::uuid("disks.disk_uuid", &disk.disk_uuid)?, snapshot))
-    };
-    Ok(NodeCall::DisksSnapshot {
-        instance: fields::uuid("instance_uuid", &wire.instance_uuid)?,
-        name: fields::instance("name", &wire.name)?,
-        disks: wire.disks.iter().map(disk).collect::<Result<_, _>>()?,
-    })
-}
-
-impl From<NodeCall> for v1::NodeCall {
-    #[expect(clippy::too_many_lines, reason = "an arm for each call")]
-    fn from(call: NodeCall) -> Self {
-        use v1::node_call::Call as Wire;
-        let call = match call {
-            NodeCall::DiskCreate { disk, size_mib, pool, info } => Wire::DiskCreate(v1::DiskCreate {
-                disk_uuid: disk.to_string(),
-                size_mib,
-                disk_template: pool.to_string(),
-                details: info.write(),
-            }),
-            NodeCall::DiskRemove { disk } => {
-                Wire::DiskRemove(with_disk(disk, |disk_uuid, volume| v1::DiskRemove { disk_uuid, volume }))
-            }
-            NodeCall::DiskAbsent { disk } => {
-                Wire::DiskAbsent(with_disk(disk, |disk_uuid, volume| v1::DiskAbsent { disk_uuid, volume }))
-            }
-            NodeCall::DiskPresent { disk, expected } => Wire::DiskPresent(write_present(disk, expected)),
-            NodeCall::DiskOpen { instance, name, disk } => Wire::DiskOpen(write_open(instance, name, disk)),
-            NodeCall::DiskClose { instance, name, disk } => Wire::DiskClose(v1::DiskClose {
-                instance_uuid: instance.to_string(),
-                name: name.into(),
-                disk_uuid: disk.to_string(),
-            }),
-            NodeCall::Hotplug { instance, name, change } => {
-                Wire::Hotplug(hotplug::write(instance, name, change))
-            }
-            NodeCall::GuestStart { guest, force, paused, lock_wait_ms } => {
-                Wire::GuestStart(v1::GuestStart { guest: Some((*guest).into()), force, paused, lock_wait_ms })
-            }
-            NodeCall::GuestResume { instance, name } => {
-                Wire::GuestResume(v1::GuestResume { instance_uuid: instance.to_string(), name: name.into() })
-            }
-            NodeCall::GuestStop { instance, name, timeout_ms } => {
-                Wire::GuestStop(write_stop(instance, name, timeout_ms))
-            }
-            NodeCall::GuestReboot { instance, name, timeout_ms } => Wire::GuestReboot(v1::GuestReboot {
-                instance_uuid: instance.to_string(),
-                name: name.into(),
-                timeout_ms,
-            }),
-            NodeCall::OsCreate { guest, reinstall, context } => {
-                Wire::OsCreate(os::write_create(*guest, reinstall, context))
-            }
-            NodeCall::OsRename { guest, old_name, context } => {
-                Wire::OsRename(os::write_rename(*guest, old_name, context))
-            }
-            NodeCall::OsVerify { os, params, context } => {
-                Wire::OsVerify(os::write_verify(os, &params, context))
-            }
-            NodeCall::ImagePublish { upload, image } => Wire::ImagePublish(os::write_publish(upload, image)),
-            NodeCall::ImageRemove { image } => {
-                Wire::ImageRemove(v1::ImageRemove { image_uuid: image.to_string() })
-            }
-            NodeCall::DiskResize { disk, size_mib } => {
-                Wire::DiskResize(with_disk(disk, |disk_uuid, volume| v1::DiskResize {
-                    disk_uuid,
-                    size_mib,
-                    volume,
-                }))
-            }
-            NodeCall::ExportStage { export } => {
-                Wire::ExportStage(v1::ExportStage { export_uuid: export.to_string() })
-            }
-            NodeCall::ExportPublish { export, manifest } => {
-                Wire::ExportPublish(v1::ExportPublish { export_uuid: export.to_string(), manifest })
-            }
-            NodeCall::ExportRemove { export } => {
-                Wire::ExportRemove(v1::ExportRemove { export_uuid: export.to_string() })
-            }
-            NodeCall::ExportCheck { export } => {
-                Wire::ExportCheck(v1::ExportCheck { export_uuid: export.to_string() })
-            }
-            NodeCall::DisksSnapshot { instance, name, disks } => {
-                Wire::DisksSnapshot(write_snapshot(instance, name, disks))
-            }
-            NodeCall::Mirror(call) => Wire::Mirror(call.into()),
-            NodeCall::Migration(call) => Wire::Migration(call.into()),
-            NodeCall::Volume(call) => Wire::Volume(call.into()),
-            NodeCall::Backup(call) => Wire::Backup(call.into()),
-            NodeCall::Ganeti(call) => Wire::Ganeti(call.into()),
-        };
-        v1::NodeCall { call: Some(call) }
+impl Field for DiskSpec {
+    type Wire = Option<v1::GuestDisk>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        wire.ok_or(WireError::Missing { field })?.try_into()
+    }
+    fn write(self) -> Self::Wire {
+        Some(self.into())
     }
 }
 
-impl TryFrom<v1::NodeCall> for NodeCall {
-    type Error = WireError;
-
-    fn try_from(wire: v1::NodeCall) -> Result<Self, WireError> {
-        use v1::node_call::Call as Wire;
-        Ok(match wire.call.ok_or(WireError::Missing { field: "call" })? {
-            Wire::DiskCreate(w) => read_create(w)?,
-            Wire::DiskRemove(w) => NodeCall::DiskRemove { disk: read_disk(&w.disk_uuid, w.volume)? },
-            Wire::DiskAbsent(w) => NodeCall::DiskAbsent { disk: read_disk(&w.disk_uuid, w.volume)? },
-            Wire::DiskPresent(w) => read_present(w)?,
-            Wire::DiskOpen(w) => NodeCall::DiskOpen {
-                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                name: fields::instance("name", &w.name)?,
-                disk: w.disk.ok_or(WireError::Missing { field: "disk" })?.try_into()?,
-            },
-            Wire::DiskClose(w) => NodeCall::DiskClose {
-                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                name: fields::instance("name", &w.name)?,
-                disk: fields::uuid("disk_uuid", &w.disk_uuid)?,
-            },
-            Wire::Hotplug(w) => hotplug::read(w)?,
-            Wire::GuestStart(v1::GuestStart { guest, force, paused, lock_wait_ms }) => {
-                NodeCall::GuestStart { guest: guest::required(guest)?, force, paused, lock_wait_ms }
-            }
-            Wire::GuestResume(w) => NodeCall::GuestResume {
-                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                name: fields::instance("name", &w.name)?,
-            },
-            Wire::GuestStop(w) => NodeCall::GuestStop {
-                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                name: fields::instance("name", &w.name)?,
-                timeout_ms: w.timeout_ms,
-            },
-            Wire::GuestReboot(w) => NodeCall::GuestReboot {
-                instance: fields::uuid("instance_uuid", &w.instance_uuid)?,
-                name: fields::instance("name", &w.name)?,
-                timeout_ms: w.timeout_ms,
-            },
-            Wire::OsCreate(w) => os::read_create(w)?,
-            Wire::OsRename(w) => os::read_rename(w)?,
-            Wire::OsVerify(w) => os::read_verify(w)?,
-            Wire::ImagePublish(w) => os::read_publish(w)?,
-            Wire::ImageRemove(w) => {
-                NodeCall::ImageRemove { image: fields::uuid("image_uuid", &w.image_uuid)? }
-            }
-            Wire::DiskResize(w) => {
-                NodeCall::DiskResize { disk: read_disk(&w.disk_uuid, w.volume)?, size_mib: w.size_mib }
-            }
-            Wire::ExportStage(w) => {
-                NodeCall::ExportStage { export: fields::uuid("export_uuid", &w.export_uuid)? }
-            }
-            Wire::ExportPublish(w) => NodeCall::ExportPublish {
-                export: fields::uuid("export_uuid", &w.export_uuid)?,
-                manifest: w.manifest,
-            },
-            Wire::ExportRemove(w) => {
-                NodeCall::ExportRemove { export: fields::uuid("export_uuid", &w.export_uuid)? }
-            }
-            Wire::ExportCheck(w) => {
-                NodeCall::ExportCheck { export: fields::uuid("export_uuid", &w.export_uuid)? }
-            }
-            Wire::DisksSnapshot(w) => read_snapshot(&w)?,
-            Wire::Mirror(w) => NodeCall::Mirror(w.try_into()?),
-            Wire::Migration(w) => NodeCall::Migration(w.try_into()?),
-            Wire::Volume(w) => NodeCall::Volume(w.try_into()?),
-            Wire::Backup(w) => NodeCall::Backup(w.try_into()?),
-            Wire::Ganeti(w) => NodeCall::Ganeti(w.try_into()?),
-        })
+/// A disk and its snapshot.
+impl Field for (Uuid, Uuid) {
+    type Wire = v1::DiskSnapshot;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        let snapshot = Field::read("disks.snapshot_uuid", wire.snapshot_uuid)?;
+        Ok((Field::read("disks.disk_uuid", wire.disk_uuid)?, snapshot))
     }
+    fn write(self) -> Self::Wire {
+        v1::DiskSnapshot { disk_uuid: self.0.write(), snapshot_uuid: self.1.write() }
+    }
+}
+
+variants! {
+    NodeCall, call: node_call::Call;
+    DiskRemove(DiskRemove) { disk = disk_uuid + volume as split_volume }
+    DiskAbsent(DiskAbsent) { disk = disk_uuid + volume as split_volume }
+    DiskPresent(DiskPresent) { disk = disk_uuid + volume as split_volume, expected }
+    DiskResize(DiskResize) { disk = disk_uuid + volume as split_volume, size_mib }
+    DiskOpen(DiskOpen) { instance = instance_uuid, name, disk }
+    DiskClose(DiskClose) { instance = instance_uuid, name, disk = disk_uuid }
+    DisksSnapshot(DisksSnapshot) { instance = instance_uuid, name, disks }
+    Hotplug(Hotplug) { instance = instance_uuid, name, change }
+    GuestStart(GuestStart) { guest, force, paused, lock_wait_ms }
+    GuestResume(GuestResume) { instance = instance_uuid, name }
+    GuestStop(GuestStop) { instance = instance_uuid, name, timeout_ms }
+    GuestReboot(GuestReboot) { instance = instance_uuid, name, timeout_ms }
+    OsCreate(OsCreate) { guest, reinstall, context }
+    OsRename(OsRename) { guest, old_name, context }
+    OsVerify(OsVerify) { os, params, context }
+    ImagePublish(ImagePublish) { upload = upload_uuid, image }
+    ImageRemove(ImageRemove) { image = image_uuid }
+    ExportStage(ExportStage) { export = export_uuid }
+    ExportPublish(ExportPublish) { export = export_uuid, manifest }
+    ExportRemove(ExportRemove) { export = export_uuid }
+    ExportCheck(ExportCheck) { export = export_uuid };
+
+    DiskCreate { disk, size_mib, pool, info } => v1::DiskCreate {
+        disk_uuid: disk.write(), size_mib, disk_template: pool.write(), details: info.write()
+    }, wire => read_create(wire)?;
+    Mirror(call) => call.into(), wire => NodeCall::Mirror(wire.try_into()?);
+    Migration(call) => call.into(), wire => NodeCall::Migration(wire.try_into()?);
+    Volume(call) => call.into(), wire => NodeCall::Volume(wire.try_into()?);
+    Backup(call) => call.into(), wire => NodeCall::Backup(wire.try_into()?);
+    Ganeti(call) => call.into(), wire => NodeCall::Ganeti(wire.try_into()?);
 }
 
 impl From<Image> for v1::ImageRef {
@@ -234,7 +96,10 @@ impl From<Image> for v1::ImageRef {
         use v1::image_ref::Image as Wire;
         let (image, volume) = match image {
             Image::Backup(image) => (Wire::Backup(image.into()), None),
-            Image::Disk { disk } => with_disk(disk, |uuid, volume| (Wire::DiskUuid(uuid), volume)),
+            Image::Disk { disk } => {
+                let (uuid, volume) = split_volume::write(disk);
+                (Wire::DiskUuid(uuid), volume)
+            }
             Image::Export { export, name } => {
                 (Wire::Export(v1::ExportImage { export_uuid: export.to_string(), name }), None)
             }
@@ -249,7 +114,9 @@ impl TryFrom<v1::ImageRef> for Image {
     fn try_from(wire: v1::ImageRef) -> Result<Self, WireError> {
         use v1::image_ref::Image as Wire;
         Ok(match wire.image.ok_or(WireError::Missing { field: "image" })? {
-            Wire::DiskUuid(disk) => Image::Disk { disk: read_disk(&disk, wire.volume)? },
+            Wire::DiskUuid(disk) => {
+                Image::Disk { disk: split_volume::read("disk_uuid", (disk, wire.volume))? }
+            }
             Wire::Backup(w) => Image::Backup(w.try_into()?),
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;

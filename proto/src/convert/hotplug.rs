@@ -1,45 +1,40 @@
 //! Converts the changes of a running guest's devices between protobuf and core types.
 
-use muster_core::{
-    calls::{HotplugChange, NodeCall},
-    names::InstanceName,
-};
-use uuid::Uuid;
+use muster_core::calls::HotplugChange;
 
-use super::{WireError, fields};
+use super::{WireError, fields, message::Field};
 use crate::v1::{self, hotplug::Change};
 
-pub(super) fn write(instance: Uuid, name: InstanceName, change: HotplugChange) -> v1::Hotplug {
-    let change = match change {
-        HotplugChange::PlugDisk { disk } => Change::PlugDisk((*disk).into()),
-        HotplugChange::UnplugDisk { volume } => Change::UnplugDisk(volume.to_string()),
-        HotplugChange::GrowDisk { volume, size_mib } => {
-            Change::GrowDisk(v1::DiskResize { volume: None, disk_uuid: volume.to_string(), size_mib })
-        }
-        HotplugChange::PlugNic { index, nic } => Change::PlugNic(v1::PlugNic {
-            index: u32::try_from(index).unwrap_or(u32::MAX),
-            nic: Some((*nic).into()),
-        }),
-        HotplugChange::UnplugNic { nic } => Change::UnplugNic(nic.to_string()),
-    };
-    v1::Hotplug { instance_uuid: instance.to_string(), name: name.into(), change: Some(change) }
-}
-
-pub(super) fn read(wire: v1::Hotplug) -> Result<NodeCall, WireError> {
-    let change = match wire.change.ok_or(WireError::Missing { field: "change" })? {
-        Change::PlugDisk(disk) => HotplugChange::PlugDisk { disk: Box::new(disk.try_into()?) },
-        Change::UnplugDisk(volume) => {
-            HotplugChange::UnplugDisk { volume: fields::uuid("unplug_disk", &volume)? }
-        }
-        Change::GrowDisk(v1::DiskResize { disk_uuid, size_mib, .. }) => {
-            HotplugChange::GrowDisk { volume: fields::uuid("grow_disk.disk_uuid", &disk_uuid)?, size_mib }
-        }
-        Change::PlugNic(v1::PlugNic { index, nic }) => HotplugChange::PlugNic {
-            index: usize::try_from(index).unwrap_or(usize::MAX),
-            nic: Box::new(nic.ok_or(WireError::Missing { field: "plug_nic.nic" })?.try_into()?),
-        },
-        Change::UnplugNic(nic) => HotplugChange::UnplugNic { nic: fields::uuid("unplug_nic", &nic)? },
-    };
-    let instance = fields::uuid("instance_uuid", &wire.instance_uuid)?;
-    Ok(NodeCall::Hotplug { instance, name: fields::instance("name", &wire.name)?, change })
+impl Field for HotplugChange {
+    type Wire = Option<Change>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(match wire.ok_or(WireError::Missing { field })? {
+            Change::PlugDisk(disk) => HotplugChange::PlugDisk { disk: Box::new(disk.try_into()?) },
+            Change::UnplugDisk(volume) => {
+                HotplugChange::UnplugDisk { volume: fields::uuid("unplug_disk", &volume)? }
+            }
+            Change::GrowDisk(v1::DiskResize { disk_uuid, size_mib, .. }) => {
+                HotplugChange::GrowDisk { volume: fields::uuid("grow_disk.disk_uuid", &disk_uuid)?, size_mib }
+            }
+            Change::PlugNic(v1::PlugNic { index, nic }) => HotplugChange::PlugNic {
+                index: usize::try_from(index).unwrap_or(usize::MAX),
+                nic: Box::new(nic.ok_or(WireError::Missing { field: "plug_nic.nic" })?.try_into()?),
+            },
+            Change::UnplugNic(nic) => HotplugChange::UnplugNic { nic: fields::uuid("unplug_nic", &nic)? },
+        })
+    }
+    fn write(self) -> Self::Wire {
+        Some(match self {
+            HotplugChange::PlugDisk { disk } => Change::PlugDisk((*disk).into()),
+            HotplugChange::UnplugDisk { volume } => Change::UnplugDisk(volume.to_string()),
+            HotplugChange::GrowDisk { volume, size_mib } => {
+                Change::GrowDisk(v1::DiskResize { volume: None, disk_uuid: volume.to_string(), size_mib })
+            }
+            HotplugChange::PlugNic { index, nic } => Change::PlugNic(v1::PlugNic {
+                index: u32::try_from(index).unwrap_or(u32::MAX),
+                nic: Some((*nic).into()),
+            }),
+            HotplugChange::UnplugNic { nic } => Change::UnplugNic(nic.to_string()),
+        })
+    }
 }

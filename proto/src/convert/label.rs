@@ -1,16 +1,9 @@
 //! Converts volume labels between protobuf and core types.
 
-use muster_core::{
-    calls::NodeCall,
-    storage::{ExpectedDisk, VolumeLabel, VolumeOwner, VolumeRef, VolumeUse},
-};
+use muster_core::storage::{ExpectedDisk, VolumeLabel, VolumeOwner, VolumeUse};
 use uuid::Uuid;
 
-use super::{
-    WireError,
-    message::Field,
-    storage::{read_disk, write_disk},
-};
+use super::{WireError, message::Field};
 use crate::v1::{self, volume_use::Kind};
 
 impl From<VolumeUse> for v1::VolumeUse {
@@ -36,17 +29,9 @@ impl From<v1::VolumeUse> for VolumeUse {
     }
 }
 
-impl From<ExpectedDisk> for v1::ExpectedDisk {
-    fn from(ExpectedDisk { instance, disk, size_mib, generation, relabel }: ExpectedDisk) -> Self {
-        let (instance_uuid, disk_uuid) = (instance.write(), disk.write());
-        v1::ExpectedDisk { instance_uuid, disk_uuid, size_mib, generation, relabel: relabel.map(Into::into) }
-    }
-}
-
-impl TryFrom<v1::ExpectedDisk> for ExpectedDisk {
-    type Error = WireError;
-
-    fn try_from(wire: v1::ExpectedDisk) -> Result<Self, WireError> {
+impl Field for ExpectedDisk {
+    type Wire = v1::ExpectedDisk;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
         Ok(ExpectedDisk {
             instance: Field::read("expected.instance_uuid", wire.instance_uuid)?,
             disk: Field::read("expected.disk_uuid", wire.disk_uuid)?,
@@ -54,6 +39,11 @@ impl TryFrom<v1::ExpectedDisk> for ExpectedDisk {
             generation: wire.generation,
             relabel: wire.relabel.map(Into::into),
         })
+    }
+    fn write(self) -> Self::Wire {
+        let ExpectedDisk { instance, disk, size_mib, generation, relabel } = self;
+        let (instance_uuid, disk_uuid) = (instance.write(), disk.write());
+        v1::ExpectedDisk { instance_uuid, disk_uuid, size_mib, generation, relabel: relabel.map(Into::into) }
     }
 }
 
@@ -89,14 +79,4 @@ impl TryFrom<v1::VolumeLabel> for (Uuid, VolumeLabel) {
         };
         Ok((Field::read("volume_uuid", wire.volume_uuid)?, label))
     }
-}
-
-pub(super) fn write_present(disk: VolumeRef, expected: Option<ExpectedDisk>) -> v1::DiskPresent {
-    let (disk_uuid, volume) = write_disk(disk);
-    v1::DiskPresent { disk_uuid, volume, expected: expected.map(Into::into) }
-}
-
-pub(super) fn read_present(wire: v1::DiskPresent) -> Result<NodeCall, WireError> {
-    let expected = wire.expected.map(TryInto::try_into).transpose()?;
-    Ok(NodeCall::DiskPresent { disk: read_disk(&wire.disk_uuid, wire.volume)?, expected })
 }

@@ -264,15 +264,36 @@ impl From<&TagObject> for v1::TagObject {
     }
 }
 
-/// Converts an enum whose variants are the messages of a `oneof`, with the same fields.
+/// Converts an enum whose variants are the messages of a `oneof`. Each row generates both directions.
+///
+/// | in a row | meaning |
+/// |---|---|
+/// | `Stop { .. }` | the message is nested in the enum's, and named like the variant |
+/// | `Stop(MirrorsStop) { .. }` | the message is `v1::MirrorsStop` |
+/// | `name` | a [`Field`] with the same name in the message |
+/// | `instance = instance_uuid` | one with another name |
+/// | `port as optional_port` | converted by that module's `read` and `write` |
+/// | `disk = disk_uuid + volume as split_volume` | the same, from and to a pair of fields |
+///
+/// Variants of any other shape follow a `;`, as `Variant PATTERN => MESSAGE, wire => VALUE;`.
 macro_rules! variants {
-    ($name:ident, $oneof:ident: $module:ident::$wire:ident; $($variant:ident { $($field:ident),+ })+) => {
+    (
+        $name:ident, $oneof:ident: $module:ident::$wire:ident;
+        $($variant:ident $(($message:ident))? {
+            $($field:ident $(= $renamed:ident)? $(+ $second:ident)? $(as $codec:ident)?),+
+        })+
+        $(; $($other:ident $pattern:tt => $write:expr, $bound:ident => $read:expr;)+)?
+    ) => {
         impl From<$name> for v1::$name {
             fn from(value: $name) -> Self {
                 v1::$name { $oneof: Some(match value {
                     $($name::$variant { $($field),+ } => {
-                        v1::$module::$wire::$variant(v1::$module::$variant { $($field: $field.write()),+ })
+                        type Wire = variants!(@message $module $variant $($message)?);
+                        $(let variants!(@values $field $($second)?) =
+                            variants!(@function write $($codec)?)($field);)+
+                        v1::$module::$wire::$variant(Wire { $($($renamed:)? $field, $($second,)?)+ })
                     })+
+                    $($($name::$other $pattern => v1::$module::$wire::$other($write),)+)?
                 }) }
             }
         }
@@ -283,11 +304,24 @@ macro_rules! variants {
             fn try_from(wire: v1::$name) -> Result<Self, WireError> {
                 Ok(match wire.$oneof.ok_or(WireError::Missing { field: stringify!($oneof) })? {
                     $(v1::$module::$wire::$variant(wire) => {
-                        $name::$variant { $($field: Field::read(stringify!($field), wire.$field)?),+ }
+                        type Wire = variants!(@message $module $variant $($message)?);
+                        let Wire { $($($renamed:)? $field, $($second,)?)+ } = wire;
+                        $name::$variant { $($field: variants!(@function read $($codec)?)(
+                            variants!(@name $($renamed)? $field),
+                            variants!(@values $field $($second)?),
+                        )?),+ }
                     })+
+                    $($(v1::$module::$wire::$other($bound) => $read,)+)?
                 })
             }
         }
     };
+    (@message $module:ident $variant:ident) => { v1::$module::$variant };
+    (@message $module:ident $variant:ident $message:ident) => { v1::$message };
+    (@function $function:ident) => { Field::$function };
+    (@function $function:ident $codec:ident) => { $codec::$function };
+    (@values $field:ident) => { $field };
+    (@values $field:ident $second:ident) => { ($field, $second) };
+    (@name $name:ident $($unused:ident)?) => { stringify!($name) };
 }
 pub(super) use variants;

@@ -1,15 +1,12 @@
 //! Converts uploaded images and the inputs of OS definitions between protobuf and core types.
 
 use muster_core::{
-    calls::{NodeCall, OsContext},
-    names::{InstanceName, OsName},
+    calls::OsContext,
     os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
     params::{OsParams, Overrides, SecretOsParams},
-    spec::GuestSpec,
 };
-use uuid::Uuid;
 
-use super::{WireError, fields, guest, message::Field, params};
+use super::{WireError, fields, message::Field, params};
 use crate::v1;
 
 impl From<ImageContent> for v1::ImageContent {
@@ -110,49 +107,22 @@ impl Field for Box<OsContext> {
     }
 }
 
-pub(super) fn write_create(guest: GuestSpec, reinstall: bool, context: Box<OsContext>) -> v1::OsCreate {
-    v1::OsCreate { guest: Some(guest.into()), reinstall, context: context.write() }
+impl Field for OsImage {
+    type Wire = Option<v1::OsImage>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        wire.ok_or(WireError::Missing { field })?.try_into()
+    }
+    fn write(self) -> Self::Wire {
+        Some(self.into())
+    }
 }
 
-pub(super) fn read_create(wire: v1::OsCreate) -> Result<NodeCall, WireError> {
-    let (guest, context) = (guest::required(wire.guest)?, Field::read("context", wire.context)?);
-    Ok(NodeCall::OsCreate { guest, reinstall: wire.reinstall, context })
-}
-
-pub(super) fn write_rename(
-    guest: GuestSpec,
-    old_name: InstanceName,
-    context: Box<OsContext>,
-) -> v1::OsRename {
-    v1::OsRename { guest: Some(guest.into()), old_name: old_name.into(), context: context.write() }
-}
-
-pub(super) fn read_rename(wire: v1::OsRename) -> Result<NodeCall, WireError> {
-    let (guest, context) = (guest::required(wire.guest)?, Field::read("context", wire.context)?);
-    Ok(NodeCall::OsRename { guest, old_name: Field::read("old_name", wire.old_name)?, context })
-}
-
-pub(super) fn write_verify(
-    os: OsName,
-    params: &Overrides<OsParams>,
-    context: Box<OsContext>,
-) -> v1::OsVerify {
-    v1::OsVerify { os: os.into(), params: params.to_map(), context: context.write() }
-}
-
-pub(super) fn read_verify(wire: v1::OsVerify) -> Result<NodeCall, WireError> {
-    Ok(NodeCall::OsVerify {
-        os: Field::read("os", wire.os)?,
-        params: fields::params("params", Overrides::from_pairs(wire.params))?,
-        context: Field::read("context", wire.context)?,
-    })
-}
-
-pub(super) fn write_publish(upload: Uuid, image: OsImage) -> v1::ImagePublish {
-    v1::ImagePublish { upload_uuid: upload.write(), image: Some(image.into()) }
-}
-
-pub(super) fn read_publish(wire: v1::ImagePublish) -> Result<NodeCall, WireError> {
-    let image = wire.image.ok_or(WireError::Missing { field: "image" })?.try_into()?;
-    Ok(NodeCall::ImagePublish { upload: Field::read("upload_uuid", wire.upload_uuid)?, image })
+impl Field for Overrides<OsParams> {
+    type Wire = std::collections::BTreeMap<String, String>;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        fields::params(field, Overrides::from_pairs(wire))
+    }
+    fn write(self) -> Self::Wire {
+        self.to_map()
+    }
 }

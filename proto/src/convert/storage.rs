@@ -7,7 +7,10 @@ use muster_core::{
     storage::{Pool, PoolKind, PoolName, PoolParams, VolumeInfo, VolumeRef},
 };
 
-use super::{WireError, fields, message::Field};
+use super::{
+    WireError, fields,
+    message::{Field, variants},
+};
 use crate::v1;
 
 impl Field for PoolParams {
@@ -108,21 +111,32 @@ impl TryFrom<v1::Volume> for VolumeRef {
     }
 }
 
-/// Writes a volume for a call that protocol 2 has too: its UUID, and the rest unless that is implied.
-pub(super) fn write_disk(volume: VolumeRef) -> (String, Option<v1::Volume>) {
-    (volume.name.write(), (volume != volume.name.into()).then(|| volume.into()))
+/// A volume in a call that protocol 2 has too: its UUID, and the rest unless that is implied.
+pub(super) mod split_volume {
+    use super::{Field, VolumeRef, WireError, fields, v1};
+
+    type Wire = (String, Option<v1::Volume>);
+
+    pub(crate) fn read(field: &'static str, (uuid, volume): Wire) -> Result<VolumeRef, WireError> {
+        volume.map_or_else(|| Ok(fields::uuid(field, &uuid)?.into()), TryInto::try_into)
+    }
+
+    pub(crate) fn write(volume: VolumeRef) -> Wire {
+        (volume.name.write(), (volume != volume.name.into()).then(|| volume.into()))
+    }
 }
 
-pub(super) fn read_disk(uuid: &str, volume: Option<v1::Volume>) -> Result<VolumeRef, WireError> {
-    volume.map_or_else(|| Ok(fields::uuid("disk_uuid", uuid)?.into()), TryInto::try_into)
-}
+/// Volumes in a repeated field, whose items are not optional as a single volume is.
+pub(super) mod volume_list {
+    use super::{VolumeRef, WireError, v1};
 
-pub(super) fn write_volumes(volumes: Vec<VolumeRef>) -> Vec<v1::Volume> {
-    volumes.into_iter().map(Into::into).collect()
-}
+    pub(crate) fn read(_field: &'static str, wire: Vec<v1::Volume>) -> Result<Vec<VolumeRef>, WireError> {
+        wire.into_iter().map(TryInto::try_into).collect()
+    }
 
-pub(super) fn read_volumes(wire: Vec<v1::Volume>) -> Result<Vec<VolumeRef>, WireError> {
-    wire.into_iter().map(TryInto::try_into).collect()
+    pub(crate) fn write(volumes: Vec<VolumeRef>) -> Vec<v1::Volume> {
+        volumes.into_iter().map(Into::into).collect()
+    }
 }
 
 fn write_move(DiskMove { instance, volumes }: DiskMove) -> v1::DiskMove {
@@ -138,54 +152,24 @@ fn read_move(wire: v1::DiskMove) -> Result<DiskMove, WireError> {
     let old: Vec<_> = Field::read("old_uuids", wire.old_uuids)?;
     Ok(DiskMove {
         instance: Field::read("instance_uuid", wire.instance_uuid)?,
-        volumes: old.into_iter().zip(read_volumes(wire.volumes)?).collect(),
+        volumes: old.into_iter().zip(volume_list::read("volumes", wire.volumes)?).collect(),
     })
 }
 
-impl From<VolumeCall> for v1::VolumeCall {
-    fn from(call: VolumeCall) -> Self {
-        use v1::volume_call::Call as Wire;
-        let list = |volumes| v1::Volumes { volumes: write_volumes(volumes) };
-        let call = match call {
-            VolumeCall::CheckPool { pool } => Wire::CheckPool(pool.write()),
-            VolumeCall::Adopt { volumes } => Wire::Adopt(list(volumes)),
-            VolumeCall::Disown { volumes } => Wire::Disown(list(volumes)),
-            VolumeCall::Activate { volumes } => Wire::Activate(list(volumes)),
-            VolumeCall::Locate { volumes } => Wire::Locate(list(volumes)),
-            VolumeCall::Deactivate { volumes } => Wire::Deactivate(list(volumes)),
-            VolumeCall::Share { volumes } => Wire::Share(list(volumes)),
-            VolumeCall::Unshare { volumes } => Wire::Unshare(list(volumes)),
-            VolumeCall::Fence { node, volumes } => {
-                Wire::Fence(v1::VolumesFence { node: node.write(), volumes: write_volumes(volumes) })
-            }
-            VolumeCall::MoveStart(it) => Wire::MoveStart(write_move(it)),
-            VolumeCall::MoveCommit(it) => Wire::MoveCommit(write_move(it)),
-            VolumeCall::MoveAbort(it) => Wire::MoveAbort(write_move(it)),
-        };
-        v1::VolumeCall { call: Some(call) }
-    }
-}
+variants! {
+    VolumeCall, call: volume_call::Call;
+    Adopt(Volumes) { volumes as volume_list }
+    Disown(Volumes) { volumes as volume_list }
+    Activate(Volumes) { volumes as volume_list }
+    Locate(Volumes) { volumes as volume_list }
+    Deactivate(Volumes) { volumes as volume_list }
+    Share(Volumes) { volumes as volume_list }
+    Unshare(Volumes) { volumes as volume_list }
+    Fence(VolumesFence) { node, volumes as volume_list };
 
-impl TryFrom<v1::VolumeCall> for VolumeCall {
-    type Error = WireError;
-
-    fn try_from(wire: v1::VolumeCall) -> Result<Self, WireError> {
-        use v1::volume_call::Call as Wire;
-        Ok(match wire.call.ok_or(WireError::Missing { field: "call" })? {
-            Wire::CheckPool(pool) => VolumeCall::CheckPool { pool: Field::read("check_pool", pool)? },
-            Wire::Adopt(w) => VolumeCall::Adopt { volumes: read_volumes(w.volumes)? },
-            Wire::Disown(w) => VolumeCall::Disown { volumes: read_volumes(w.volumes)? },
-            Wire::Activate(w) => VolumeCall::Activate { volumes: read_volumes(w.volumes)? },
-            Wire::Locate(w) => VolumeCall::Locate { volumes: read_volumes(w.volumes)? },
-            Wire::Deactivate(w) => VolumeCall::Deactivate { volumes: read_volumes(w.volumes)? },
-            Wire::Share(w) => VolumeCall::Share { volumes: read_volumes(w.volumes)? },
-            Wire::Unshare(w) => VolumeCall::Unshare { volumes: read_volumes(w.volumes)? },
-            Wire::Fence(w) => {
-                VolumeCall::Fence { node: Field::read("node", w.node)?, volumes: read_volumes(w.volumes)? }
-            }
-            Wire::MoveStart(w) => VolumeCall::MoveStart(read_move(w)?),
-            Wire::MoveCommit(w) => VolumeCall::MoveCommit(read_move(w)?),
-            Wire::MoveAbort(w) => VolumeCall::MoveAbort(read_move(w)?),
-        })
-    }
+    CheckPool { pool } => pool.write(),
+        wire => VolumeCall::CheckPool { pool: Field::read("check_pool", wire)? };
+    MoveStart(disks) => write_move(disks), wire => VolumeCall::MoveStart(read_move(wire)?);
+    MoveCommit(disks) => write_move(disks), wire => VolumeCall::MoveCommit(read_move(wire)?);
+    MoveAbort(disks) => write_move(disks), wire => VolumeCall::MoveAbort(read_move(wire)?);
 }
