@@ -45,3 +45,4 @@ pub mod summary;
 pub mod tags;
 pub mod text;
 pub mod uuids;
+pub mod verify;

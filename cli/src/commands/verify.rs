@@ -2,7 +2,10 @@
 
 use muster_client::words::scripts::merged;
 use muster_client::{Master, answer};
-use muster_core::ops::{ClusterVerify, Op};
+use muster_core::{
+    ops::{ClusterVerify, Op},
+    verify::VerifyCode,
+};
 use muster_host::{VERSION, is_older_release};
 use muster_proto::v1::{
     ClusterInfo, ErrorKind, Job, ListNodesRequest, Objection, VerifyFinding, VerifyRequest, VerifyResponse,
@@ -22,13 +25,20 @@ use crate::{
 };
 
 /// Findings of scripts have the code of findings about hooks.
-const CODE: &str = "ENODEHOOKS";
+const CODE: &str = VerifyCode::NodeHooks.as_str();
 /// The code of the N+1 memory check.
-const N_PLUS_ONE: &str = "ENODEN1";
+const N_PLUS_ONE: &str = VerifyCode::NodeNPlusOne.as_str();
 /// The findings of `verify-disks`, including the nodes that could not be checked.
-const DISK_CODES: &[&str] = &["ENODEDISK", "EINSTANCEMIRROR", "ENODESTORAGE", "ENODEREACH", "ENODEOFFLINE"];
+const DISK_CODES: &[VerifyCode] = &[
+    VerifyCode::NodeDisk,
+    VerifyCode::InstanceMirror,
+    VerifyCode::NodeStorage,
+    VerifyCode::NodeUnreachable,
+    VerifyCode::NodeOffline,
+];
 /// The findings of `redist-conf`.
-const CONFIGURATION_CODES: &[&str] = &["ENODECOPY", "ENODEREACH", "ENODEEPOCH", "ECLUSTEREPOCH"];
+const CONFIGURATION_CODES: &[VerifyCode] =
+    &[VerifyCode::NodeCopy, VerifyCode::NodeUnreachable, VerifyCode::NodeEpoch, VerifyCode::ClusterEpoch];
 
 /// Runs `gnt-cluster verify-disks`.
 pub(super) async fn disks(connection: &ConnectionFlags, as_json: bool) -> Result<(), Failure> {
@@ -44,10 +54,10 @@ pub(super) async fn configuration(connection: &ConnectionFlags, as_json: bool) -
 }
 
 /// Reports the master's findings with some codes.
-async fn only(connection: &ConnectionFlags, codes: &[&str], as_json: bool) -> Result<(), Failure> {
+async fn only(connection: &ConnectionFlags, codes: &[VerifyCode], as_json: bool) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     let mut check = answer(master.queries().verify(VerifyRequest {})).await?;
-    check.findings.retain(|finding| codes.contains(&finding.code.as_str()));
+    check.findings.retain(|finding| codes.iter().any(|code| code.as_str() == finding.code));
     check.advice.clear();
     let printed = show(&check, as_json);
     if render::has_errors(&check) { Err(Failure::Told) } else { printed }

@@ -8,6 +8,5 @@ pub(crate) mod hook_reference;
 mod layout;
 mod operations;
 mod parameters;
-mod remedies;
 mod rules_shown;
 mod sources;

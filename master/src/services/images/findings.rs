@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{model::Cluster, names::NodeName, ops::Op};
+use muster_core::{model::Cluster, names::NodeName, ops::Op, verify::VerifyCode};
 use muster_proto::v1;
 
 use crate::{leader::cluster_handle::ClusterHandle, services::oses::node_oses};
@@ -27,11 +27,11 @@ pub(crate) async fn image_findings(
 }
 
 fn compare(cluster: &Cluster, nodes: &[v1::NodeOses]) -> Vec<v1::VerifyFinding> {
-    let finding = |error, object_type: &str, object: &str, code: &str, text| v1::VerifyFinding {
+    let finding = |error, object_type: &str, object: &str, code: VerifyCode, text| v1::VerifyFinding {
         error,
         object_type: object_type.to_owned(),
         object: object.to_owned(),
-        code: code.to_owned(),
+        code: code.as_str().to_owned(),
         text,
         script: None,
     };
@@ -43,7 +43,7 @@ fn compare(cluster: &Cluster, nodes: &[v1::NodeOses]) -> Vec<v1::VerifyFinding> 
             let text = format!(
                 "no reachable node has image {name}: if it is lost, run gnt-os remove {name} and add it again"
             );
-            findings.push(finding(true, "cluster", cluster.name.as_str(), "ECLUSTERIMAGE", text));
+            findings.push(finding(true, "cluster", cluster.name.as_str(), VerifyCode::ClusterImage, text));
         }
         known.insert(uuid);
     }
@@ -55,7 +55,7 @@ fn compare(cluster: &Cluster, nodes: &[v1::NodeOses]) -> Vec<v1::VerifyFinding> 
                 "files of removed images, which can be deleted from its storage_dir: {}",
                 orphans.join(", ")
             );
-            findings.push(finding(false, "node", &node.node, "ENODEORPHAN", text));
+            findings.push(finding(false, "node", &node.node, VerifyCode::NodeOrphan, text));
         }
     }
     findings

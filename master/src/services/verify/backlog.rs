@@ -4,11 +4,12 @@ use muster_core::{
     engine::{BACKLOG_RUNS_MAX, Backlog},
     hooks::timestamp,
     text::counted,
+    verify::VerifyCode,
 };
 
 use super::findings::Findings;
 
-const CODE: &str = "ENODEHOOKBACKLOG";
+const CODE: VerifyCode = VerifyCode::NodeHookBacklog;
 /// Dropped runs are reported for this long. The metrics keep counting them.
 const DROPPED_REPORTED_MS: u64 = 7 * 24 * 3_600_000;
 

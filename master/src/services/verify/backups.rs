@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{hooks::timestamp, model::Cluster};
+use muster_core::{hooks::timestamp, model::Cluster, verify::VerifyCode};
 
 use super::findings::{Findings, listed};
 use crate::leader::{backups::BackupStatus, state::LeaderState};
@@ -19,13 +19,13 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
         findings.error(
             "instance",
             &entry.instance.name,
-            "EINSTANCEBACKUP",
+            VerifyCode::InstanceBackup,
             format!("the backup of schedule {} {problem}: {}", entry.name, entry.detail),
         );
     }
     for instance in cluster.instances.values() {
         if let Some(text) = cluster.colocated_backups(instance) {
-            findings.warning("instance", &instance.name, "EBACKUPNODE", text);
+            findings.warning("instance", &instance.name, VerifyCode::BackupNode, text);
         }
     }
     for (name, schedule) in cluster.backup_schedules.iter() {
@@ -41,7 +41,7 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
         if let Some(text) =
             gone.or_else(|| uuids.is_empty().then(|| format!("backup schedule {name} selects no instance")))
         {
-            findings.warning("cluster", &cluster.name, "ECLUSTERBACKUP", text);
+            findings.warning("cluster", &cluster.name, VerifyCode::ClusterBackup, text);
         }
     }
 }

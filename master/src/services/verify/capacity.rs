@@ -3,6 +3,7 @@
 use muster_core::{
     model::Cluster,
     placement::{Hosts, Model, Problem, ProblemKind},
+    verify::VerifyCode,
 };
 
 use super::findings::Findings;
@@ -10,12 +11,12 @@ use super::findings::Findings;
 pub(super) fn capacity_findings(cluster: &Cluster, hosts: &Hosts, findings: &mut Findings) {
     for Problem { kind, object, text } in Model::of(cluster, hosts).problems() {
         match kind {
-            ProblemKind::OutOfMemory => findings.error("node", object, "ENODEMEM", text),
-            ProblemKind::Memory => findings.warning("node", object, "ENODEMEM", text),
-            ProblemKind::Disk => findings.warning("node", object, "ENODEDISK", text),
-            ProblemKind::Vcpus => findings.warning("node", object, "ENODECPU", text),
-            ProblemKind::Redundancy => findings.warning("node", object, "ENODEN1", text),
-            ProblemKind::Rule => findings.warning("instance", object, "EINSTANCEPLACEMENT", text),
+            ProblemKind::OutOfMemory => findings.error("node", object, VerifyCode::NodeMemory, text),
+            ProblemKind::Memory => findings.warning("node", object, VerifyCode::NodeMemory, text),
+            ProblemKind::Disk => findings.warning("node", object, VerifyCode::NodeDisk, text),
+            ProblemKind::Vcpus => findings.warning("node", object, VerifyCode::NodeCpu, text),
+            ProblemKind::Redundancy => findings.warning("node", object, VerifyCode::NodeNPlusOne, text),
+            ProblemKind::Rule => findings.warning("instance", object, VerifyCode::InstancePlacement, text),
             // The checks of instances report these.
             ProblemKind::Offline => {}
         }

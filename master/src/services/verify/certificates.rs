@@ -1,6 +1,9 @@
 //! Checks of the cluster's keys and of the nodes' certificates.
 
-use muster_core::model::{Cluster, Node};
+use muster_core::{
+    model::{Cluster, Node},
+    verify::VerifyCode,
+};
 use muster_host::wall_clock_ms;
 use muster_proto::v1;
 
@@ -21,42 +24,42 @@ pub(super) fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut
         let text = format!(
             "the certificate authority is valid for only {days} more days; to replace it, run {again}"
         );
-        findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
     }
     let left = keys.left();
     if let Some(hosts) =
         listed("former master candidates may have the key of the certificate authority", &left)
     {
         let text = format!("{hosts}; to replace it, run {again}");
-        findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
     }
     if keys.replacing_ca(cluster).is_some() {
         let text =
             format!("the old certificate authority is still accepted; to finish replacing it, run {again}");
-        findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
     }
     if keys.changed_since_saved() {
         let text =
             "the cluster's keys have changed since they were exported; run gnt-cluster export-keys FILE"
                 .to_owned();
-        findings.warning("cluster", &cluster.name, "ECLUSTERCERT", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
     }
     for node in keys.behind(cluster) {
         let text = "trusts an old master key, which a removed host may have; it will get the new one as soon as it is reachable";
-        findings.warning("node", node, "ENODECERT", text.to_owned());
+        findings.warning("node", node, VerifyCode::NodeCertificate, text.to_owned());
     }
 }
 
 pub(super) fn certificate_findings(node: &Node, state: &v1::NodeState, findings: &mut Findings) {
     if state.certificate_days < 0 {
         let text = "its certificate has expired".to_owned();
-        findings.error("node", &node.name, "ENODECERT", text);
+        findings.error("node", &node.name, VerifyCode::NodeCertificate, text);
     } else if state.certificate_days < CERTIFICATE_DAYS_MIN {
         let text = format!("its certificate is valid for only {} more days", state.certificate_days);
-        findings.warning("node", &node.name, "ENODECERT", text);
+        findings.warning("node", &node.name, VerifyCode::NodeCertificate, text);
     }
     if !node.fingerprints.contains(&state.certificate_fingerprint) {
         let text = "uses a certificate that the cluster does not know".to_owned();
-        findings.error("node", &node.name, "ENODECERT", text);
+        findings.error("node", &node.name, VerifyCode::NodeCertificate, text);
     }
 }

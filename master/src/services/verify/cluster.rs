@@ -5,6 +5,7 @@ use muster_core::{
     model::Cluster,
     text::{counted, on_node},
     uuids::with_names,
+    verify::VerifyCode,
 };
 
 use super::{certificates::key_findings, findings::Findings, versions::candidate_findings};
@@ -19,7 +20,7 @@ pub(super) fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: 
             let (what, tries) = (&cleanup.what, counted(cleanup.attempts, "time"));
             let error = with_names(error, None, Some(cluster));
             let text = format!("{what} (job {}) failed {tries}: {error}", id.job);
-            findings.error("cluster", &cluster.name, "ECLEANUP", text);
+            findings.error("cluster", &cluster.name, VerifyCode::Cleanup, text);
         }
     }
     for view in term.handle.view.jobs() {
@@ -30,7 +31,7 @@ pub(super) fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: 
                 "job {id} was killed and is blocked: no node confirmed that this step has stopped: {what}; to \
                  abandon the job, run `gnt-job repair {id}`"
             );
-            findings.error("cluster", &cluster.name, "EBLOCKED", text);
+            findings.error("cluster", &cluster.name, VerifyCode::Blocked, text);
         }
         for undo in view.job.failed_undos.iter().filter(|undo| !undo.repaired) {
             let text = format!(
@@ -39,15 +40,15 @@ pub(super) fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: 
                 undo.error,
                 id = view.job.id()
             );
-            findings.error("cluster", &cluster.name, "EUNDO", text);
+            findings.error("cluster", &cluster.name, VerifyCode::Undo, text);
         }
     }
     if let Some(why) = term.handle.why_no_jobs() {
-        findings.error("cluster", &cluster.name, "ECLUSTEREPOCH", why);
+        findings.error("cluster", &cluster.name, VerifyCode::ClusterEpoch, why);
     }
     if let (Some(address), Some(why)) = (&cluster.master_address, term.address.problem()) {
         let text = format!("does not have the master address {address}: {why}");
-        findings.error("node", &cluster.master, "ENODENET", text);
+        findings.error("node", &cluster.master, VerifyCode::NodeNetwork, text);
     }
     candidate_findings(term, cluster, findings);
     key_findings(term, cluster, findings);

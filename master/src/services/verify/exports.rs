@@ -6,6 +6,7 @@ use futures::future::join_all;
 use muster_core::{
     model::{Cluster, Export},
     names::NodeName,
+    verify::VerifyCode,
 };
 
 use super::{
@@ -69,32 +70,42 @@ impl ExportReports {
             let Inventory { missing, unlisted, unreadable } = match report {
                 Ok(inventory) => inventory,
                 Err(error) => {
-                    findings.error("node", node, "ENODEEXPORT", format!("cannot list its exports: {error}"));
+                    findings.error(
+                        "node",
+                        node,
+                        VerifyCode::NodeExport,
+                        format!("cannot list its exports: {error}"),
+                    );
                     continue;
                 }
             };
             if let Some(text) = described("missing exports", missing.iter()) {
                 let text = format!("{text}; bring their files back, or run gnt-cluster reconcile");
-                findings.error("node", node, "ENODEEXPORT", text);
+                findings.error("node", node, VerifyCode::NodeExport, text);
             }
             let settled = unlisted.iter().filter(|it| !busy.has_file(&it.uuid.to_string()));
             if let Some(text) = described("exports that the configuration does not list", settled) {
-                findings.error("node", node, "ENODEEXPORT", format!("{text}; run gnt-cluster reconcile"));
+                findings.error(
+                    "node",
+                    node,
+                    VerifyCode::NodeExport,
+                    format!("{text}; run gnt-cluster reconcile"),
+                );
             }
             if let Some(text) = listed("unusable exports", unreadable.iter().take(NAMED_MAX)) {
-                findings.error("node", node, "ENODEEXPORT", text);
+                findings.error("node", node, VerifyCode::NodeExport, text);
             }
             let own = || cluster.exports.values().filter(|it| it.node == *node);
             let known = BTreeSet::from_iter(own().chain(unlisted).map(|it| it.directory().to_string()));
             let orphans =
                 directories(handle, node).into_iter().filter(|it| !known.contains(it) && !busy.has_file(it));
             if let Some(text) = listed("unknown exports", orphans) {
-                findings.error("node", node, "ENODEORPHAN", text);
+                findings.error("node", node, VerifyCode::NodeOrphan, text);
             }
             let ownerless = own().filter(|it| it.owner.is_none() && !it.is_missing);
             if let Some(text) = described("backups of an unknown owner are never pruned", ownerless) {
                 let remedy = "their manifests cannot be read: upgrade the node, or run gnt-backup verify";
-                findings.warning("node", node, "EBACKUPOWNER", format!("{text}; {remedy}"));
+                findings.warning("node", node, VerifyCode::BackupOwner, format!("{text}; {remedy}"));
             }
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use muster_core::{
     model::{Instance, Node},
     storage::VolumeRef,
+    verify::VerifyCode,
 };
 use muster_proto::v1;
 
@@ -60,20 +61,20 @@ pub(super) fn file_findings(
         let remedies =
             BTreeSet::from_iter(lost.filter_map(|(instance, _, it)| instance.rebuild_advice(it.name)));
         let text = remedies.iter().fold(text, |text, remedy| format!("{text}; {remedy}"));
-        findings.error("node", &node.name, "ENODEDISK", text);
+        findings.error("node", &node.name, VerifyCode::NodeDisk, text);
     }
     // What nobody knows has no other name than its file's.
     let orphans = there.iter().filter(|uuid| {
         !wanted.contains_key(**uuid) && !others.contains(&format!("{uuid}.raw")) && !busy.has_file(uuid)
     });
     if let Some(text) = listed("disk files that belong to no instance", orphans) {
-        findings.error("node", &node.name, "ENODEORPHAN", text);
+        findings.error("node", &node.name, VerifyCode::NodeOrphan, text);
     }
     if let Some(text) = listed(
         "files that do not belong to this cluster",
         state.unknown_files.iter().filter(|name| !others.contains(*name)),
     ) {
-        findings.warning("node", &node.name, "ENODEORPHAN", text);
+        findings.warning("node", &node.name, VerifyCode::NodeOrphan, text);
     }
 }
 

@@ -3,6 +3,7 @@
 //! The CLI groups findings with the same code and text. A text therefore does not repeat its object's name, and one
 //! cause always has the same wording.
 
+use muster_core::verify::VerifyCode;
 use muster_proto::v1;
 
 /// The errors and warnings found so far.
@@ -10,20 +11,20 @@ use muster_proto::v1;
 pub(super) struct Findings(pub(super) Vec<v1::VerifyFinding>);
 
 impl Findings {
-    pub(super) fn error(&mut self, kind: &str, object: impl ToString, code: &str, text: String) {
+    pub(super) fn error(&mut self, kind: &str, object: impl ToString, code: VerifyCode, text: String) {
         self.push(true, kind, object.to_string(), code, text);
     }
 
-    pub(super) fn warning(&mut self, kind: &str, object: impl ToString, code: &str, text: String) {
+    pub(super) fn warning(&mut self, kind: &str, object: impl ToString, code: VerifyCode, text: String) {
         self.push(false, kind, object.to_string(), code, text);
     }
 
-    fn push(&mut self, error: bool, kind: &str, object: String, code: &str, text: String) {
+    fn push(&mut self, error: bool, kind: &str, object: String, code: VerifyCode, text: String) {
         self.0.push(v1::VerifyFinding {
             error,
             object_type: kind.to_owned(),
             object,
-            code: code.to_owned(),
+            code: code.as_str().to_owned(),
             text,
             script: None,
         });

@@ -1,6 +1,6 @@
 //! Checks that each node uses its assigned hook set, unmodified.
 
-use muster_core::model::Cluster;
+use muster_core::{model::Cluster, verify::VerifyCode};
 
 use super::findings::Findings;
 use crate::leader::hookset;
@@ -12,7 +12,7 @@ pub(super) fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison
     if let Some(problem) = &sets.problem {
         let text =
             format!("the master cannot distribute the cluster's hook set: {problem}; run gnt-hooks sync");
-        findings.error("cluster", &cluster.name, "EHOOKSET", text);
+        findings.error("cluster", &cluster.name, VerifyCode::HookSet, text);
     }
     for set in sets.nodes.iter().filter(|set| set.not_reached.is_none()) {
         let settled = !unsettled.contains(&set.node);
@@ -28,16 +28,16 @@ pub(super) fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison
             (Some(_), Some(_)) | (None, None) => String::new(),
         };
         if settled && !text.is_empty() {
-            findings.error("node", &set.node, "ENODEHOOKSET", text);
+            findings.error("node", &set.node, VerifyCode::NodeHookSet, text);
         }
         for change in set.changed.iter().filter(|_| settled) {
             let text = format!("its hook set was changed on the node: {change}");
-            findings.error("node", &set.node, "ENODEHOOKSET", text);
+            findings.error("node", &set.node, VerifyCode::NodeHookSet, text);
         }
         if set.own {
             let text =
                 "has its own hook set instead of the cluster's, because a sync named this node".to_owned();
-            findings.warning("node", &set.node, "ENODEHOOKSET", text);
+            findings.warning("node", &set.node, VerifyCode::NodeHookSet, text);
         }
     }
 }

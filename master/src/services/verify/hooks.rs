@@ -1,6 +1,6 @@
 //! Checks of a node's hook directories.
 
-use muster_core::lint::Finding;
+use muster_core::{lint::Finding, verify::VerifyCode};
 use muster_proto::v1;
 
 use super::findings::Findings;
@@ -34,16 +34,16 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
     let node = &hooks.node;
     let Some(list) = &hooks.hooks else { return };
     if let Some(failure) = &list.failure {
-        findings.error("node", node, "ENODEHOOKS", format!("{}: {failure}", list.hooks_dir));
+        findings.error("node", node, VerifyCode::NodeHooks, format!("{}: {failure}", list.hooks_dir));
     }
     for directory in &list.directories {
         if let Some(failure) = &directory.failure {
-            findings.error("node", node, "ENODEHOOKS", format!("{}: {failure}", directory.name));
+            findings.error("node", node, VerifyCode::NodeHooks, format!("{}: {failure}", directory.name));
         }
         if directory.r#unsafe {
             let text =
                 format!("{} is writable by users other than root and the daemon's user", directory.name);
-            findings.warning("node", node, "ENODEHOOKS", text);
+            findings.warning("node", node, VerifyCode::NodeHooks, text);
         }
         let is_used = !hooks.unused.iter().any(|unused| unused.name == directory.name);
         for skipped in directory.skipped.iter().filter(|_| is_used) {
@@ -51,22 +51,22 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
             let text = format!("{}/{} does not run: {why}", directory.name, skipped.name);
             // A guard that everybody takes for granted.
             match directory.name.ends_with("-pre.d") {
-                true => findings.error("node", node, "ENODEHOOKS", text),
-                false => findings.warning("node", node, "ENODEHOOKS", text),
+                true => findings.error("node", node, VerifyCode::NodeHooks, text),
+                false => findings.warning("node", node, VerifyCode::NodeHooks, text),
             }
         }
         for script in directory.scripts.iter().filter(|script| script.r#unsafe) {
             let path = format!("{}/{}", directory.name, script.name);
             let text = format!("{path} is writable by users other than root and the daemon's user");
-            findings.warning("node", node, "ENODEHOOKS", text);
+            findings.warning("node", node, VerifyCode::NodeHooks, text);
         }
     }
     carriage_return_findings(hooks, list, findings);
     if let Some(idle) = InactiveScripts::find(list, &hooks.unused) {
         // A guard that everybody takes for granted.
         match idle.has_guards {
-            true => findings.error("node", node, "ENODEHOOKS", idle.text),
-            false => findings.warning("node", node, "ENODEHOOKS", idle.text),
+            true => findings.error("node", node, VerifyCode::NodeHooks, idle.text),
+            false => findings.warning("node", node, VerifyCode::NodeHooks, idle.text),
         }
     }
     for unused in hooks.unused.iter().filter(|unused| unused.hooks_version.is_none()) {
@@ -74,7 +74,7 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
         findings.warning(
             "node",
             node,
-            "ENODEHOOKS",
+            VerifyCode::NodeHooks,
             format!("no operation uses the directory {}{near}", unused.name),
         );
     }
@@ -93,9 +93,9 @@ fn carriage_return_findings(hooks: &v1::NodeHooks, list: &v1::ListHooksResponse,
             format!("{}:{} in {place}: [{}] {surprise}; fix: {right}", found.path, found.line, rule.code());
         // A guard, and what it may source, can allow what it should deny.
         if is_library || directory.ends_with("-pre.d") {
-            findings.error("node", &hooks.node, "ENODEHOOKS", text);
+            findings.error("node", &hooks.node, VerifyCode::NodeHooks, text);
         } else {
-            findings.warning("node", &hooks.node, "ENODEHOOKS", text);
+            findings.warning("node", &hooks.node, VerifyCode::NodeHooks, text);
         }
     }
 }

@@ -3,6 +3,7 @@
 use muster_core::{
     model::{Cluster, NodeMode},
     recovery::check_candidates,
+    verify::VerifyCode,
 };
 
 use super::findings::Findings;
@@ -12,7 +13,7 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
     if term.recovery.is_suspended() {
         let text = "recovery is suspended because the store may lack commits; check that each guest runs where \
                     `gnt-instance list` says, then run `gnt-cluster watcher continue`";
-        findings.warning("cluster", &cluster.name, "ECLUSTERRECOVERY", text.to_owned());
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterRecovery, text.to_owned());
     }
     if let Err(why) = check_candidates(cluster)
         && cluster.instances.values().any(|it| cluster.wants_recovery(it))
@@ -20,19 +21,19 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
         findings.error(
             "cluster",
             &cluster.name,
-            "ECLUSTERRECOVERY",
+            VerifyCode::ClusterRecovery,
             format!("instances have on_failure=recover, but {why}"),
         );
     }
     if let Some(roll) = roll::info(&term.handle.view).filter(|roll| roll.job.is_none()) {
         let text = format!("a roll has stopped at {}: see `gnt-cluster roll --status`", roll.current);
-        findings.warning("cluster", &cluster.name, "ECLUSTERROLL", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterRoll, text);
     }
     for node in cluster.nodes.values().filter(|node| node.mode() == Some(NodeMode::Maintenance)) {
-        findings.warning("node", &node.name, "ENODEMAINTENANCE", "is in maintenance".to_owned());
+        findings.warning("node", &node.name, VerifyCode::NodeMaintenance, "is in maintenance".to_owned());
     }
     for (node, state) in &term.recovery.waits().nodes {
-        findings.warning("node", node, "ENODERECOVERY", state.clone());
+        findings.warning("node", node, VerifyCode::NodeRecovery, state.clone());
     }
     let readiness = Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster);
     for instance in cluster.instances.values() {
@@ -41,14 +42,14 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
             findings.error(
                 "instance",
                 &instance.name,
-                "EINSTANCERECOVERY",
+                VerifyCode::InstanceRecovery,
                 format!("its recovery is pending: {what}"),
             );
         } else if let Some(why) = info.obstacle {
             findings.warning(
                 "instance",
                 &instance.name,
-                "EINSTANCERECOVERY",
+                VerifyCode::InstanceRecovery,
                 format!("could not be recovered now: {why}"),
             );
         }

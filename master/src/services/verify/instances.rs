@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::model::{Cluster, Instance};
+use muster_core::{
+    model::{Cluster, Instance},
+    verify::VerifyCode,
+};
 use muster_proto::v1;
 
 use super::{
@@ -28,18 +31,23 @@ pub(super) fn instance_findings(
             findings.error(
                 "instance",
                 &instance.name,
-                "EINSTANCEUNCONFIRMED",
+                VerifyCode::InstanceUnconfirmed,
                 muster_core::model::Unconfirmed::REASON.to_owned(),
             );
         }
         copy_findings(cluster, instance, running, findings);
         if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
-            findings.warning("instance", &instance.name, "EINSTANCEPOLICY", text);
+            findings.warning("instance", &instance.name, VerifyCode::InstancePolicy, text);
         }
         // These two hold while a job works on the instance, which a restart or a resume often does.
         let io_error = running.io_error(instance);
         if let Some(error) = &io_error {
-            findings.error("instance", &instance.name, "EINSTANCESTATE", io_error_text(instance, error));
+            findings.error(
+                "instance",
+                &instance.name,
+                VerifyCode::InstanceState,
+                io_error_text(instance, error),
+            );
         }
         let restart = term.watcher.restart_info(&term.handle, cluster, instance).map(bounded_restart);
         if let Some(restart) = &restart {
@@ -62,7 +70,7 @@ pub(super) fn instance_findings(
         };
         let orphans = state.guests.iter().filter(unknown).map(|guest| &guest.instance_uuid);
         if let Some(text) = listed("guests that belong to no instance", orphans) {
-            findings.error("node", node, "ENODEORPHAN", text);
+            findings.error("node", node, VerifyCode::NodeOrphan, text);
         }
     }
 }
@@ -81,13 +89,18 @@ fn status_findings(
         "running" | "ADMIN_down" | "ADMIN_offline" => {}
         "ERROR_nodeoffline" if !instance.up => {}
         // Somebody in the guest did that on purpose, or it goes on by itself.
-        "USER_down" | "paused" => findings.warning("instance", name, "EINSTANCESTATE", text()),
+        "USER_down" | "paused" => findings.warning("instance", name, VerifyCode::InstanceState, text()),
         "ERROR_down" | "ERROR_crashed" => {
             let with_host = running.run_state(instance) == v1::RunState::HostShutdown;
             let cause = if with_host { "; it was shut down with its host" } else { "" };
             let outlook = restart_text(cluster.be_of(instance).on_failure, restart);
-            findings.error("instance", name, "EINSTANCESTATE", format!("{}{cause}; {outlook}", text()));
+            findings.error(
+                "instance",
+                name,
+                VerifyCode::InstanceState,
+                format!("{}{cause}; {outlook}", text()),
+            );
         }
-        _ => findings.error("instance", name, "EINSTANCESTATE", text()),
+        _ => findings.error("instance", name, VerifyCode::InstanceState, text()),
     }
 }

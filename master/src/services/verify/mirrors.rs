@@ -4,6 +4,7 @@ use muster_core::{
     calls::MirrorStatus,
     model::{Cluster, CopyState, Instance, Mirror, Node},
     uuids::with_names,
+    verify::VerifyCode,
 };
 use muster_proto::v1;
 use uuid::Uuid;
@@ -30,7 +31,7 @@ pub(super) fn copy_findings(
     for (index, disk, copy) in copies {
         if let Some(what) = trouble(copy, mirror_of(cluster, instance, mirrors, copy)) {
             let text = format!("mirror {} of {} on {} {what}", copy.id, disk_words(index, disk), copy.node);
-            findings.warning("instance", &instance.name, "EINSTANCEMIRROR", text);
+            findings.warning("instance", &instance.name, VerifyCode::InstanceMirror, text);
         }
     }
 }
@@ -80,11 +81,11 @@ pub(super) fn served_findings(
         if !is_copy && !busy.has_instance(owner) {
             let what = with_names(served, None, Some(cluster));
             let text = format!("serves {what} as a replica, but should have no replica of it");
-            findings.error("node", &node.name, "ENODEORPHAN", text);
+            findings.error("node", &node.name, VerifyCode::NodeOrphan, text);
         }
     }
     if let Some(text) = listed("serves replicas that belong to no instance", orphans) {
-        findings.error("node", &node.name, "ENODEORPHAN", text);
+        findings.error("node", &node.name, VerifyCode::NodeOrphan, text);
     }
 }
 
@@ -107,7 +108,7 @@ pub(super) fn place_findings(instance: &Instance, guests: &RunningGuests, findin
             "runs on {node} (generation {generation}), but its primary is {} (generation {}): see gnt-cluster reconcile",
             instance.primary, instance.generation
         );
-        findings.error("instance", &instance.name, "EINSTANCEWRONGNODE", text);
+        findings.error("instance", &instance.name, VerifyCode::InstanceWrongNode, text);
     }
 }
 

@@ -5,6 +5,7 @@ use muster_core::{
     names::NodeName,
     ops::lost_host_steps,
     text::duration,
+    verify::VerifyCode,
 };
 use muster_proto::{convert::host::node_facts, v1};
 
@@ -27,17 +28,27 @@ pub(super) fn node_findings(
 ) {
     let name = &node.name;
     if let (Some(_), Some(why)) = (term.handle.nodes.newer_epoch(name), term.handle.nodes.not_reached(name)) {
-        return findings.error("node", name, "ENODEEPOCH", why);
+        return findings.error("node", name, VerifyCode::NodeEpoch, why);
     }
     if let Some(why) = term.handle.nodes.not_reached(name) {
         if term.handle.nodes.is_incompatible(name) {
-            return findings.error("node", name, "ENODEVERSION", why);
+            return findings.error("node", name, VerifyCode::NodeVersion, why);
         }
         let steps = lost_host_steps(cluster, name).map(|steps| format!("; {steps}")).unwrap_or_default();
-        return findings.error("node", name, "ENODEREACH", format!("is unreachable: {why}{steps}"));
+        return findings.error(
+            "node",
+            name,
+            VerifyCode::NodeUnreachable,
+            format!("is unreachable: {why}{steps}"),
+        );
     }
     let Some((state, _)) = term.handle.nodes.state(name) else {
-        return findings.error("node", name, "ENODEREACH", "has not reported its state".to_owned());
+        return findings.error(
+            "node",
+            name,
+            VerifyCode::NodeUnreachable,
+            "has not reported its state".to_owned(),
+        );
     };
     version_findings(name.as_str(), &state, node.master_candidate, findings);
     if let Some(info) = term.handle.nodes.info(name) {
@@ -48,17 +59,17 @@ pub(super) fn node_findings(
                  commits may have been lost; run gnt-cluster reconcile, and then restart muster-masterd to clear this",
                 info.serial
             );
-            findings.error("node", name, "ENODESERIAL", text);
+            findings.error("node", name, VerifyCode::NodeSerial, text);
         }
     }
     if state.epoch_seen > term.epoch() {
         let text = format!("has seen epoch {}, but this master has epoch {}", state.epoch_seen, term.epoch());
-        findings.error("node", name, "ENODEEPOCH", text);
+        findings.error("node", name, VerifyCode::NodeEpoch, text);
     }
     if state.stopping {
         let text = "is shutting down and starts no guests; if its host is to stay up, run \
                     `systemctl start muster-guests` there";
-        findings.warning("node", name, "ENODESTOPPING", text.to_owned());
+        findings.warning("node", name, VerifyCode::NodeStopping, text.to_owned());
     }
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
@@ -66,10 +77,10 @@ pub(super) fn node_findings(
     file_findings(node, instances, &state, busy, findings);
     served_findings(cluster, node, instances, &state, busy, findings);
     for problem in &state.problems {
-        findings.error("node", name, "ENODESTORAGE", problem.clone());
+        findings.error("node", name, VerifyCode::NodeStorage, problem.clone());
     }
     for warning in &state.warnings {
-        findings.warning("node", name, "ENODESTORAGE", warning.clone());
+        findings.warning("node", name, VerifyCode::NodeStorage, warning.clone());
     }
 }
 
@@ -77,7 +88,7 @@ fn clock_findings(node: &NodeName, skew_ms: i64, findings: &mut Findings) {
     if skew_ms.unsigned_abs() > SKEW_MS_MAX {
         let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
         let text = format!("its clock is {} {direction} the master's", duration(skew_ms.unsigned_abs()));
-        findings.error("node", node, "ENODETIME", text);
+        findings.error("node", node, VerifyCode::NodeTime, text);
     }
 }
 
@@ -91,8 +102,8 @@ fn host_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findings
         .values()
         .any(|instance| instance.primary == node.name || instance.secondaries().contains(&node.name));
     match has_instances {
-        true => findings.error("node", &node.name, "ENODEHV", text),
-        false => findings.warning("node", &node.name, "ENODEHV", text),
+        true => findings.error("node", &node.name, VerifyCode::NodeHypervisor, text),
+        false => findings.warning("node", &node.name, VerifyCode::NodeHypervisor, text),
     }
 }
 
@@ -106,7 +117,7 @@ fn address_findings(cluster: &Cluster, node: &Node, state: &v1::NodeState, findi
         let text = format!(
             "has the master address {ip}, which only the master's host may have: remove the address from this node"
         );
-        findings.error("node", &node.name, "ENODENET", text);
+        findings.error("node", &node.name, VerifyCode::NodeNetwork, text);
     }
 }
 

@@ -7,6 +7,7 @@ use muster_core::{
     model::{Cluster, Disk},
     names::NodeName,
     storage::{Pool, PoolName, VolumeRef},
+    verify::VerifyCode,
 };
 use muster_proto::v1;
 use uuid::Uuid;
@@ -154,7 +155,13 @@ impl Answer<'_> {
         let (name, report) = (&self.pool.name, &self.report);
         if let Some(problem) = &report.problem {
             let add = if self.is_needed { Findings::error } else { Findings::warning };
-            add(findings, "node", &report.node, "ENODESTORAGE", format!("cannot use pool {name}: {problem}"));
+            add(
+                findings,
+                "node",
+                &report.node,
+                VerifyCode::NodeStorage,
+                format!("cannot use pool {name}: {problem}"),
+            );
         }
         let space = report.space.as_ref().filter(|_| !name.is_built_in()).and_then(|space| {
             let is_low = space.thin && space.free_mib < space.total_mib / 100 * FREE_PERCENT_MIN;
@@ -162,7 +169,12 @@ impl Answer<'_> {
             full.or_else(|| is_low.then(|| format!("less than {FREE_PERCENT_MIN} % of its space is free")))
         });
         for warning in report.warnings.iter().chain(&space) {
-            findings.warning("node", &report.node, "ENODESTORAGE", format!("pool {name}: {warning}"));
+            findings.warning(
+                "node",
+                &report.node,
+                VerifyCode::NodeStorage,
+                format!("pool {name}: {warning}"),
+            );
         }
     }
 
@@ -191,12 +203,12 @@ impl Answer<'_> {
             findings.error(
                 "node",
                 node,
-                "ENODEDISK",
+                VerifyCode::NodeDisk,
                 format!("volume {id} in pool {name} ({disk}) {defect}"),
             );
         }
         if let Some(text) = listed(&format!("no time was left to check in pool {name}"), unchecked) {
-            findings.warning("node", node, "ENODEDISK", text);
+            findings.warning("node", node, VerifyCode::NodeDisk, text);
         }
     }
 
@@ -211,7 +223,7 @@ impl Answer<'_> {
         ) {
             // Several clusters may use one `shared_storage_dir`, and the names of files do not tell them apart.
             let add = if self.pool.name.is_built_in() { Findings::warning } else { Findings::error };
-            add(findings, "node", &self.report.node, "ENODEORPHAN", text);
+            add(findings, "node", &self.report.node, VerifyCode::NodeOrphan, text);
         }
     }
 }

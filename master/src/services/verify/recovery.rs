@@ -6,6 +6,7 @@ use muster_core::{
     model::{Cluster, Instance},
     params::OnFailure,
     text::{counted, duration},
+    verify::VerifyCode,
 };
 use muster_proto::v1;
 
@@ -76,7 +77,7 @@ pub(super) fn restart_loop_findings(instance: &Instance, restart: &v1::RestartIn
             counted(restart.attempts, "attempt"),
             last_failure(restart)
         );
-        findings.error("instance", &instance.name, "EINSTANCERESTART", text);
+        findings.error("instance", &instance.name, VerifyCode::InstanceRestart, text);
     }
 }
 
@@ -87,7 +88,7 @@ pub(super) fn watcher_findings(cluster: &Cluster, paused_for: Option<Duration>, 
              `gnt-cluster watcher continue`",
             duration(millis(left).div_ceil(1_000).saturating_mul(1_000))
         );
-        findings.warning("cluster", &cluster.name, "ECLUSTERWATCHER", text);
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterWatcher, text);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::model::InstancesByNode;
+use muster_core::{model::InstancesByNode, verify::VerifyCode};
 use muster_host::wall_clock_ms;
 use muster_proto::v1;
 use tonic::Status;
@@ -68,7 +68,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
     for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
-        findings.warning("node", &node.name, "ENODEOFFLINE", text);
+        findings.warning("node", &node.name, VerifyCode::NodeOffline, text);
     }
     capacity_findings(&cluster, &term.hosts(), &mut findings);
     let online = cluster.nodes.values().filter(|node| names.contains(&node.name) && !node.offline);

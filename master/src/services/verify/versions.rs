@@ -1,6 +1,6 @@
 //! Checks of daemon releases and of the master candidates' store replicas, which are not updated on an old release.
 
-use muster_core::model::Cluster;
+use muster_core::{model::Cluster, verify::VerifyCode};
 use muster_host::{VERSION, is_older_release};
 use muster_proto::{convert::releases::daemon_releases, v1};
 
@@ -20,7 +20,7 @@ pub(super) fn version_findings(
     for (daemon, release) in daemon_releases(state, is_candidate).filter(|(_, release)| *release != VERSION) {
         let whom = if is_older_release(VERSION, release) { "the master" } else { "this node" };
         let text = format!("{daemon} runs version {release}, but the master runs {VERSION}: upgrade {whom}");
-        findings.warning("node", node, "ENODEVERSION", text);
+        findings.warning("node", node, VerifyCode::NodeVersion, text);
     }
 }
 
@@ -31,7 +31,7 @@ pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings
         if !copies.contains_key(node.name.as_str()) {
             let text = "is marked as a master candidate, but has no store replica; \
                         run gnt-node modify --master-candidate yes NODE";
-            findings.warning("node", &node.name, "ENODECOPY", text.to_owned());
+            findings.warning("node", &node.name, VerifyCode::NodeCopy, text.to_owned());
         }
     }
     for (node, copy) in copies {
@@ -45,10 +45,10 @@ pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings
                      is up, run there: systemctl start muster-masterd"
                 }
             };
-            findings.error("node", &node, "ENODECOPY", text.to_owned());
+            findings.error("node", &node, VerifyCode::NodeCopy, text.to_owned());
         } else if copy.behind > COPY_BEHIND_MAX {
             let text = format!("its store replica is {} changes behind", copy.behind);
-            findings.warning("node", &node, "ENODECOPY", text);
+            findings.warning("node", &node, VerifyCode::NodeCopy, text);
         }
     }
 }

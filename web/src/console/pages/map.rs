@@ -7,6 +7,7 @@ use std::{
 
 use maud::{Markup, html};
 use muster_client::words::text::size;
+use muster_core::verify::VerifyCode;
 use muster_proto::v1::{InstanceInfo, NodeInfo, VerifyFinding};
 
 use crate::console::{
@@ -33,8 +34,11 @@ struct Bar<'a> {
 }
 
 pub(super) fn render(nodes: &[NodeInfo], instances: &[InstanceInfo], findings: &[VerifyFinding]) -> Markup {
-    let failing: HashSet<_> =
-        findings.iter().filter(|it| it.code == "ENODEN1").map(|it| &it.object).collect();
+    let failing: HashSet<_> = findings
+        .iter()
+        .filter(|it| it.code == VerifyCode::NodeNPlusOne.as_str())
+        .map(|it| &it.object)
+        .collect();
     let mut by_node: HashMap<&String, Vec<&InstanceInfo>> = HashMap::new();
     // As in placement, an instance that is marked offline takes no memory.
     for instance in instances.iter().filter(|it| !it.admin_offline) {

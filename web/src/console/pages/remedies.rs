@@ -1,6 +1,7 @@
-//! The remedy for each finding of a verification. A test in `tests/it/tidy` fails if a code has no row here.
+//! The remedy for each finding of a verification.
 
 use maud::{Markup, html};
+use muster_core::verify::VerifyCode;
 use muster_proto::v1::{InstanceInfo, VerifyFinding};
 
 use crate::console::{
@@ -30,68 +31,221 @@ pub(super) struct Remedy {
     pub(super) fix: Fix,
 }
 
-/// Code, title, advice and fix.
-#[rustfmt::skip]
-const BY_CODE: &[(&str, &str, &str, Fix)] = &[
-    ("EBLOCKED", "Blocked job", "Bring its node back. If the host is off for good, a repair frees the locks.", Fix::Repair),
-    ("EUNDO", "Failed undo", "Remove the cause on the node, then repair the job.", Fix::Repair),
-    ("ECLEANUP", "Failed cleanup", "Remove the cause on the node. The master retries by itself.", Fix::Manual),
-    ("EBACKUPNODE", "Backups on the instance's own node", "Move the instance, or add it to a schedule on another node.", Fix::Open(Tab::BACKUPS)),
-    ("EBACKUPOWNER", "Backups of an unknown owner", "Upgrade their node, or verify them and remove the damaged ones.", Fix::Open(Tab::BACKUPS)),
-    ("ECLUSTERBACKUP", "Outdated backup schedule", "Correct its instances and tags, or remove it.", Fix::Open(Tab::BACKUPS)),
-    ("ECLUSTERCERT", "Cluster keys", "Run the command in the message as root on the master.", Fix::Manual),
-    ("ECLUSTEREPOCH", "The master takes no jobs", "Check that most master candidates run and reach each other.", Fix::Manual),
-    ("ECLUSTERIMAGE", "Missing image", "Bring back a node that has it, or remove it and add it again.", Fix::Open(Tab::IMAGES)),
-    ("ECLUSTERRECOVERY", "No automatic recovery", "Until you remove the cause, fail over by hand if a node dies.", Fix::Open(Tab::MAINTENANCE)),
-    ("ECLUSTERROLL", "Stopped roll", "Resume the roll, skip the node, or abort.", Fix::Open(Tab::MAINTENANCE)),
-    ("ECLUSTERWATCHER", "Automatic restarts paused", "End the pause when your work is done.", Fix::Open(Tab::MAINTENANCE)),
-    ("EHOOKSET", "Hook set not distributed", "Correct the master's hook source, then run gnt-hooks sync.", Fix::Manual),
-    ("EINSTANCEBACKUP", "Failed or missed backup", "Remove the cause; the schedule retries. A manual backup covers the gap.", Fix::Run(&backups::BACK_UP)),
-    ("EINSTANCEMIRROR", "Replica out of sync", "A failover would lose writes. Once the secondary node is up, resync.", Fix::Run(&instances::RESYNC)),
-    ("EINSTANCEPLACEMENT", "Broken placement rule", "Move the instance, or change the rule.", Fix::Balance),
-    ("EINSTANCEPOLICY", "Outside the instance policy", "Resize the instance, or widen the policy.", Fix::Run(&instances::MODIFY)),
-    ("EINSTANCERECOVERY", "Instance not recoverable", "Remove the obstacle, or fail over by hand if its node is dead.", Fix::Manual),
-    ("EINSTANCERESTART", "Restart loop", "Find the cause with gnt-instance console --log. A shutdown ends the attempts.", Fix::Run(&instances::SHUTDOWN)),
-    ("EINSTANCESTATE", "Unexpected instance status", "The instance's page has its current status and its jobs.", Fix::Manual),
-    ("EINSTANCEUNCONFIRMED", "Unconfirmed after a restore", "Run gnt-cluster reconcile to see how the nodes differ, and to adopt their state.", Fix::Manual),
-    ("EINSTANCEWRONGNODE", "Guest on the wrong node", "The master kills the older generation. If it stays, run gnt-cluster reconcile.", Fix::Manual),
-    ("ENODECERT", "Node certificate", "Renew it. A node that can no longer connect must be added again.", Fix::Run(&nodes::RENEW)),
-    ("ENODECOPY", "Master candidate out of date", "Check muster-masterd on that host, its disk and its network.", Fix::Manual),
-    ("ENODECPU", "vCPUs overcommitted", "Move instances away, or raise the policy's vCPU ratio.", Fix::Balance),
-    ("ENODEDISK", "Node disks", "Check the node's pools: restore what is missing, or make room.", Fix::Open(Tab::POOLS)),
-    ("ENODEEPOCH", "Node obeys a newer master", "Find the current master with gnt-cluster getmaster on that node.", Fix::Manual),
-    ("ENODEEXPORT", "Missing or unlisted backups", "Check that the node's export directory is mounted, then run gnt-cluster reconcile.", Fix::Open(Tab::BACKUPS)),
-    ("ENODEHOOKBACKLOG", "Missed post hooks", "Bring the node back; runs that still wait are then delivered.", Fix::Manual),
-    ("ENODEHOOKS", "Hook scripts", "Correct the file on the node. gnt-hooks lint checks it there.", Fix::Open(Tab::HOOKS)),
-    ("ENODEHOOKSET", "Different hook set", "Compare with gnt-hooks diff, then run gnt-hooks sync.", Fix::Manual),
-    ("ENODEHV", "Node cannot run instances", "Install or enable what it lacks.", Fix::Manual),
-    ("ENODEMAINTENANCE", "Node in maintenance", "End the maintenance when your work is done.", Fix::Run(&nodes::END_MAINTENANCE)),
-    ("ENODEMEM", "Memory overcommitted", "Move instances away, or give them less memory.", Fix::Balance),
-    ("ENODEN1", "No room for a node failure (N+1)", "Balance the cluster. If that does not help, add memory or a node.", Fix::Balance),
-    ("ENODENET", "Duplicate master address", "Remove it from the node's network configuration.", Fix::Manual),
-    ("ENODEOFFLINE", "Node offline", "Mark it online once it is repaired, or evacuate and remove it.", Fix::Run(&nodes::ONLINE)),
-    ("ENODEORPHAN", "Leftovers on a node", "Check that nothing needs them, then remove them on the node.", Fix::Manual),
-    ("ENODEREACH", "Node unreachable", "Check the host and muster-noded. If it is dead, let automatic recovery finish, as marking it offline ends that. Then mark it offline and evacuate it.", Fix::Run(&nodes::OFFLINE)),
-    ("ENODERECOVERY", "Node in recovery", "The master continues by itself. Find out why the host fell silent.", Fix::Open(Tab::MAINTENANCE)),
-    ("ENODESERIAL", "Commits may be lost", "Compare the node's guests and disks with the instance list before any change.", Fix::Manual),
-    ("ENODESTOPPING", "Node shutting down", "Wait for its reboot, or run the command in the message.", Fix::Manual),
-    ("ENODESTORAGE", "Node storage", "Check the node's free space, mounts and pools.", Fix::Open(Tab::POOLS)),
-    ("ENODETIME", "Wrong clock", "Synchronize the node and the master with NTP.", Fix::Manual),
-    ("ENODEVERSION", "Different version", "Install the same release on all nodes, and restart their daemons.", Fix::Manual),
-];
+/// Returns the title, the advice and the fix.
+#[expect(clippy::too_many_lines, reason = "an arm for each code")]
+fn by_code(code: VerifyCode) -> (&'static str, &'static str, Fix) {
+    match code {
+        VerifyCode::Blocked => (
+            "Blocked job",
+            "Bring its node back. If the host is off for good, a repair frees the locks.",
+            Fix::Repair,
+        ),
+        VerifyCode::Undo => {
+            ("Failed undo", "Remove the cause on the node, then repair the job.", Fix::Repair)
+        }
+        VerifyCode::Cleanup => {
+            ("Failed cleanup", "Remove the cause on the node. The master retries by itself.", Fix::Manual)
+        }
+        VerifyCode::BackupNode => (
+            "Backups on the instance's own node",
+            "Move the instance, or add it to a schedule on another node.",
+            Fix::Open(Tab::BACKUPS),
+        ),
+        VerifyCode::BackupOwner => (
+            "Backups of an unknown owner",
+            "Upgrade their node, or verify them and remove the damaged ones.",
+            Fix::Open(Tab::BACKUPS),
+        ),
+        VerifyCode::ClusterBackup => (
+            "Outdated backup schedule",
+            "Correct its instances and tags, or remove it.",
+            Fix::Open(Tab::BACKUPS),
+        ),
+        VerifyCode::ClusterCertificate => {
+            ("Cluster keys", "Run the command in the message as root on the master.", Fix::Manual)
+        }
+        VerifyCode::ClusterEpoch => (
+            "The master takes no jobs",
+            "Check that most master candidates run and reach each other.",
+            Fix::Manual,
+        ),
+        VerifyCode::ClusterImage => (
+            "Missing image",
+            "Bring back a node that has it, or remove it and add it again.",
+            Fix::Open(Tab::IMAGES),
+        ),
+        VerifyCode::ClusterRecovery => (
+            "No automatic recovery",
+            "Until you remove the cause, fail over by hand if a node dies.",
+            Fix::Open(Tab::MAINTENANCE),
+        ),
+        VerifyCode::ClusterRoll => {
+            ("Stopped roll", "Resume the roll, skip the node, or abort.", Fix::Open(Tab::MAINTENANCE))
+        }
+        VerifyCode::ClusterWatcher => (
+            "Automatic restarts paused",
+            "End the pause when your work is done.",
+            Fix::Open(Tab::MAINTENANCE),
+        ),
+        VerifyCode::HookSet => (
+            "Hook set not distributed",
+            "Correct the master's hook source, then run gnt-hooks sync.",
+            Fix::Manual,
+        ),
+        VerifyCode::InstanceBackup => (
+            "Failed or missed backup",
+            "Remove the cause; the schedule retries. A manual backup covers the gap.",
+            Fix::Run(&backups::BACK_UP),
+        ),
+        VerifyCode::InstanceMirror => (
+            "Replica out of sync",
+            "A failover would lose writes. Once the secondary node is up, resync.",
+            Fix::Run(&instances::RESYNC),
+        ),
+        VerifyCode::InstancePlacement => {
+            ("Broken placement rule", "Move the instance, or change the rule.", Fix::Balance)
+        }
+        VerifyCode::InstancePolicy => (
+            "Outside the instance policy",
+            "Resize the instance, or widen the policy.",
+            Fix::Run(&instances::MODIFY),
+        ),
+        VerifyCode::InstanceRecovery => (
+            "Instance not recoverable",
+            "Remove the obstacle, or fail over by hand if its node is dead.",
+            Fix::Manual,
+        ),
+        VerifyCode::InstanceRestart => (
+            "Restart loop",
+            "Find the cause with gnt-instance console --log. A shutdown ends the attempts.",
+            Fix::Run(&instances::SHUTDOWN),
+        ),
+        VerifyCode::InstanceState => (
+            "Unexpected instance status",
+            "The instance's page has its current status and its jobs.",
+            Fix::Manual,
+        ),
+        VerifyCode::InstanceUnconfirmed => (
+            "Unconfirmed after a restore",
+            "Run gnt-cluster reconcile to see how the nodes differ, and to adopt their state.",
+            Fix::Manual,
+        ),
+        VerifyCode::InstanceWrongNode => (
+            "Guest on the wrong node",
+            "The master kills the older generation. If it stays, run gnt-cluster reconcile.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeCertificate => (
+            "Node certificate",
+            "Renew it. A node that can no longer connect must be added again.",
+            Fix::Run(&nodes::RENEW),
+        ),
+        VerifyCode::NodeCopy => (
+            "Master candidate out of date",
+            "Check muster-masterd on that host, its disk and its network.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeCpu => {
+            ("vCPUs overcommitted", "Move instances away, or raise the policy's vCPU ratio.", Fix::Balance)
+        }
+        VerifyCode::NodeDisk => (
+            "Node disks",
+            "Check the node's pools: restore what is missing, or make room.",
+            Fix::Open(Tab::POOLS),
+        ),
+        VerifyCode::NodeEpoch => (
+            "Node obeys a newer master",
+            "Find the current master with gnt-cluster getmaster on that node.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeExport => (
+            "Missing or unlisted backups",
+            "Check that the node's export directory is mounted, then run gnt-cluster reconcile.",
+            Fix::Open(Tab::BACKUPS),
+        ),
+        VerifyCode::NodeHookBacklog => (
+            "Missed post hooks",
+            "Bring the node back; runs that still wait are then delivered.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeHooks => (
+            "Hook scripts",
+            "Correct the file on the node. gnt-hooks lint checks it there.",
+            Fix::Open(Tab::HOOKS),
+        ),
+        VerifyCode::NodeHookSet => {
+            ("Different hook set", "Compare with gnt-hooks diff, then run gnt-hooks sync.", Fix::Manual)
+        }
+        VerifyCode::NodeHypervisor => {
+            ("Node cannot run instances", "Install or enable what it lacks.", Fix::Manual)
+        }
+        VerifyCode::NodeMaintenance => (
+            "Node in maintenance",
+            "End the maintenance when your work is done.",
+            Fix::Run(&nodes::END_MAINTENANCE),
+        ),
+        VerifyCode::NodeMemory => {
+            ("Memory overcommitted", "Move instances away, or give them less memory.", Fix::Balance)
+        }
+        VerifyCode::NodeNPlusOne => (
+            "No room for a node failure (N+1)",
+            "Balance the cluster. If that does not help, add memory or a node.",
+            Fix::Balance,
+        ),
+        VerifyCode::NodeNetwork => {
+            ("Duplicate master address", "Remove it from the node's network configuration.", Fix::Manual)
+        }
+        VerifyCode::NodeOffline => (
+            "Node offline",
+            "Mark it online once it is repaired, or evacuate and remove it.",
+            Fix::Run(&nodes::ONLINE),
+        ),
+        VerifyCode::NodeOrphan => (
+            "Leftovers on a node",
+            "Check that nothing needs them, then remove them on the node.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeUnreachable => (
+            "Node unreachable",
+            "Check the host and muster-noded. If it is dead, let automatic recovery finish, as \
+             marking it offline ends that. Then mark it offline and evacuate it.",
+            Fix::Run(&nodes::OFFLINE),
+        ),
+        VerifyCode::NodeRecovery => (
+            "Node in recovery",
+            "The master continues by itself. Find out why the host fell silent.",
+            Fix::Open(Tab::MAINTENANCE),
+        ),
+        VerifyCode::NodeSerial => (
+            "Commits may be lost",
+            "Compare the node's guests and disks with the instance list before any change.",
+            Fix::Manual,
+        ),
+        VerifyCode::NodeStopping => {
+            ("Node shutting down", "Wait for its reboot, or run the command in the message.", Fix::Manual)
+        }
+        VerifyCode::NodeStorage => {
+            ("Node storage", "Check the node's free space, mounts and pools.", Fix::Open(Tab::POOLS))
+        }
+        VerifyCode::NodeTime => ("Wrong clock", "Synchronize the node and the master with NTP.", Fix::Manual),
+        VerifyCode::NodeVersion => (
+            "Different version",
+            "Install the same release on all nodes, and restart their daemons.",
+            Fix::Manual,
+        ),
+    }
+}
 
 impl Remedy {
     /// Chooses by the finding's code, and by the current status of its instance.
     pub(super) fn of(finding: &VerifyFinding, instance: Option<&InstanceInfo>) -> Self {
-        let by_status = instance.filter(|_| finding.code == "EINSTANCESTATE").and_then(by_status);
-        let by_code = || {
-            BY_CODE
-                .iter()
-                .find(|(code, ..)| *code == finding.code)
-                .map(|&(_, title, advice, fix)| (title, advice, fix))
-        };
-        let (title, advice, fix) =
-            by_status.or_else(by_code).unwrap_or(("Other problem", "Run gnt-cluster verify.", Fix::Manual));
+        let code = VerifyCode::parse(&finding.code);
+        let by_status = instance.filter(|_| code == Some(VerifyCode::InstanceState)).and_then(by_status);
+        let (title, advice, fix) = by_status.or(code.map(by_code)).unwrap_or((
+            "Other problem",
+            "Run gnt-cluster verify.",
+            Fix::Manual,
+        ));
         Self { title, advice, fix }
     }
 
@@ -151,4 +305,17 @@ fn by_status(instance: &InstanceInfo) -> Option<(&'static str, &'static str, Fix
         }
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_of_a_newer_master_gets_general_advice() {
+        for (code, title) in [("ENODETIME", "Wrong clock"), ("ENEWER", "Other problem")] {
+            let finding = VerifyFinding { code: code.to_owned(), ..VerifyFinding::default() };
+            assert_eq!(Remedy::of(&finding, None).title, title);
+        }
+    }
 }
