@@ -9,8 +9,6 @@ macro_rules! codes {
         }
 
         impl VerifyCode {
-            pub const ALL: &[VerifyCode] = &[$(VerifyCode::$variant,)+];
-
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(VerifyCode::$variant => $text,)+
@@ -72,6 +70,7 @@ codes! {
     NodeSerial = "ENODESERIAL",
     NodeStopping = "ENODESTOPPING",
     NodeStorage = "ENODESTORAGE",
+    NodeTask = "ENODETASK",
     NodeTime = "ENODETIME",
     NodeVersion = "ENODEVERSION",
 }

@@ -190,3 +190,33 @@ tests:
             exp_annotations:
               summary: "The backup of web1 in schedule nightly is overdue"
               description: "Run: gnt-backup schedule status"
+
+  - name: MusterTaskDisabled fires for a disabled task
+    interval: 1m
+    input_series:
+      - series: 'muster_task_disabled{daemon="master", node="node1", task="recovery"}'
+        values: 0x4 1x10
+    alert_rule_test:
+      - { alertname: MusterTaskDisabled, eval_time: 4m, exp_alerts: [] }
+      - alertname: MusterTaskDisabled
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, daemon: master, node: node1, task: recovery }
+            exp_annotations:
+              summary: "The task recovery of a master daemon is disabled"
+              description: "Read the daemon's log, and run: gnt-cluster verify"
+
+  - name: MusterTaskStalled fires for a stalled task
+    interval: 1m
+    input_series:
+      - series: 'muster_task_last_pass_age_seconds{daemon="master", node="node1", task="recovery"}'
+        values: 0+60x30
+    alert_rule_test:
+      - { alertname: MusterTaskStalled, eval_time: 15m, exp_alerts: [] }
+      - alertname: MusterTaskStalled
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { severity: warning, daemon: master, node: node1, task: recovery }
+            exp_annotations:
+              summary: "The task recovery of a master daemon is stalled"
+              description: "Read the daemon's log, and run: gnt-cluster verify"

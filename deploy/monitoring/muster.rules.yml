@@ -138,3 +138,17 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.guest }} in schedule {{ $labels.schedule }} is overdue"
           description: "Run: gnt-backup schedule status"
+      - alert: MusterTaskDisabled
+        expr: muster_task_disabled > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The task {{ $labels.task }} of a {{ $labels.daemon }} daemon is disabled"
+          description: "Read the daemon's log, and run: gnt-cluster verify"
+      - alert: MusterTaskStalled
+        expr: muster_task_last_pass_age_seconds > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The task {{ $labels.task }} of a {{ $labels.daemon }} daemon is stalled"
+          description: "Read the daemon's log, and run: gnt-cluster verify"

@@ -23,6 +23,7 @@ mod refusals;
 pub mod reload;
 mod spawn;
 pub mod systemd;
+pub mod tasks;
 mod unexecutable;
 mod user_file;
 mod version;

@@ -25,7 +25,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{error_chain, systemd::notify_status};
+use crate::{
+    error_chain,
+    systemd::notify_status,
+    tasks::{self, Task},
+};
 
 /// The time for which a missing socket is retried: a master that loses leadership re-executes itself.
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
@@ -125,10 +129,14 @@ impl Reloads {
     }
 
     /// Calls `reload` for each request, and reports the result to the log, to systemd and to the caller. Never returns.
-    pub async fn serve(mut self, mut reload: impl FnMut() -> ReloadResult) {
+    pub async fn serve(self, reload: impl FnMut() -> ReloadResult + Send) {
+        Task::essential("reload").run(self.answer_all(reload)).await;
+    }
+
+    async fn answer_all(mut self, mut reload: impl FnMut() -> ReloadResult) {
         loop {
             let caller = tokio::select! {
-                _ = self.hangup.recv() => None,
+                _ = tasks::idle(self.hangup.recv()) => None,
                 caller = accept(self.listener.as_ref()) => Some(caller),
             };
             let summary = match reload() {

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use muster_host::{boot_clock, lock};
+use muster_host::{boot_clock, lock, tasks};
 use muster_proto::transport::{
     Connection, Connections, NODE_PING_INTERVAL, NODE_PING_LIMIT, NODE_RECONNECT_LIMIT,
 };
@@ -85,6 +85,7 @@ impl FreezeWatch {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.begin();
         loop {
+            tasks::pass();
             ticks.tick().await;
             self.tick();
         }

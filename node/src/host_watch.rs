@@ -8,7 +8,7 @@ use std::{
 };
 
 use muster_core::facts::NodeFacts;
-use muster_host::{lock, wall_clock_ms};
+use muster_host::{lock, tasks, wall_clock_ms};
 use muster_proto::{convert::host::host_facts, v1};
 use tokio::{
     sync::{Notify, OwnedMutexGuard},
@@ -120,6 +120,7 @@ impl HostWatch {
     /// Looks again and again, and says when something changed.
     pub(crate) async fn run(&self, changed: impl Fn()) {
         loop {
+            tasks::pass();
             if self.look(false).await {
                 changed();
             }

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use muster_host::{error_chain, wall_clock_ms};
-use muster_proto::v1;
+use muster_proto::{convert::host::task_states, v1};
 use time::OffsetDateTime;
 use tokio::{sync::mpsc, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
@@ -29,6 +29,7 @@ fn gather(agent: &Agent) -> v1::NodeState {
         epoch_seen: agent.membership().map_or(0, |member| member.epoch_seen),
         facts_serial: agent.facts().serial(),
         boot_id: muster_host::boot_id().unwrap_or_default(),
+        tasks: task_states(),
         ..v1::NodeState::default()
     };
     if let Some(tls) = agent.credentials().tls() {

@@ -12,7 +12,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use muster_host::{
     CONFIG_BYTES_MAX, Config, Daemon, Log, LogFormat, PreparedProcess, UserFile, error_chain, init_logging,
     reload::{self, Reloads},
-    take_lock,
+    take_lock, tasks,
 };
 use muster_proto::transport::{Fingerprint, connect_unix};
 use tokio::{
@@ -162,6 +162,7 @@ async fn run(
     let stopping = stop_at_signals()?;
     let reloads = Reloads::listen()?;
     let lock = take_lock(|| NodeLock::acquire(&config), |error| matches!(error, AgentError::InUse(_)))?;
+    let _supervision = tasks::supervise(config.state_dir.join("tasks/node"));
     let agent = Arc::new(Agent::open(process, lock, config, parts, stopping).await?);
     let reloaded = Arc::clone(&agent);
     tokio::spawn(reloads.serve(move || reloaded.reload(&log)));

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use muster_host::{FileError, make_dir, systemd::notify_ready};
+use muster_host::{FileError, make_dir, systemd::notify_ready, tasks::Task};
 use muster_proto::{
     transport::{
         ServeError as TransportError, SocketError, SocketPolicy, TlsState, bind_unix, common_services,
@@ -64,14 +64,16 @@ pub async fn serve(agent: Arc<Agent>) -> Result<(), ServeError> {
     let port = serve_port(&agent, routes);
     // One that fails ends the other.
     let serving = async { tokio::try_join!(async { Ok::<_, ServeError>(unix.await?) }, port) };
+    let freezes = Task::essential("freeze-detection").run(agent.freezes().run());
+    let host = Task::optional("host-probe").run(agent.host().run(|| agent.changed()));
     tokio::select! {
         served = serving => {
             // Nothing that runs for a master outlives the daemon.
             agent.leases().end(|_| true).await;
             served.map(drop)
         }
-        () = agent.freezes().run() => unreachable!("it ticks for ever"),
-        () = agent.host().run(|| agent.changed()) => unreachable!("it looks for ever"),
+        () = freezes => unreachable!("it ticks for ever"),
+        () = host => unreachable!("it looks for ever"),
     }
 }
 

@@ -3059,6 +3059,21 @@ pub struct NodeState {
     /// The kernel's ID of the current boot; empty in protocol 2.
     #[prost(string, tag = "36")]
     pub boot_id: ::prost::alloc::string::String,
+    /// The node daemon's background tasks; empty before release 0.3.0.
+    #[prost(message, repeated, tag = "37")]
+    pub tasks: ::prost::alloc::vec::Vec<TaskState>,
+}
+/// A background task of a daemon.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TaskState {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The time since its last pass; 0 while it waits for work or is disabled.
+    #[prost(uint64, tag = "2")]
+    pub pass_age_ms: u64,
+    /// The cause and the remedy, if it is disabled.
+    #[prost(string, optional, tag = "3")]
+    pub disabled: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The first message says what is to be fenced. Each one that follows is empty: the caller is still the master.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18156,6 +18171,9 @@ pub struct GetMetricsResponse {
     pub bounds_ms: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "2")]
     pub series: ::prost::alloc::vec::Vec<MetricSeries>,
+    /// The master's background tasks.
+    #[prost(message, repeated, tag = "3")]
+    pub tasks: ::prost::alloc::vec::Vec<TaskState>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetricSeries {

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
-use muster_host::lock;
+use muster_host::{
+    lock,
+    tasks::{self, Task},
+};
 use openraft::{
     Config, Instant, ServerState, SnapshotPolicy, async_runtime::watch::WatchReceiver,
     errors::ClientWriteError, impls::ProgressResponder,
@@ -147,7 +150,7 @@ impl Replica {
         let voters: Vec<MemberId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
         // Else it would look like a member of no group until the task below has run.
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
-        let writing = tokio::spawn(store.clone().keep_written());
+        let writing = Task::essential("store-writer").spawn(store.clone().keep_written());
         let (metrics, store_failure) = (raft.metrics(), store.failure());
         let inner = Arc::new(Inner {
             id,
@@ -168,8 +171,8 @@ impl Replica {
                 member.raft.runtime_config().tick(needed);
             }
         };
-        tokio::spawn(async move {
-            state::publish(metrics, store_failure, sender, ticks).await;
+        Task::essential("raft-state").spawn(async move {
+            tasks::idle(state::publish(metrics, store_failure, sender, ticks)).await;
             writing.abort();
         });
         if voters == [MemberId(id)] {

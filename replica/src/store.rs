@@ -13,7 +13,7 @@ use std::{
 };
 
 use futures::{Stream, StreamExt};
-use muster_host::{error_chain, lock};
+use muster_host::{error_chain, lock, tasks};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder, alias,
     storage::{EntryResponder, RaftStateMachine},
@@ -129,7 +129,7 @@ impl Store {
     /// Writes what waits, again and again, until the store is closed or fails.
     pub(crate) async fn keep_written(self) {
         let mut any_waits = self.0.any_waits.subscribe();
-        while any_waits.wait_for(|any| *any).await.is_ok() {
+        while tasks::idle(any_waits.wait_for(|any| *any)).await.is_ok() {
             tokio::time::sleep(WRITE_PAUSE).await;
             if self.write_out().is_err() {
                 return;

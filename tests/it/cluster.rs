@@ -222,6 +222,15 @@ impl Cluster {
         )
     }
 
+    /// As [`Cluster::with`], with a variable set for its first daemons.
+    pub(crate) fn with_variable(args: &[&str], name: &str) -> Self {
+        let set = |mut command: Command| {
+            command.env(name, "1");
+            command
+        };
+        Self::made(args, |_| {}, set)
+    }
+
     fn made(args: &[&str], prepare: impl FnOnce(&Self), wrap: impl FnOnce(Command) -> Command) -> Self {
         Self::made_within(COMMAND_LIMIT, args, prepare, wrap)
     }

@@ -7,6 +7,7 @@
 
 mod as_typed;
 mod ask;
+mod background_tasks;
 mod backups;
 mod boot_media;
 mod carried_over;

@@ -20,6 +20,7 @@ use muster_host::{
     LogFormat, error_chain, init_logging,
     reload::{self, Reloads},
     systemd::{notify_ready, notify_status},
+    tasks,
     web::WebConfig,
 };
 use tokio::{
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
 async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let config = WebConfig::load(arguments.config.as_deref())?;
     let log = init_logging(arguments.log_format, config.log.as_deref())?;
+    let _supervision = tasks::supervise(config.state_dir.join("tasks/web"));
     let mut reloader = Reloader::open(arguments.config.clone(), config.clone(), log)?;
     let (logins, settings) = (reloader.logins.clone(), reloader.current.subscribe());
     tokio::spawn(Reloads::listen()?.serve(move || reloader.reload()));

@@ -3,6 +3,7 @@
 mod backups;
 mod guests;
 mod recovery;
+mod tasks;
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -96,7 +97,9 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     guests::add(&mut page, &instances);
     recovery::add(&mut page, &cluster, &nodes, &instances);
     backups::add(&mut page, master).await?;
-    histograms(&mut page, &ask_master(master, counted).await?);
+    let counted = ask_master(master, counted).await?;
+    tasks::add(&mut page, &cluster.master, &counted.tasks, &nodes);
+    histograms(&mut page, &counted);
     Ok(page.0)
 }
 

@@ -3,7 +3,7 @@
 
 use std::{convert::Infallible, pin::Pin, sync::Arc, task, time::Duration};
 
-use muster_host::{error_chain, wall_clock_ms};
+use muster_host::{error_chain, tasks, wall_clock_ms};
 use muster_proto::transport::{Gateway, Identity, Peer};
 use tokio::time::{Instant, sleep};
 use tonic::{
@@ -90,6 +90,7 @@ pub(crate) async fn settled(candidate: &Candidate) {
 pub(crate) async fn keep_certified(candidate: &Candidate, port: &TcpPort) {
     let mut shown = None;
     loop {
+        tasks::pass();
         if let Err(error) = certify(candidate, port, &mut shown) {
             tracing::warn!(
                 error = error_chain(&error),

@@ -8,15 +8,19 @@ use muster_core::{
     names::NodeName,
     ops::{CertificatesRenew, Op},
 };
-use muster_host::{error_chain, wall_clock_ms};
+use muster_host::{
+    error_chain,
+    tasks::{self, Task},
+    wall_clock_ms,
+};
 use muster_proto::{transport::LEASE_RENEWAL_INTERVAL, v1};
 
 use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        backups, cluster_handle::ClusterHandle, comparison, events, hookset, host_facts, master::Master,
-        mirrors, pools, recovery, state::LeaderState, watcher,
+        backups, comparison, events, hookset, host_facts, master::Master, mirrors, pools, recovery,
+        state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -37,43 +41,57 @@ const OWN_PERIOD: Duration = Duration::from_secs(10);
 /// A leaf certificate lives for 365 days and is renewed at two thirds of that.
 const RENEW_DAYS_LEFT: i64 = 122;
 
-/// Starts the periodic work; it ends with the daemon.
+/// Starts the tasks; they end with the daemon. docs/background-tasks.md says what is missing without each.
 pub(crate) fn start(master: &Master) {
     let (term, events) = (&master.term, &master.events);
-    let LeaderState { handle, hook_sets, host_facts, .. } = &**term;
-    until_stopped(handle, clean_up(term.clone()));
-    until_stopped(handle, watcher::keep(term.watcher.clone(), handle.clone()));
-    until_stopped(
-        handle,
-        recovery::keep(term.recovery.clone(), term.watcher.clone(), handle.clone(), term.candidate.clone()),
-    );
-    until_stopped(handle, recovery::keep_guards(handle.clone()));
-    until_stopped(handle, mirrors::keep_losses(handle.clone()));
-    let restarts = term.watcher.clone();
-    until_stopped(handle, mirrors::keep(handle.clone(), Box::new(move |name| restarts.holds_resync(name))));
-    until_stopped(handle, hookset::keep(hook_sets.clone()));
-    until_stopped(handle, hookset::keep_on_change(hook_sets.clone()));
-    let facts = host_facts::keep(host_facts.clone(), handle.commands.clone(), events.clone());
-    until_stopped(handle, facts);
-    until_stopped(handle, comparison::keep(handle.clone()));
-    until_stopped(handle, pools::keep(term.clone()));
-    until_stopped(handle, backups::keep(term.backups.clone(), term.watcher.clone(), handle.clone()));
-    until_stopped(handle, events::keep(events.clone(), handle.clone()));
-    until_stopped(handle, every(Duration::from_millis(ALIVE_PERIOD_MS), term.clone(), note_alive));
-    until_stopped(handle, every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address));
-    until_stopped(handle, every(TICK_PERIOD, term.clone(), tick));
-    until_stopped(handle, every(RENEW_PERIOD, term.clone(), renew_due));
-    until_stopped(handle, every(OWN_PERIOD, term.clone(), renew_own));
-}
-
-fn until_stopped(handle: &ClusterHandle, work: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(handle.stop.clone().run_until_cancelled_owned(work));
+    let LeaderState { handle, hook_sets, host_facts, watcher, candidate, .. } = &**term;
+    let restarts = watcher.clone();
+    let holds_resync = Box::new(move |name: &_| restarts.holds_resync(name));
+    let alive_period = Duration::from_millis(ALIVE_PERIOD_MS);
+    let all = [
+        Task::safeguard("cleanups").run(clean_up(term.clone())),
+        Task::safeguard("replica-losses").run(mirrors::keep_losses(handle.clone())),
+        Task::optional("restarts").run(watcher::keep(watcher.clone(), handle.clone())),
+        Task::optional("recovery").run(recovery::keep(
+            term.recovery.clone(),
+            watcher.clone(),
+            handle.clone(),
+            candidate.clone(),
+        )),
+        Task::optional("write-guards").run(recovery::keep_guards(handle.clone())),
+        Task::optional("mirror-repair").run(mirrors::keep(handle.clone(), holds_resync)),
+        Task::optional("hook-sets").run(hookset::keep(hook_sets.clone())),
+        Task::optional("hook-source").run(hookset::keep_on_change(hook_sets.clone())),
+        Task::optional("host-facts").run(host_facts::keep(
+            host_facts.clone(),
+            handle.commands.clone(),
+            events.clone(),
+        )),
+        Task::optional("comparison").run(comparison::keep(handle.clone())),
+        Task::optional("pools").run(pools::keep(term.clone())),
+        Task::optional("backup-schedules").run(backups::keep(
+            term.backups.clone(),
+            watcher.clone(),
+            handle.clone(),
+        )),
+        Task::optional("backup-records").run(backups::records::keep(handle.clone())),
+        Task::optional("event-hooks").run(events::keep(events.clone(), handle.clone())),
+        Task::optional("alive-record").run(every(alive_period, term.clone(), note_alive)),
+        Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address)),
+        Task::optional("engine-tick").run(every(TICK_PERIOD, term.clone(), tick)),
+        Task::optional("node-certificates").run(every(RENEW_PERIOD, term.clone(), renew_due)),
+        Task::optional("master-certificate").run(every(OWN_PERIOD, term.clone(), renew_own)),
+    ];
+    for task in all {
+        tokio::spawn(handle.stop.clone().run_until_cancelled_owned(task));
+    }
 }
 
 /// Tries left-over cleanups again: a guest that must not run any more is stopped as soon as its node is back.
 async fn clean_up(term: Arc<LeaderState>) {
     let mut ticks = tokio::time::interval(CLEANUP_PERIOD);
     loop {
+        tasks::pass();
         tokio::select! {
             _ = ticks.tick() => {}
             () = term.handle.nodes.connected() => {}
@@ -93,7 +111,7 @@ async fn every<F: Future<Output = ()>>(
 ) {
     let mut ticks = tokio::time::interval(period);
     loop {
-        ticks.tick().await;
+        tasks::idle(ticks.tick()).await;
         if term.handle.has_cluster() {
             work(term.clone()).await;
         }

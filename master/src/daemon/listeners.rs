@@ -4,7 +4,10 @@
 use std::{net::IpAddr, sync::Arc};
 
 use arc_swap::ArcSwapOption;
-use muster_host::error_chain;
+use muster_host::{
+    error_chain,
+    tasks::{self, Task},
+};
 use muster_proto::transport::{
     Admission, Certificate, Connections, IdentityKind, NotAdmitted, Role, SocketPolicy, common_services,
     serve_tls, serve_unix,
@@ -84,12 +87,20 @@ impl Listeners {
         let admissions = Arc::new(Admissions { candidate: candidate.clone(), master: accepted.clone() });
         let connections = Connections::default();
         let (port, opened) = TcpPort::new(config.listen, candidate.own.tls.clone(), stop.clone());
-        tokio::spawn(serve_port(opened, routes.clone(), admissions, connections.clone(), stop.clone()));
+        Task::essential("tcp-port").spawn(serve_port(
+            opened,
+            routes.clone(),
+            admissions,
+            connections.clone(),
+            stop.clone(),
+        ));
         let listener = socket.listener().map_err(|error| system("use the local socket", error))?;
         let serving = serve_unix(listener, SocketPolicy::Master, routes, stop.clone());
-        let local = tokio::spawn(async move {
-            if let Err(error) = serving.await {
+        let stop = stop.clone();
+        let local = Task::essential("local-socket").spawn(async move {
+            if let Err(error) = tasks::idle(serving).await {
                 tracing::error!(error = error_chain(&error), "stopped serving the local socket");
+                stop.cancel();
             }
         });
         Ok(Self { present, accepted, connections, port: Arc::new(port), local, health })
@@ -126,12 +137,12 @@ async fn serve_port(
     connections: Connections,
     stop: CancellationToken,
 ) {
-    while let Some(OpenPort { listener, tls, closed }) = opened.recv().await {
+    while let Some(OpenPort { listener, tls, closed }) = tasks::idle(opened.recv()).await {
         let serving =
             serve_tls(listener, tls, routes.clone(), admissions.clone(), connections.clone(), closed);
         let stop = stop.clone();
-        tokio::spawn(async move {
-            if let Err(error) = serving.await {
+        Task::essential("tcp-port").spawn(async move {
+            if let Err(error) = tasks::idle(serving).await {
                 tracing::error!(error = error_chain(&error), "stopped serving the TCP port");
                 stop.cancel();
             }

@@ -8,7 +8,11 @@
 
 use std::{os::unix::net::UnixListener, sync::Arc, time::Duration};
 
-use muster_host::{Config, error_chain, lock, make_dir, systemd::notify_ready};
+use muster_host::{
+    Config, error_chain, lock, make_dir,
+    systemd::notify_ready,
+    tasks::{self, Task},
+};
 use tokio::{signal::unix, sync::watch, task::block_in_place};
 use tokio_util::sync::CancellationToken;
 
@@ -58,6 +62,7 @@ pub async fn run(
     make_dir(&config.run_dir, 0o755)?;
     node_membership::check_format(&config.state_dir).map_err(UpgradeError::from)?;
     block_in_place(|| upgrade::run(&config))?;
+    let _supervision = tasks::supervise(config.state_dir.join("tasks/master"));
     let stop = CancellationToken::new();
     let candidate = Candidate::open(&config).await?;
     let socket = LocalSocket::open(&config, left)?;
@@ -183,9 +188,10 @@ impl Daemon<'_> {
 
     /// What a candidate does that is not the master, until the daemon's end.
     async fn waits(&self) {
+        let certified = standby::keep_certified(self.candidate, &self.doors.port);
         tokio::select! {
             () = self.stop.cancelled() => {}
-            () = standby::keep_certified(self.candidate, &self.doors.port) => {}
+            () = Task::optional("standby-certificate").run(certified) => {}
             () = async {
                 self.candidate.replaced().await;
                 give_way(self.candidate).await;

@@ -14,12 +14,14 @@ use std::{
         atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
-    thread,
     time::{Duration, Instant},
 };
 
 use muster_core::{engine::Job, names::NodeName, summary};
-use muster_host::lock;
+use muster_host::{
+    lock,
+    tasks::{self, Task},
+};
 
 use super::metrics::Metrics;
 
@@ -29,6 +31,8 @@ const NOTES_MAX: usize = 2_000;
 const GROUP_MAX: usize = 200;
 /// Between two times that the files are written: people read them, not programs.
 const FILES_PAUSE: Duration = Duration::from_millis(250);
+/// The interval at which the thread reports a pass while there are no jobs.
+const IDLE_PERIOD: Duration = Duration::from_secs(5);
 /// A daemon that ends waits no longer for the thread: its disk may hang.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 /// What `RUST_LOG` calls the lines.
@@ -75,7 +79,7 @@ impl JobLog {
             // Who closes the log may have given up.
             ends.try_send(()).unwrap_or_default();
         };
-        thread::Builder::new().name("job-log".to_owned()).spawn(write)?;
+        Task::essential_thread("job-log", write)?;
         Ok(Self { metrics: all, ..Self::new(notes, ended, left_out) })
     }
 
@@ -167,13 +171,15 @@ fn write_all(
     let mut files = Files::default();
     let mut due = Instant::now();
     loop {
+        tasks::pass();
         let first = if files.is_empty() {
-            waiting.recv().map_err(RecvTimeoutError::from)
+            waiting.recv_timeout(IDLE_PERIOD)
         } else {
             waiting.recv_timeout(due.saturating_duration_since(Instant::now()))
         };
         let first = match first {
             Ok(first) => Some(first),
+            Err(RecvTimeoutError::Timeout) if files.is_empty() => continue,
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return files.write(places),
         };

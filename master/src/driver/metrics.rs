@@ -11,7 +11,10 @@ use muster_core::{
     history::hook_runs,
 };
 use muster_host::lock;
-use muster_proto::v1::{GetMetricsResponse, MetricSeries};
+use muster_proto::{
+    convert::host::task_states,
+    v1::{GetMetricsResponse, MetricSeries},
+};
 
 /// Upper bounds of the buckets that durations are counted in.
 const BOUNDS_MS: [u64; 10] = [5, 10, 50, 100, 500, 1_000, 5_000, 30_000, 300_000, 3_600_000];
@@ -66,7 +69,7 @@ impl Metrics {
             counts: series.counts.to_vec(),
             sum_ms: series.sum_ms,
         });
-        GetMetricsResponse { bounds_ms: BOUNDS_MS.to_vec(), series: series.collect() }
+        GetMetricsResponse { bounds_ms: BOUNDS_MS.to_vec(), series: series.collect(), tasks: task_states() }
     }
 }
 

@@ -7,7 +7,7 @@ use muster_core::{
     engine::{Input, Job},
     model::Cluster,
 };
-use muster_host::wall_clock_ms;
+use muster_host::{tasks, wall_clock_ms};
 use tokio::{
     sync::{mpsc, oneshot},
     time::sleep,
@@ -81,7 +81,9 @@ impl ClusterHandle {
     /// Why this master takes no jobs at present, if it takes none.
     pub(crate) fn why_no_jobs(&self) -> Option<String> {
         let cluster = self.view.cluster()?;
-        (self.no_majority)().or_else(|| stale_master::why_no_jobs(&self.nodes, &cluster))
+        (self.no_majority)().or_else(|| stale_master::why_no_jobs(&self.nodes, &cluster)).or_else(|| {
+            tasks::disabled_safeguard().map(|why| format!("{} takes no jobs, because {why}", cluster.master))
+        })
     }
 
     /// # Errors

@@ -16,7 +16,7 @@ use muster_core::{
     hooks::{Class, Env, HookPhase, NodeAnswer, NodeReport},
     ops::{EVENT_POINTS, event_env},
 };
-use muster_host::lock;
+use muster_host::{lock, tasks};
 use tokio::{sync::Notify, time::Instant};
 use uuid::Uuid;
 
@@ -128,7 +128,7 @@ pub(crate) async fn keep(events: Arc<Events>, handle: ClusterHandle) {
     let mut strangers_from = Instant::now();
     loop {
         tokio::time::sleep(PAUSE).await;
-        let event = events.next(strangers_from).await;
+        let event = tasks::idle(events.next(strangers_from)).await;
         let is_strangers = event.prefix == STRANGERS;
         run(&handle, event).await;
         if is_strangers {

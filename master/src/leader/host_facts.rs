@@ -20,7 +20,7 @@ use muster_core::{
     shared_map::SharedMap,
     storage::PoolName,
 };
-use muster_host::lock;
+use muster_host::{lock, tasks};
 use muster_proto::{convert::host, v1};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -236,7 +236,7 @@ impl HostFactsStore {
 /// Writes what is new and tells of changes.
 pub(crate) async fn keep(keeper: Arc<HostFactsStore>, records: impl RecordWriter, events: Arc<Events>) {
     loop {
-        keeper.news.notified().await;
+        tasks::idle(keeper.news.notified()).await;
         let (batch, changes) = keeper.take_news();
         if records.write(batch).await.is_err() {
             // Nodes say it again to the next master.

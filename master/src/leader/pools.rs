@@ -12,6 +12,7 @@ use muster_core::{
     storage::{Pool, VolumeRef},
     text::visible,
 };
+use muster_host::tasks;
 use muster_proto::v1;
 use tokio::time::{Instant, sleep};
 
@@ -91,6 +92,7 @@ pub(crate) fn doubtful<'a>(term: &LeaderState, cluster: &'a Cluster) -> Vec<(&'a
 pub(crate) async fn keep(term: Arc<LeaderState>) {
     let mut polled = Instant::now();
     loop {
+        tasks::pass();
         sleep(RETRY_PERIOD).await;
         let Some(cluster) = term.handle.view.cluster().filter(|cluster| !cluster.pools.is_empty()) else {
             continue;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use muster_core::model::Cluster;
+use muster_host::tasks;
 use muster_proto::{convert::hooks::version_to_wire, v1};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -81,6 +82,7 @@ impl NodeClient {
         let mut ups = self.inner.ups.subscribe();
         let mut urgent = self.inner.shared.urgent_facts.subscribe();
         loop {
+            tasks::pass();
             tokio::select! {
                 () = stop.cancelled() => return,
                 _ = urgent.changed() => {}
@@ -97,7 +99,7 @@ impl NodeClient {
             let pause_ends = Instant::now() + began.elapsed() * PUSH_PAUSE;
             tokio::select! {
                 () = stop.cancelled() => return,
-                changed = facts.changed() => if changed.is_err() { return },
+                changed = tasks::idle(facts.changed()) => if changed.is_err() { return },
                 _ = ups.changed() => {}
                 () = sleep(RETRY_PAUSE), if retry => {}
             }

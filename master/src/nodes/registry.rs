@@ -16,7 +16,7 @@ use muster_core::{
     model::{Cluster, Node},
     names::NodeName,
 };
-use muster_host::{lock_read, lock_write};
+use muster_host::{lock_read, lock_write, tasks::Task};
 use muster_proto::{
     transport::{Fingerprint, Pins, TlsState},
     v1,
@@ -404,8 +404,8 @@ impl NodeRegistry {
             }
         };
         let stop = CancellationToken::new();
-        tokio::spawn(client.clone().watch(stop.clone()));
-        tokio::spawn(client.clone().push_facts(stop.clone()));
+        Task::safeguard("node-reports").spawn(client.clone().watch(stop.clone()));
+        Task::optional("facts-push").spawn(client.clone().push_facts(stop.clone()));
         Member { client, place, pinned, pins, _tasks: stop.drop_guard() }
     }
 }

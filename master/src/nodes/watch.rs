@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use muster_host::tasks;
 use muster_proto::v1;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -85,6 +86,7 @@ impl NodeClient {
         let mut resets = self.inner.resets.subscribe();
         let mut failures = 0;
         loop {
+            tasks::pass();
             resets.mark_unchanged();
             let watched = tokio::select! {
                 () = stop.cancelled() => return,
@@ -121,6 +123,7 @@ impl NodeClient {
             }
         };
         loop {
+            tasks::pass();
             match self.next_state(&link, &mut states).await {
                 Ok(_) => count += 1,
                 Err(error) => {

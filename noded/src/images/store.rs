@@ -16,7 +16,10 @@ use std::{
 };
 
 use muster_core::os_image::{OsImage, Sha256Hex};
-use muster_host::{FileError, error_chain, failed, hex_of, lock, remove_file, remove_file_durably, sync_dir};
+use muster_host::{
+    FileError, error_chain, failed, hex_of, lock, remove_file, remove_file_durably, sync_dir,
+    tasks::{self, Task},
+};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -88,9 +91,9 @@ impl ImageStore {
         store.expire(PARTIAL, Duration::ZERO);
         store.expire(UPLOAD, UPLOAD_LIFETIME);
         let weak = Arc::downgrade(&store);
-        tokio::spawn(async move {
+        Task::optional("upload-expiry").spawn(async move {
             loop {
-                tokio::time::sleep(EXPIRY_PERIOD).await;
+                tasks::idle(tokio::time::sleep(EXPIRY_PERIOD)).await;
                 let Some(store) = weak.upgrade() else { return };
                 tokio::task::spawn_blocking(move || store.expire(UPLOAD, UPLOAD_LIFETIME));
             }

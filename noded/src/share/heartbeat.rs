@@ -11,6 +11,7 @@ use std::{
 };
 
 use muster_core::names::NodeName;
+use muster_host::tasks::{self, Task};
 use tokio::{
     sync::Semaphore,
     task::spawn_blocking,
@@ -47,6 +48,7 @@ impl Heartbeats {
         let beat = move || {
             let mut count = 0_u64;
             while let Some(is_needed) = is_needed() {
+                tasks::pass();
                 let written = if is_needed {
                     count += 1;
                     // NFS sends the data when the file is closed.
@@ -62,7 +64,7 @@ impl Heartbeats {
                 thread::sleep(WRITE_PERIOD);
             }
         };
-        thread::Builder::new().name("heartbeat".to_owned()).spawn(beat).map(drop)
+        Task::essential_thread("heartbeat", beat)
     }
 
     /// Whether another node's heartbeat changes within the limit.

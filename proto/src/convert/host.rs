@@ -1,6 +1,7 @@
 //! Converts node facts between protobuf and core types. The result is within bounds, whatever the node sent.
 
 use muster_core::facts::{HostDisk, NodeFacts};
+use muster_host::tasks;
 
 use crate::v1;
 
@@ -44,6 +45,16 @@ pub fn host_facts(facts: &NodeFacts, collected_ms: u64) -> v1::HostFacts {
         qemu_version: facts.qemu_version.clone(),
         missing_programs: facts.missing_programs.clone(),
     }
+}
+
+/// Reports the background tasks of this process.
+pub fn task_states() -> Vec<v1::TaskState> {
+    let state = |report: tasks::Report| v1::TaskState {
+        name: report.name.to_owned(),
+        pass_age_ms: u64::try_from(report.pass_age.as_millis()).unwrap_or(u64::MAX),
+        disabled: report.disabled,
+    };
+    tasks::reports().into_iter().map(state).collect()
 }
 
 #[cfg(test)]

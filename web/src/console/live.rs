@@ -13,7 +13,10 @@ use http::{HeaderValue, Response, header};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
 use muster_client::Master;
-use muster_host::lock;
+use muster_host::{
+    lock,
+    tasks::{self, Task},
+};
 use muster_proto::{
     transport::Role,
     v1::{ClusterChange, WatchClusterRequest},
@@ -67,7 +70,7 @@ impl Live {
     /// Watches the master from now on.
     pub(crate) fn start(master: Master, renderer: Arc<Pages>) -> Arc<Self> {
         let changes = broadcast::Sender::new(CHANGES_MAX);
-        tokio::spawn(watch_master(master, changes.clone()));
+        Task::optional("cluster-changes").spawn(watch_master(master, changes.clone()));
         Arc::new(Self { renderer, changes, pages: Mutex::default() })
     }
 
@@ -101,9 +104,10 @@ impl Live {
 
 async fn watch_master(master: Master, changes: broadcast::Sender<Arc<ClusterChange>>) {
     loop {
+        tasks::pass();
         if let Ok(told) = master.queries().watch_cluster(WatchClusterRequest {}).await {
             let mut told = told.into_inner();
-            while let Ok(Some(change)) = told.message().await {
+            while let Ok(Some(change)) = tasks::idle(told.message()).await {
                 drop(changes.send(Arc::new(change)));
             }
         }

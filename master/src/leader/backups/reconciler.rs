@@ -11,7 +11,7 @@ use muster_core::{
     model::Cluster,
     ops::{BackupExport, Op},
 };
-use muster_host::{lock, wall_clock_ms};
+use muster_host::{lock, tasks, wall_clock_ms};
 use tokio::time::sleep;
 
 use super::{
@@ -114,11 +114,6 @@ impl Scheduler {
     }
 }
 
-/// Runs until it is dropped.
-pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
-    tokio::join!(records::keep(&handle), run_schedules(scheduler, watcher, handle.clone()));
-}
-
 /// Returns the request for a backup that is due, unless the records by which it is due turn out to be outdated.
 async fn checked_request(handle: &ClusterHandle, cluster: &Cluster, entry: &Entry<'_>) -> Option<Request> {
     let (instance, node) = (entry.instance, &cluster.backup_schedules[entry.name].node);
@@ -128,9 +123,11 @@ async fn checked_request(handle: &ClusterHandle, cluster: &Cluster, entry: &Entr
         .then_some(request)
 }
 
-async fn run_schedules(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
+/// Runs until it is dropped.
+pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handle: ClusterHandle) {
     let (mut submitter, mut period) = (Submitter::default(), PERIOD);
     loop {
+        tasks::pass();
         sleep(period).await;
         // Before the configuration: a job that ends in between has a generation which this pass does not see.
         let (begun, running) = (Instant::now(), unfinished(&handle));

@@ -15,6 +15,7 @@ use muster_core::{
     names::NodeName,
     ops::{BackupExport, Op},
 };
+use muster_host::tasks;
 use tokio::time::{sleep, timeout};
 
 use super::listing::{Listing, location, read_export};
@@ -119,9 +120,10 @@ async fn prepare_export(handle: &ClusterHandle, cluster: &Cluster, op: &mut Back
 }
 
 /// Refreshes a node's records when its directories change, and otherwise now and then. Runs until it is dropped.
-pub(super) async fn keep(handle: &ClusterHandle) {
+pub(crate) async fn keep(handle: ClusterHandle) {
     let mut seen: BTreeMap<NodeName, (Vec<String>, Instant)> = BTreeMap::new();
     loop {
+        tasks::pass();
         sleep(PERIOD).await;
         let Some(cluster) = handle.view.cluster().filter(|it| !it.exports.is_empty()) else { continue };
         let mut states = fresh_states(&handle.nodes, &cluster);
@@ -130,7 +132,7 @@ pub(super) async fn keep(handle: &ClusterHandle) {
             at.elapsed() < LISTING_AGE_MAX && states.get(node).is_some_and(|it| it.exports == *directories)
         });
         states.retain(|node, _| used.contains(node) && !seen.contains_key(node));
-        let answered = join_all(states.keys().map(|node| refresh_node(handle, &cluster, node))).await;
+        let answered = join_all(states.keys().map(|node| refresh_node(&handle, &cluster, node))).await;
         let done = states.into_iter().zip(answered).filter(|(_, has_answered)| *has_answered);
         seen.extend(done.map(|((node, state), _)| (node, (state.exports.clone(), Instant::now()))));
     }

@@ -11,6 +11,7 @@ use muster_core::{
     engine::{Input, ReplicaLoss},
     model::{CopyState, Unconfirmed},
 };
+use muster_host::tasks;
 use tokio::time::sleep;
 use tonic::Status;
 
@@ -29,6 +30,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(crate) async fn keep(handle: ClusterHandle) {
     let (mut compared, mut pause, mut due) = (None, PERIOD, Instant::now());
     while let Some(cluster) = handle.view.cluster().filter(|it| !it.unconfirmed.is_empty()) {
+        tasks::pass();
         let reachable = BTreeSet::from_iter(fresh_states(&handle.nodes, &cluster).into_keys());
         let situation = Some((reachable, cluster.unconfirmed.clone()));
         if situation != compared || Instant::now() >= due {

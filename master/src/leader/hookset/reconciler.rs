@@ -7,7 +7,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use muster_core::{hooks::Digest, names::NodeName, ops::sync_env};
-use muster_host::error_chain;
+use muster_host::{error_chain, tasks};
 use tokio::{
     sync::OwnedMutexGuard,
     time::{interval, timeout},
@@ -82,6 +82,7 @@ pub(super) async fn bring(
 pub(crate) async fn keep(sets: Arc<HookSets>) {
     let mut ticks = interval(LOOK_PERIOD);
     loop {
+        tasks::pass();
         ticks.tick().await;
         if sets.handle.has_cluster() {
             look(&sets);

@@ -9,7 +9,7 @@ use std::{
 };
 
 use muster_core::hooks::Digest;
-use muster_host::{digest_of, error_chain};
+use muster_host::{digest_of, error_chain, tasks};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{
@@ -55,6 +55,7 @@ impl Changes {
     pub(crate) async fn wait(&mut self) {
         let mut before = self.seen;
         loop {
+            tasks::pass();
             sleep(LOOK_PERIOD).await;
             let now = look(self.dir.clone()).await;
             let is_due = self.retry.is_some_and(|at| Instant::now() >= at);
@@ -104,7 +105,7 @@ pub(crate) async fn keep_on_change(sets: Arc<HookSets>) {
         let watching = async {
             match current.dir.clone().filter(|_| current.on_change) {
                 Some(dir) => sync_changes(&sets, dir).await,
-                None => std::future::pending().await,
+                None => tasks::idle(std::future::pending()).await,
             }
         };
         tokio::select! {
@@ -137,6 +138,7 @@ async fn sync_changes(sets: &Arc<HookSets>, dir: PathBuf) {
 
 async fn has_cluster(sets: &HookSets) {
     while !sets.handle.has_cluster() {
+        tasks::pass();
         sleep(LOOK_PERIOD).await;
     }
 }

@@ -14,6 +14,7 @@ use muster_core::{
     model::{Cluster, CopyState, Instance, Mirror},
     names::NodeName,
 };
+use muster_host::tasks;
 use muster_proto::v1;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -39,6 +40,7 @@ struct Suspect<'a> {
 pub(crate) async fn keep_losses(handle: ClusterHandle) {
     let mut changes = handle.nodes.guest_changes();
     loop {
+        tasks::pass();
         changes.mark_unchanged();
         let began = Instant::now();
         // Before the reports, which must not be older than the configuration.

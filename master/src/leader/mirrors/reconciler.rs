@@ -15,6 +15,7 @@ use muster_core::{
     names::{InstanceName, NodeName},
     ops::{MirrorsSettle, MirrorsSync, Op},
 };
+use muster_host::tasks;
 use muster_proto::v1;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use uuid::Uuid;
@@ -46,6 +47,7 @@ pub(crate) async fn keep(handle: ClusterHandle, holds_resync: Box<HoldsResync>) 
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        tasks::pass();
         tokio::select! {
             _ = ticks.tick() => {}
             () = handle.nodes.mirrors_changed() => {}

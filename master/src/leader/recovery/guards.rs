@@ -7,6 +7,7 @@ use std::{
 };
 
 use muster_core::{engine::Input, model::Cluster, names::NodeName, recovery::GuardReport};
+use muster_host::tasks;
 use tokio::time::{sleep, timeout};
 
 use crate::leader::cluster_handle::ClusterHandle;
@@ -20,6 +21,7 @@ const PASS_GAP: Duration = Duration::from_millis(50);
 pub(crate) async fn keep_guards(handle: ClusterHandle) {
     let (mut changes, mut settled) = (handle.nodes.guest_changes(), None);
     loop {
+        tasks::pass();
         let (count, began) = (*changes.borrow_and_update(), Instant::now());
         if let Some(cluster) = handle.view.cluster().filter(|it| settled != Some((it.serial, count))) {
             let inputs = due(&handle, &cluster);

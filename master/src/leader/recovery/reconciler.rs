@@ -8,7 +8,7 @@ use std::{
 };
 
 use muster_core::{engine::Input, model::Cluster, names::NodeName};
-use muster_host::{lock, wall_clock_ms};
+use muster_host::{lock, tasks, wall_clock_ms};
 use muster_proto::v1;
 use tokio::{task::JoinSet, time::sleep};
 use uuid::Uuid;
@@ -80,6 +80,7 @@ pub(crate) async fn keep(
     // A daemon that has just started cannot tell how long the cluster was without a master.
     let mut observed = candidate.replica().and_then(|replica| replica.last_leader_contact());
     loop {
+        tasks::pass();
         if let Some(cluster) = reconciler.handle.view.cluster().filter(|_| candidate.is_followed()) {
             let gap = observed.replace(Instant::now()).map_or(Duration::MAX, |at| at.elapsed());
             if gap > STALL_LIMIT {

@@ -14,6 +14,7 @@ use muster_core::{
     names::{InstanceName, NodeName},
     ops::{InstanceStart, MirrorsSettle, Op},
 };
+use muster_host::tasks;
 use tokio::time::sleep;
 
 use super::{
@@ -56,6 +57,7 @@ pub(crate) async fn keep(watcher: Arc<Watcher>, handle: ClusterHandle) {
         available_since: BTreeMap::new(),
     };
     loop {
+        tasks::pass();
         reports.mark_unchanged();
         reconciler.pass().await;
         let period = period(&watcher.restarts(), Instant::now());

@@ -28,7 +28,7 @@ use super::{
 };
 
 /// The description of this feature in the message that asks for an upgrade.
-pub(crate) const FEATURE: &str = "uploaded images";
+pub(crate) const FEATURE: &str = muster_core::calls::Feature::IMAGES;
 
 /// The time that a node gets to delete a file, or to send or take one chunk.
 const STEP_LIMIT: Duration = Duration::from_secs(120);

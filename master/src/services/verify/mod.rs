@@ -12,6 +12,7 @@
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
 //! | `recovery` | guests that are paused by I/O errors, automatic restarts, the watcher |
 //! | `host_failures` | automatic recovery on other nodes, maintenance, rolls |
+//! | `tasks` | the background tasks of the daemons |
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod backlog;
@@ -33,6 +34,7 @@ mod nodes;
 mod pools;
 mod recovery;
 mod run;
+mod tasks;
 mod versions;
 
 pub(super) use self::run::verify;

@@ -11,7 +11,7 @@ use muster_proto::{convert::host::node_facts, v1};
 
 use super::{
     busy::Busy, certificates::certificate_findings, files::file_findings, findings::Findings,
-    mirrors::served_findings, versions::version_findings,
+    mirrors::served_findings, tasks::task_findings, versions::version_findings,
 };
 use crate::leader::state::LeaderState;
 
@@ -71,6 +71,7 @@ pub(super) fn node_findings(
                     `systemctl start muster-guests` there";
         findings.warning("node", name, VerifyCode::NodeStopping, text.to_owned());
     }
+    task_findings(name, "node", &state.tasks, findings);
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, findings);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_core::{model::InstancesByNode, verify::VerifyCode};
 use muster_host::wall_clock_ms;
-use muster_proto::v1;
+use muster_proto::{convert::host::task_states, v1};
 use tonic::Status;
 
 use super::{
@@ -23,6 +23,7 @@ use super::{
     nodes::node_findings,
     pools::PoolReports,
     recovery::{restart_advice, watcher_findings},
+    tasks::task_findings,
 };
 use crate::{
     leader::{hookset, state::LeaderState},
@@ -61,6 +62,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let busy = busy.end(&term.handle.view, finished, &before, &cluster);
     let mut findings = Findings::default();
     cluster_findings(term, &cluster, &mut findings);
+    task_findings(&cluster.master, "master", &task_states(), &mut findings);
     watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
     host_failure_findings(term, &cluster, &mut findings);
     backup_findings(term, &cluster, &mut findings);

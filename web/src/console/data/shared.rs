@@ -6,7 +6,10 @@ use std::{
 };
 
 use muster_client::Master;
-use muster_host::lock;
+use muster_host::{
+    lock,
+    tasks::{self, Task},
+};
 use muster_proto::v1::{
     ListHookRunsResponse, ListNodeHooksResponse, ListNodeOsesResponse, ListPoolsResponse, VerifyResponse,
 };
@@ -54,12 +57,13 @@ impl Shared {
             refreshed,
             history: Mutex::new(History::new(Instant::now())),
         });
-        tokio::spawn(shared.clone().sample(master));
+        Task::optional("graph-samples").spawn(shared.clone().sample(master));
         shared
     }
 
     async fn sample(self: Arc<Self>, master: Master) {
         loop {
+            tasks::pass();
             let began = Instant::now();
             match instance_summaries(&master).await {
                 Ok(instances) => lock(&self.history).record(Instant::now(), &instances),

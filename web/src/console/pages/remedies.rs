@@ -66,7 +66,7 @@ fn by_code(code: VerifyCode) -> (&'static str, &'static str, Fix) {
         }
         VerifyCode::ClusterEpoch => (
             "The master takes no jobs",
-            "Check that most master candidates run and reach each other.",
+            "Remove the cause in the message. Most master candidates must run and reach each other.",
             Fix::Manual,
         ),
         VerifyCode::ClusterImage => (
@@ -227,6 +227,11 @@ fn by_code(code: VerifyCode) -> (&'static str, &'static str, Fix) {
         VerifyCode::NodeStorage => {
             ("Node storage", "Check the node's free space, mounts and pools.", Fix::Open(Tab::POOLS))
         }
+        VerifyCode::NodeTask => (
+            "Background task not running",
+            "Read the daemon's log. Enable the task as the message says, or restart a stalled daemon.",
+            Fix::Manual,
+        ),
         VerifyCode::NodeTime => ("Wrong clock", "Synchronize the node and the master with NTP.", Fix::Manual),
         VerifyCode::NodeVersion => (
             "Different version",
