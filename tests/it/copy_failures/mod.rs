@@ -4,6 +4,7 @@
 
 mod case;
 mod guest;
+mod host_shutdown;
 mod long;
 mod overlaps;
 mod rekey;

@@ -17,7 +17,7 @@ fn unit_setting(name: &str) -> String {
 }
 
 /// Returns `muster-noded` with a line of arguments and a node's configuration.
-fn noded(cluster: &Cluster, node: u32, arguments: &str) -> Command {
+pub(crate) fn noded(cluster: &Cluster, node: u32, arguments: &str) -> Command {
     let mut command = Command::new(devcluster_program().with_file_name("muster-noded"));
     command.args(arguments.split(' ')).arg("--config").arg(cluster.node_dir(node).join("noded.toml"));
     command
