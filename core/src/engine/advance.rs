@@ -124,6 +124,10 @@ impl Engine {
             return;
         }
         let job = self.job_mut(id);
+        if job.awaits_children() {
+            job.log(now.wall_ms, Level::Info, LogEntry::Text("cancel requested".to_owned()));
+            return self.stop_children(id, Engine::cancel, now);
+        }
         let Some(stage) = job.stage() else { return self.finish(id, Outcome::Canceled, now) };
         if job.canceling {
             return;
@@ -142,7 +146,7 @@ impl Engine {
     pub fn cancel_refused(&self, id: u64) -> Option<String> {
         let Some(job) = self.jobs.get(&id) else { return self.refused_as_finished(id) };
         let why = match &job.phase {
-            JobPhase::Waiting | JobPhase::Deferred { .. } => return None,
+            JobPhase::Waiting | JobPhase::Deferred { .. } | JobPhase::Children { .. } => return None,
             JobPhase::Working { prepared, stage } => match stage {
                 Stage::Step { index, .. } if prepared.plan.is_past_final(*index) => {
                     "is past its final step and can no longer be canceled".to_owned()

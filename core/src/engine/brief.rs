@@ -121,6 +121,9 @@ impl Engine {
     /// # Errors
     /// Why it is kept.
     pub fn forget(&mut self, id: u64) -> Result<Arc<JobBrief>, String> {
+        if let Some(parent) = self.workflow_of(id) {
+            return Err(format!("job {id} is a part of job {parent}, which has not finished"));
+        }
         if let Some(brief) = self.finished.remove(&id) {
             return Ok(brief);
         }

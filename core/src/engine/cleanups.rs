@@ -1,6 +1,6 @@
 //! Executes the cleanups of a committed job, and retries those that are left after it.
 
-use super::{CallId, CallStep, Effect, Engine, Level, LogEntry, Now, Outcome, Stage};
+use super::{CallId, CallStep, Effect, Engine, Level, LogEntry, Now, Stage};
 use crate::{
     calls::{self, CallAnswer, Cleanup, MasterCall, MirrorCall, NodeCall},
     edit::Edit,
@@ -28,7 +28,7 @@ impl Engine {
     pub(super) fn run_late_cleanup(&mut self, id: u64, from: usize, now: Now) {
         match self.next_cleanup(id, from, calls::Call::follows_post_hooks) {
             Some(index) => self.execute_cleanup(id, index, now),
-            None => self.finish(id, Outcome::Success, now),
+            None => self.succeed(id, now),
         }
     }
 

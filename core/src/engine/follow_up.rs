@@ -25,23 +25,27 @@ impl FollowUps {
         mut draw: impl FnMut() -> (u64, uuid::Uuid, crate::ops::SubmitContext),
     ) -> Vec<Submission> {
         let mut submissions: Vec<Submission> = Vec::new();
-        for FollowUp { op, after } in self.operations {
+        let (mut current, mut previous_stage) = (None, 0..0);
+        for FollowUp { op, after, stage, dry_run } in self.operations {
+            if std::mem::replace(&mut current, stage) != stage {
+                previous_stage = previous_stage.end..submissions.len();
+            }
             let (id, uuid, mut context) = draw();
             context.has_place_hooks = parent.context.has_place_hooks;
             if let Op::InstanceMultiAlloc(batch) = &parent.op {
                 context = batch.context_of(submissions.len(), context);
             }
-            let earlier = after.and_then(|index| submissions.get(index));
+            let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };
-            let depends = earlier.map(wanted).into_iter().collect();
+            let depends = earlier.map(wanted).collect();
             submissions.push(Submission {
                 id,
                 uuid,
                 op,
                 user: parent.user.clone(),
                 reason: parent.reason.clone(),
-                dry_run: false,
+                dry_run,
                 request_id: String::new(),
                 context,
                 depends,
@@ -56,7 +60,9 @@ impl FollowUps {
 impl Engine {
     /// At the commit: the driver is asked for what the jobs need.
     pub(super) fn ask_follow_ups(&mut self, id: u64) {
-        let operations = self.jobs[&id].work().0.plan.follow_ups.clone();
+        let job = &self.jobs[&id];
+        let planned = &job.work().0.plan.follow_ups;
+        let operations = if job.submission.dry_run { FollowUp::dry_runs(planned) } else { planned.clone() };
         if !operations.is_empty() {
             self.output.follow_ups.push(FollowUps { job: id, operations });
         }
@@ -72,11 +78,12 @@ impl Engine {
             parent.children.push(child);
             parent.log(now.wall_ms, Level::Info, LogEntry::Text(text));
         }
+        self.watch_children(id, now);
     }
 
     /// In a dry run: which jobs would be asked for.
     pub(super) fn tell_follow_ups(&mut self, id: u64, now: Now) {
-        for FollowUp { op, after: _ } in self.jobs[&id].work().0.plan.follow_ups.clone() {
+        for FollowUp { op, .. } in self.jobs[&id].work().0.plan.follow_ups.clone() {
             let text = format!("would submit a follow-up job: {}", op.row().summary(&op.target()));
             self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
         }

@@ -238,9 +238,12 @@ impl Engine {
             denied("a dry run does not wait, and the job would be deferred by hooks", verdict.deferrals)
         } else if job.submission.dry_run {
             self.tell_follow_ups(id, now);
-            let text = "dry run: the operation would proceed; nothing was changed".to_owned();
-            self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
-            Outcome::Success
+            // A workflow's verdict is that of its children.
+            if !self.jobs[&id].work().0.plan.awaits_follow_ups {
+                let text = "dry run: the operation would proceed; nothing was changed".to_owned();
+                self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
+            }
+            return self.succeed(id, now);
         } else {
             job.enter(Stage::Step { index: 0, outputs: Vec::new() });
             return self.run_step(id, now);

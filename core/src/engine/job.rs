@@ -86,6 +86,8 @@ pub enum JobPhase {
     },
     /// It holds its locks.
     Working { prepared: Box<Prepared>, stage: Stage },
+    /// The locks are free, and it waits for the jobs that it submitted.
+    Children { prepared: Box<Prepared> },
     /// The locks are free, and scripts are told of the job's end.
     Ending {
         outcome: Outcome,
@@ -155,6 +157,7 @@ impl JobPhase {
                 Stage::Undo { .. } => "undo",
                 Stage::Blocked { .. } => "blocked",
             },
+            JobPhase::Children { .. } => "child-jobs",
             JobPhase::Ending { .. } => "end-hooks",
             JobPhase::Done { .. } => "done",
         }
@@ -163,7 +166,10 @@ impl JobPhase {
     /// How the job ends, once that is settled.
     pub fn outcome(&self) -> Option<&Outcome> {
         match self {
-            JobPhase::Waiting | JobPhase::Deferred { .. } | JobPhase::Working { .. } => None,
+            JobPhase::Waiting
+            | JobPhase::Deferred { .. }
+            | JobPhase::Children { .. }
+            | JobPhase::Working { .. } => None,
             JobPhase::Ending { outcome, .. } | JobPhase::Done { outcome, .. } => Some(outcome),
         }
     }
@@ -171,7 +177,9 @@ impl JobPhase {
     pub(super) fn into_prepared(self) -> Option<Box<Prepared>> {
         match self {
             JobPhase::Waiting => None,
-            JobPhase::Deferred { prepared } | JobPhase::Working { prepared, .. } => Some(prepared),
+            JobPhase::Deferred { prepared }
+            | JobPhase::Children { prepared }
+            | JobPhase::Working { prepared, .. } => Some(prepared),
             JobPhase::Ending { prepared, .. } | JobPhase::Done { prepared, .. } => prepared,
         }
     }
@@ -404,7 +412,7 @@ impl Job {
 
     /// Whether the job has no locks any more, and asks for none.
     pub fn is_unlocked(&self) -> bool {
-        self.is_ending() || self.done()
+        self.awaits_children() || self.is_ending() || self.done()
     }
 
     /// Whether the job was killed and holds its locks until a node confirms the end of a call.
@@ -418,6 +426,7 @@ impl Job {
             JobPhase::Working { stage, .. } => Some(stage),
             JobPhase::Waiting
             | JobPhase::Deferred { .. }
+            | JobPhase::Children { .. }
             | JobPhase::Ending { .. }
             | JobPhase::Done { .. } => None,
         }
@@ -448,6 +457,7 @@ impl Job {
             JobPhase::Working { prepared, stage } => (prepared, stage),
             other @ (JobPhase::Waiting
             | JobPhase::Deferred { .. }
+            | JobPhase::Children { .. }
             | JobPhase::Ending { .. }
             | JobPhase::Done { .. }) => {
                 unreachable!("job {} is not at work: {other:?}", self.submission.id)
@@ -461,6 +471,7 @@ impl Job {
             JobPhase::Working { prepared, stage } => (prepared, stage),
             other @ (JobPhase::Waiting
             | JobPhase::Deferred { .. }
+            | JobPhase::Children { .. }
             | JobPhase::Ending { .. }
             | JobPhase::Done { .. }) => {
                 unreachable!("job {} is not at work: {other:?}", self.submission.id)
@@ -494,7 +505,9 @@ impl Job {
     pub fn prepared(&self) -> Option<&Prepared> {
         match &self.phase {
             JobPhase::Waiting => None,
-            JobPhase::Deferred { prepared } | JobPhase::Working { prepared, .. } => Some(prepared),
+            JobPhase::Deferred { prepared }
+            | JobPhase::Children { prepared }
+            | JobPhase::Working { prepared, .. } => Some(prepared),
             JobPhase::Ending { prepared, .. } | JobPhase::Done { prepared, .. } => prepared.as_deref(),
         }
     }

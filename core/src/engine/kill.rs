@@ -33,6 +33,7 @@ impl Engine {
             JobPhase::Working { .. } if job.is_being_stopped() => "is already being killed",
             JobPhase::Waiting
             | JobPhase::Deferred { .. }
+            | JobPhase::Children { .. }
             | JobPhase::Working { .. }
             | JobPhase::Ending { .. } => return None,
         };
@@ -48,6 +49,9 @@ impl Engine {
         if job.is_ending() {
             // How the job ends is settled: only the scripts that are told so are ended.
             return self.kill_end(id, now);
+        }
+        if job.awaits_children() {
+            return self.stop_children(id, Engine::kill, now);
         }
         job.killed = true;
         job.canceling = true;

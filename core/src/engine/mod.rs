@@ -20,6 +20,7 @@
 //! - Deferred: a pre script asked for a later attempt. The job holds nothing, and begins again after a pause.
 //! - Step: fails, or is canceled, into Undo; after a final step the job only goes forward.
 //! - Blocked: left when the node responds (Undo), or when an operator abandons the job (Ending).
+//! - Children: before Ending, a workflow waits without locks for the jobs that it submitted; see `workflow`.
 //! - Ending: the locks are free, and the end hooks run; skipped if there are none to run.
 //! - A commit is not a phase: the last step's answer changes the configuration and the job's phase in one transaction.
 //! - Every answer carries the id of the call that it answers; stale ones are counted and dropped before the match.
@@ -55,6 +56,7 @@ mod redelivery;
 mod rerun;
 mod slots;
 mod steps;
+mod workflow;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -74,7 +74,7 @@ impl Engine {
         let job = self.job_mut(id);
         match &mut job.phase {
             // The other master's node said so of its own.
-            JobPhase::Working { .. } => job.global_post_absent = false,
+            JobPhase::Working { .. } | JobPhase::Children { .. } => job.global_post_absent = false,
             // Nobody was asked before, so the master's node alone hears of the failure.
             JobPhase::Ending { prepared: Some(prepared), failed_on, .. } if prepared.nodes.pre.is_empty() => {
                 failed_on.iter_mut().for_each(|node| node.clone_from(&local));

@@ -125,6 +125,10 @@ pub(super) struct Dependents {
 }
 
 impl Dependents {
+    pub(super) fn watch(&mut self, job: u64, watcher: u64) {
+        self.by_job.entry(job).or_default().insert(watcher);
+    }
+
     pub(super) fn job_is_over(&mut self, id: u64) {
         if self.by_job.contains_key(&id) {
             self.over.push_back(id);
@@ -152,7 +156,7 @@ impl Engine {
                     wrong = Some((dependency.clone(), ending));
                 }
                 None if self.jobs.contains_key(&dependency.job) => {
-                    self.dependents.by_job.entry(dependency.job).or_default().insert(id);
+                    self.dependents.watch(dependency.job, id);
                     is_open = true;
                 }
                 Some(_) | None => {}
@@ -194,6 +198,8 @@ impl Engine {
                 // One that depends on more than this may have its locks already.
                 if self.waits_for_jobs(dependent) {
                     self.look_at_dependencies(dependent, now);
+                } else if self.jobs.get(&dependent).is_some_and(super::Job::awaits_children) {
+                    self.child_ended(dependent, over, now);
                 }
             }
         }
@@ -239,6 +245,9 @@ impl Engine {
 
     /// What a job waits for now.
     pub fn waits_for(&self, id: u64) -> Vec<u64> {
+        if self.jobs.get(&id).is_some_and(super::Job::awaits_children) {
+            return self.open_children(id);
+        }
         let is_waiting = |job: &&super::Job| matches!(job.phase, JobPhase::Waiting) || job.is_deferred();
         let Some(job) = self.jobs.get(&id).filter(is_waiting) else {
             return Vec::new();

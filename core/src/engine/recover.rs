@@ -111,6 +111,9 @@ impl Engine {
 
     fn resume(&mut self, id: u64, now: Now) {
         let is_taken_over = self.take_over(id);
+        if self.jobs[&id].awaits_children() {
+            return self.watch_children(id, now);
+        }
         if self.jobs[&id].is_being_stopped() {
             return self.resume_kill(id, now);
         }

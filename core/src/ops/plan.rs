@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Op, mirror::replica_check::ReplicaCheck};
+use super::{Condition, Op, Refusal, mirror::replica_check::ReplicaCheck};
 use crate::{
     calls::Call,
     edit::Edit,
@@ -84,6 +84,9 @@ pub struct Plan {
     pub settled: Vec<Call>,
     /// Jobs that come to be with the commit.
     pub follow_ups: Vec<FollowUp>,
+    /// Whether the job lasts until its follow-ups have ended, and takes its result from them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_follow_ups: bool,
     /// What the job's log says as it begins.
     pub warnings: Vec<String>,
 }
@@ -94,11 +97,55 @@ pub struct FollowUp {
     pub op: Op,
     /// The position of an earlier one that must have succeeded before.
     pub after: Option<usize>,
+    /// Neighbours with the same number form a stage, which starts when the previous one has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<u32>,
+    /// Whether it only checks that a later stage could run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+impl FollowUp {
+    /// The most that one plan may have.
+    const COUNT_MAX: usize = 1_000;
+
+    /// Returns a follow-up that waits for no other.
+    pub fn new(op: impl Into<Op>) -> Self {
+        FollowUp { op: op.into(), after: None, stage: None, dry_run: false }
+    }
+
+    /// Splits follow-ups into their stages.
+    pub fn stages(all: &[FollowUp]) -> impl Iterator<Item = &[FollowUp]> {
+        all.chunk_by(|one, next| one.stage == next.stage)
+    }
+
+    /// Returns a workflow's dry runs. They end with the first real stage, whose effects later ones need.
+    pub fn dry_runs(all: &[FollowUp]) -> Vec<FollowUp> {
+        let checks = Self::stages(all).take_while(|stage| stage.iter().all(|job| job.dry_run)).count();
+        let jobs = Self::stages(all).take(checks + 1).flatten();
+        jobs.map(|job| FollowUp { dry_run: true, ..job.clone() }).collect()
+    }
+
+    /// Refuses more follow-ups than one commit may create.
+    pub(super) fn check_count(count: usize) -> Result<(), Refusal> {
+        if count > Self::COUNT_MAX {
+            return Err(Refusal(format!(
+                "{count} jobs would be needed, but at most {} can be submitted at once",
+                Self::COUNT_MAX
+            )));
+        }
+        Ok(())
+    }
 }
 
 impl Plan {
     pub fn new() -> Self {
         Plan::default()
+    }
+
+    /// Returns the plan of a job that only runs these jobs and waits for them.
+    pub fn workflow(follow_ups: Vec<FollowUp>) -> Self {
+        Plan { follow_ups, awaits_follow_ups: true, ..Plan::new() }
     }
 
     /// Whether a final step, or one whose effect stays, is done or going at step `index`: the job only goes forward.
@@ -192,7 +239,7 @@ impl Plan {
     #[must_use]
     pub fn then(mut self, op: impl Into<Op>) -> Self {
         let after = self.follow_ups.len().checked_sub(1);
-        self.follow_ups.push(FollowUp { op: op.into(), after });
+        self.follow_ups.push(FollowUp { after, ..FollowUp::new(op) });
         self
     }
 

@@ -300,6 +300,8 @@ impl Drive {
             self.asked.push(asked.clone());
             if self.faults.follow {
                 self.follow(asked);
+            } else if self.engine.job(asked.job).is_some_and(Job::awaits_children) {
+                self.handle(Input::FollowUps(asked.job, Vec::new()));
             }
         }
     }
@@ -588,7 +590,7 @@ impl Drive {
         let is_import = matches!(self.case.op, Op::GanetiInstanceImport(_));
         let is_pending = self.job().committed && !self.faults.follow && !is_import;
         let plan = self.job().prepared().filter(|_| is_pending).map(|prepared| &prepared.plan);
-        for job in plan.iter().flat_map(|plan| &plan.follow_ups) {
+        for job in plan.iter().filter(|plan| !plan.awaits_follow_ups).flat_map(|plan| &plan.follow_ups) {
             if let (Op::InstanceStart(start), Some(cluster)) = (&job.op, &mut cluster) {
                 cluster.instances.update(|instance| instance.up &= instance.name != start.instance);
             }

@@ -32,7 +32,7 @@ fn what_a_job_asks_for_can_be_done_and_is_known_by_both() {
         let wanted = &drive.prepared().plan.follow_ups;
         let parent = drive.job();
         assert_eq!(parent.children.len(), wanted.len(), "{}", case.name);
-        for (id, FollowUp { op, after }) in parent.children.iter().zip(wanted) {
+        for (id, FollowUp { op, after, stage, .. }) in parent.children.iter().zip(wanted) {
             let child = drive.engine.job(*id).expect("it was submitted");
             let submission = &child.submission;
             assert_eq!(outcome(child), &Outcome::Success, "{}: {op:?}", case.name);
@@ -42,7 +42,9 @@ fn what_a_job_asks_for_can_be_done_and_is_known_by_both() {
                 (&parent.submission.user, &parent.submission.reason)
             );
             let depends: Vec<u64> = submission.depends.iter().map(|dependency| dependency.job).collect();
-            assert_eq!(depends, after.map(|index| parent.children[index]).into_iter().collect::<Vec<_>>());
+            let previous = stage.and_then(|stage| stage.checked_sub(1));
+            let earlier = (0..wanted.len()).filter(|at| previous.is_some() && wanted[*at].stage == previous);
+            assert_eq!(depends, Vec::from_iter(earlier.chain(*after).map(|index| parent.children[index])));
         }
     }
 }
@@ -60,7 +62,9 @@ fn jobs_are_asked_for_once_and_only_with_the_commit() {
             }
         }
         let drive = Drive::run(&case, Faults { dry_run: true, ..Faults::default() });
-        assert!(drive.asked.is_empty(), "{}: a dry run", case.name);
+        assert_eq!(drive.asked.is_empty(), !drive.prepared().plan.awaits_follow_ups, "{}", case.name);
+        let mut asked = drive.asked.iter().flat_map(|asked| &asked.operations);
+        assert!(asked.all(|job| job.dry_run), "{}: a dry run", case.name);
     }
 }
 

@@ -83,7 +83,7 @@ impl Failpoints {
 /// which is a place of its own.
 pub fn place(phase: &JobPhase, moment: &str) -> Option<String> {
     let name = match phase {
-        JobPhase::Waiting | JobPhase::Deferred { .. } => return None,
+        JobPhase::Waiting | JobPhase::Deferred { .. } | JobPhase::Children { .. } => return None,
         JobPhase::Working { stage, .. } => match stage {
             Stage::Placing(_) => "placement",
             Stage::PreHooks => "pre-hooks",

@@ -371,7 +371,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             (false, _) => Err(format!("there is no job {job}")),
             (true, Some(why)) => Err(why),
             (true, None) => {
-                let was_ending = self.engine.job(job).is_some_and(Job::is_unlocked);
+                let was_ending = self.engine.job(job).is_some_and(Job::is_ending);
                 self.input(input);
                 let over = self.engine.job(job).is_some_and(Job::over);
                 Ok(match (was_ending, over) {

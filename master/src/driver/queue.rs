@@ -89,7 +89,9 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         };
         for job in self.engine.jobs() {
             let counter = match &job.phase {
-                JobPhase::Waiting | JobPhase::Deferred { .. } => &mut facts.waiting,
+                JobPhase::Waiting | JobPhase::Deferred { .. } | JobPhase::Children { .. } => {
+                    &mut facts.waiting
+                }
                 JobPhase::Working { stage: Stage::Blocked { .. }, .. } => &mut facts.blocked,
                 JobPhase::Working { .. } | JobPhase::Ending { .. } => &mut facts.running,
                 JobPhase::Done { .. } => &mut facts.ended,

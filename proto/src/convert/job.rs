@@ -238,6 +238,7 @@ fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> S
         }
         Some(Stage::PostHooks) => format!("post hooks{on}"),
         Some(Stage::Undo { .. }) => call("undo: "),
+        None if job.awaits_children() => "waiting for the jobs that it submitted".to_owned(),
         None if job.is_ending() && !job.over() => format!("end hooks{on}"),
         Some(Stage::Blocked { .. }) | None => String::new(),
     }
@@ -249,6 +250,7 @@ fn phase_text(job: &Job, reason: Option<&WaitReason>) -> &'static str {
         JobPhase::Waiting if !matches!(reason, Some(WaitReason::Lock(_))) => "waiting",
         phase @ (JobPhase::Waiting
         | JobPhase::Deferred { .. }
+        | JobPhase::Children { .. }
         | JobPhase::Working { .. }
         | JobPhase::Ending { .. }
         | JobPhase::Done { .. }) => phase.as_str(),

@@ -134,10 +134,8 @@ impl Operation for ClusterInit {
             hypervisor: checked.cluster.hypervisor_needs(),
             hooks_version: checked.cluster.hooks.version,
         };
-        let address = self
-            .master_address
-            .clone()
-            .map(|address| FollowUp { op: ClusterModify::of_address(address).into(), after: None });
+        let address =
+            self.master_address.clone().map(|address| FollowUp::new(ClusterModify::of_address(address)));
         let warnings = self.defaults.warnings(given.cluster, &checked.cluster);
         Plan { follow_ups: address.into_iter().collect(), warnings, ..Plan::new() }
             .step(

@@ -95,7 +95,7 @@ impl Operation for InstanceMultiAlloc {
     }
 
     fn plan(&self, _given: CheckInput<'_>, (): &()) -> Plan {
-        let jobs = self.instances.iter().map(|add| FollowUp { op: add.clone().into(), after: None });
+        let jobs = self.instances.iter().cloned().map(FollowUp::new);
         Plan { follow_ups: jobs.collect(), ..Plan::new() }
     }
 

@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn a_guest_that_computes_migrates_and_any_other_fails_over() {
         let mut cluster = examples::in_sync("mail1");
-        let [FollowUp { op: Op::InstanceMigrate(op), after: None }] = &jobs(&cluster, "node2")[..] else {
+        let [FollowUp { op: Op::InstanceMigrate(op), after: None, .. }] = &jobs(&cluster, "node2")[..] else {
             panic!("a migration")
         };
         assert_eq!(op.instance.as_str(), "mail1");

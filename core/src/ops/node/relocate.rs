@@ -14,9 +14,6 @@ use crate::{
     placement::{Candidates, Guest, Model, Nodes, Request, Severity},
 };
 
-/// Most jobs that one job asks for.
-const FOLLOW_UPS_MAX: usize = 1_000;
-
 /// The operator's options for all jobs of a relocation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MoveOptions {
@@ -62,7 +59,7 @@ impl<'a> Relocation<'a> {
     /// Sends an instance to its secondary, or to the best node if any will do. Returns the position of that job.
     pub(crate) fn leave_primary(&mut self, instance: &Instance) -> Option<usize> {
         let op = self.primary_job(instance).map_err(|why| self.refuse(instance, why)).ok()?;
-        self.jobs.push(FollowUp { op, after: None });
+        self.jobs.push(FollowUp::new(op));
         Some(self.jobs.len() - 1)
     }
 
@@ -74,7 +71,7 @@ impl<'a> Relocation<'a> {
         after: Option<usize>,
     ) {
         match self.secondary_job(instance, named, after.is_some()) {
-            Ok(op) => self.jobs.push(FollowUp { op, after }),
+            Ok(op) => self.jobs.push(FollowUp { after, ..FollowUp::new(op) }),
             Err(why) => self.refuse(instance, why),
         }
     }
@@ -256,12 +253,7 @@ impl<'a> Relocation<'a> {
                 several => format!("not all instances can leave {node}{hint}:\n  {}", several.join("\n  ")),
             }));
         }
-        if self.jobs.len() > FOLLOW_UPS_MAX {
-            let jobs = self.jobs.len();
-            return Err(Refusal(format!(
-                "{jobs} jobs would be needed, but at most {FOLLOW_UPS_MAX} can be submitted at once"
-            )));
-        }
+        FollowUp::check_count(self.jobs.len())?;
         let warnings = causes.iter().map(|cause| format!("left on {node}: {cause}")).collect();
         Ok(RelocationRequest { jobs: self.jobs, warnings })
     }
