@@ -18,6 +18,7 @@ use crate::{
     Error,
     callback::parent_job,
     connection::{Master, answer},
+    old_master,
 };
 
 /// How long a master may be away in one go: long enough for its restart.
@@ -104,7 +105,8 @@ async fn submit_once(master: &Master, request: &SubmitRequest) -> Result<u64, St
     if !fields.is_empty() {
         check_release(answer(master.queries().get_cluster(GetClusterRequest {})).await, &fields)?;
     }
-    Ok(answer(master.operations().submit(request.clone())).await?.job_id)
+    let request = old_master::adapted(master, request.clone()).await?;
+    Ok(answer(master.operations().submit(request)).await?.job_id)
 }
 
 /// Refuses the fields if the master's answer shows a release that does not know them.

@@ -11,9 +11,11 @@ pub mod fields;
 mod follow;
 pub mod job_filters;
 mod line;
+mod old_master;
 pub mod request;
 pub mod vnc;
 pub mod words;
+pub mod workflow;
 
 pub use callback::parent_job;
 pub use connection::{Connection, Master, answer, master_by_facts, take_warning};

@@ -9188,6 +9188,573 @@ pub mod node_image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Memory and disk space in MiB, and vCPUs.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amounts {
+    #[prost(uint64, tag = "1")]
+    pub memory_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub disk_mib: u64,
+    #[prost(uint64, tag = "3")]
+    pub vcpus: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanBalanceRequest {
+    /// Mends broken rules, and leaves the imbalance alone.
+    #[prost(bool, tag = "1")]
+    pub only_violations: bool,
+    /// The limit on disk space and memory sent.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_copied_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub max_steps: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "4")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// The same state and seed give the same plan.
+    #[prost(uint64, tag = "5")]
+    pub seed: u64,
+    /// Asks for end_state.
+    #[prost(bool, tag = "6")]
+    pub with_end_state: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BalancePlan {
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
+    #[prost(double, tag = "2")]
+    pub score_before: f64,
+    #[prost(double, tag = "3")]
+    pub score_after: f64,
+    #[prost(uint64, tag = "4")]
+    pub violations_before: u64,
+    #[prost(uint64, tag = "5")]
+    pub violations_after: u64,
+    /// The first 100 of the violations that remain.
+    #[prost(string, repeated, tag = "6")]
+    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cluster after the last step, in the text format.
+    #[prost(string, tag = "7")]
+    pub end_state: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceStep {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The primary node changes in a migration, and stays when the secondary is replaced.
+    #[prost(string, tag = "2")]
+    pub from_primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub copied_mib: u64,
+    /// The steps of one batch may run at the same time. Batches run in order, from 0.
+    #[prost(uint32, tag = "7")]
+    pub batch: u32,
+}
+/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCapacityRequest {
+    /// Default: the most common one.
+    #[prost(string, optional, tag = "1")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, optional, tag = "3")]
+    pub disk_mib: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "4")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Capacity {
+    #[prost(string, tag = "1")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub size: ::core::option::Option<Amounts>,
+    /// The number of such instances that fit, in all and by group.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    #[prost(map = "string, uint64", tag = "4")]
+    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
+    /// The count was cut off, and more may fit.
+    #[prost(bool, tag = "5")]
+    pub is_lower_bound: bool,
+    /// The causes that rule out nodes for one more, most frequent first.
+    #[prost(message, repeated, tag = "6")]
+    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
+    /// The refusal of one more.
+    #[prost(string, tag = "7")]
+    pub explanation: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CapacityLimit {
+    /// For example memory, disk space, vCPUs or memory for N+1.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub nodes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateResponse {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod placement_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug, Clone)]
+    pub struct PlacementServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PlacementServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PlacementServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PlacementServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        pub async fn plan_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/PlanBalance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/GetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Writes the cluster in the text format of Ganeti's htools.
+        pub async fn export_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/ExportState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod placement_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
+    #[async_trait]
+    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        async fn plan_balance(
+            &self,
+            request: tonic::Request<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>;
+        async fn get_capacity(
+            &self,
+            request: tonic::Request<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status>;
+        /// Writes the cluster in the text format of Ganeti's htools.
+        async fn export_state(
+            &self,
+            request: tonic::Request<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug)]
+    pub struct PlacementServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PlacementServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
+    where
+        T: PlacementService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.PlacementService/PlanBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::PlanBalanceRequest>
+                    for PlanBalanceSvc<T> {
+                        type Response = super::BalancePlan;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::plan_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanBalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/GetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::GetCapacityRequest>
+                    for GetCapacitySvc<T> {
+                        type Response = super::Capacity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCapacitySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/ExportState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ExportStateRequest>
+                    for ExportStateSvc<T> {
+                        type Response = super::ExportStateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportStateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::export_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PlacementServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
+    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
     #[prost(message, optional, tag = "1")]
@@ -9231,7 +9798,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -9389,6 +9956,12 @@ pub mod operation {
         GanetiFinish(super::GanetiFinish),
         #[prost(message, tag = "95")]
         ClusterReconcile(super::ClusterReconcile),
+        #[prost(message, tag = "96")]
+        ClusterBalance(super::ClusterBalance),
+        #[prost(message, tag = "97")]
+        NodeFailover(super::NodeFailover),
+        #[prost(message, tag = "98")]
+        InstanceRebuild(super::InstanceRebuild),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -9879,6 +10452,9 @@ pub struct DisksReplace {
     /// The primary's files are made anew, from the copies, instead of the copies.
     #[prost(bool, tag = "3")]
     pub on_primary: bool,
+    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
+    #[prost(bool, tag = "4")]
+    pub auto: bool,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
 }
@@ -10582,6 +11158,37 @@ pub struct ClusterReconcile {
     /// For one instance: the node, or the volumes, whose data it keeps.
     #[prost(string, repeated, tag = "2")]
     pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_CLUSTER_BALANCE. Like the next two, it is a workflow: its job ends after its child_jobs, succeeds if
+/// they all do, and passes a cancel on to them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterBalance {
+    /// As PlanBalance returned them.
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+}
+/// OP_NODE_FAILOVER: an InstanceFailover with these options for each primary instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFailover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ignore_consistency: bool,
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    #[prost(uint32, optional, tag = "4")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceRebuild {
+    /// Its after_shutdown has no effect.
+    #[prost(message, optional, tag = "1")]
+    pub reinstall: ::core::option::Option<InstanceReinstall>,
+    #[prost(bool, tag = "2")]
+    pub start: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -16260,573 +16867,6 @@ pub mod node_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.NodeService";
     impl<T> tonic::server::NamedService for NodeServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Memory and disk space in MiB, and vCPUs.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Amounts {
-    #[prost(uint64, tag = "1")]
-    pub memory_mib: u64,
-    #[prost(uint64, tag = "2")]
-    pub disk_mib: u64,
-    #[prost(uint64, tag = "3")]
-    pub vcpus: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlanBalanceRequest {
-    /// Mends broken rules, and leaves the imbalance alone.
-    #[prost(bool, tag = "1")]
-    pub only_violations: bool,
-    /// The limit on disk space and memory sent.
-    #[prost(uint64, optional, tag = "2")]
-    pub max_copied_mib: ::core::option::Option<u64>,
-    #[prost(uint32, optional, tag = "3")]
-    pub max_steps: ::core::option::Option<u32>,
-    #[prost(string, optional, tag = "4")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// The same state and seed give the same plan.
-    #[prost(uint64, tag = "5")]
-    pub seed: u64,
-    /// Asks for end_state.
-    #[prost(bool, tag = "6")]
-    pub with_end_state: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BalancePlan {
-    #[prost(message, repeated, tag = "1")]
-    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
-    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
-    #[prost(double, tag = "2")]
-    pub score_before: f64,
-    #[prost(double, tag = "3")]
-    pub score_after: f64,
-    #[prost(uint64, tag = "4")]
-    pub violations_before: u64,
-    #[prost(uint64, tag = "5")]
-    pub violations_after: u64,
-    /// The first 100 of the violations that remain.
-    #[prost(string, repeated, tag = "6")]
-    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The cluster after the last step, in the text format.
-    #[prost(string, tag = "7")]
-    pub end_state: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BalanceStep {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The primary node changes in a migration, and stays when the secondary is replaced.
-    #[prost(string, tag = "2")]
-    pub from_primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "3")]
-    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "4")]
-    pub primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "5")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "6")]
-    pub copied_mib: u64,
-    /// The steps of one batch may run at the same time. Batches run in order, from 0.
-    #[prost(uint32, tag = "7")]
-    pub batch: u32,
-}
-/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetCapacityRequest {
-    /// Default: the most common one.
-    #[prost(string, optional, tag = "1")]
-    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "2")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, optional, tag = "3")]
-    pub disk_mib: ::core::option::Option<u64>,
-    #[prost(string, repeated, tag = "4")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Capacity {
-    #[prost(string, tag = "1")]
-    pub disk_template: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub size: ::core::option::Option<Amounts>,
-    /// The number of such instances that fit, in all and by group.
-    #[prost(uint64, tag = "3")]
-    pub count: u64,
-    #[prost(map = "string, uint64", tag = "4")]
-    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
-    /// The count was cut off, and more may fit.
-    #[prost(bool, tag = "5")]
-    pub is_lower_bound: bool,
-    /// The causes that rule out nodes for one more, most frequent first.
-    #[prost(message, repeated, tag = "6")]
-    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
-    /// The refusal of one more.
-    #[prost(string, tag = "7")]
-    pub explanation: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CapacityLimit {
-    /// For example memory, disk space, vCPUs or memory for N+1.
-    #[prost(string, tag = "1")]
-    pub cause: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub nodes: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateResponse {
-    #[prost(string, tag = "1")]
-    pub text: ::prost::alloc::string::String,
-}
-/// Generated client implementations.
-pub mod placement_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug, Clone)]
-    pub struct PlacementServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl PlacementServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PlacementServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PlacementServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        pub async fn plan_balance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/PlanBalance",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn get_capacity(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
-        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/GetCapacity",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Writes the cluster in the text format of Ganeti's htools.
-        pub async fn export_state(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ExportStateRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/ExportState",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod placement_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    #[async_trait]
-    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        async fn plan_balance(
-            &self,
-            request: tonic::Request<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>;
-        async fn get_capacity(
-            &self,
-            request: tonic::Request<super::GetCapacityRequest>,
-        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status>;
-        /// Writes the cluster in the text format of Ganeti's htools.
-        async fn export_state(
-            &self,
-            request: tonic::Request<super::ExportStateRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug)]
-    pub struct PlacementServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PlacementServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
-    where
-        T: PlacementService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.PlacementService/PlanBalance" => {
-                    #[allow(non_camel_case_types)]
-                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::PlanBalanceRequest>
-                    for PlanBalanceSvc<T> {
-                        type Response = super::BalancePlan;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PlanBalanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::plan_balance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PlanBalanceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/GetCapacity" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::GetCapacityRequest>
-                    for GetCapacitySvc<T> {
-                        type Response = super::Capacity;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetCapacityRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_capacity(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetCapacitySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/ExportState" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ExportStateRequest>
-                    for ExportStateSvc<T> {
-                        type Response = super::ExportStateResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportStateRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::export_state(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportStateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for PlacementServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
-    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -352,7 +352,7 @@ pub(crate) enum DiskVerb {
         /// Replace the files on the primary node from the replicas; the instance must be down
         #[arg(short = 'p', long, conflicts_with_all = ["iallocator", "node_group"])]
         on_primary: bool,
-        /// Only resync the replicas that are not in sync, as sync-mirrors does
+        /// Repair only the replicas that are not in sync: resync them if the guest runs, else rebuild them
         #[arg(short, long, conflicts_with_all = ["iallocator", "node_group"])]
         auto: bool,
         /// Has no effect: the job keeps its locks until it ends

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use muster_client::{Master, answer};
 use muster_core::{
-    disk_template::DiskTemplate,
     names::{GroupName, InstanceName, NetworkName},
     ops::{
-        InstanceFailover, InstanceReboot, InstanceShutdown, InstanceStart, MirrorsSync, NetworkConnect,
-        NetworkDisconnect, Op, PlacementOptions, RebootKind,
+        InstanceReboot, InstanceShutdown, InstanceStart, NetworkConnect, NetworkDisconnect, NodeFailover, Op,
+        PlacementOptions, RebootKind,
     },
     params::{BeParams, HvParams, ParamChange},
     tags::Tag,
@@ -31,26 +30,10 @@ const NAMES_SHOWN_MAX: usize = 20;
 /// The operation to apply to each selected instance.
 #[derive(Debug, Clone)]
 pub(super) enum Action {
-    Start {
-        force: bool,
-        hv: ParamChange<HvParams>,
-        be: ParamChange<BeParams>,
-    },
-    Shutdown {
-        timeout_s: Option<u32>,
-        fenced: bool,
-        force: bool,
-    },
-    Reboot {
-        kind: RebootKind,
-        shutdown_timeout_s: Option<u32>,
-    },
-    Failover {
-        ignore_consistency: bool,
-        fenced: bool,
-        shutdown_timeout_s: Option<u32>,
-        placement: PlacementOptions,
-    },
+    Start { force: bool, hv: ParamChange<HvParams>, be: ParamChange<BeParams> },
+    Shutdown { timeout_s: Option<u32>, fenced: bool, force: bool },
+    Reboot { kind: RebootKind, shutdown_timeout_s: Option<u32> },
+    Failover(NodeFailover),
 }
 
 impl Action {
@@ -65,18 +48,7 @@ impl Action {
             Action::Reboot { kind, shutdown_timeout_s } => {
                 InstanceReboot { instance, kind, shutdown_timeout_s }.into()
             }
-            Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement } => {
-                InstanceFailover {
-                    instance,
-                    node: None,
-                    ignore_consistency,
-                    fenced,
-                    shutdown_timeout_s,
-                    placement,
-                    recover_generation: None,
-                }
-                .into()
-            }
+            Action::Failover(node) => node.of(instance).into(),
         }
     }
 
@@ -85,7 +57,7 @@ impl Action {
             Action::Start { .. } => "starts",
             Action::Shutdown { .. } => "shuts down",
             Action::Reboot { .. } => "reboots",
-            Action::Failover { .. } => "fails over",
+            Action::Failover(_) => "fails over",
         }
     }
 }
@@ -102,8 +74,6 @@ pub(super) enum Deferred {
     },
     /// The file of `batch-create`.
     Batch(PathBuf, PlacementOptions),
-    /// `replace-disks --auto`.
-    ResyncIfDegraded(InstanceName),
     ConnectAll(NetworkName, NicParameters),
     DisconnectAll(NetworkName),
 }
@@ -113,6 +83,8 @@ pub(super) enum Deferred {
 pub(super) struct Resolved {
     pub(super) operations: Vec<Op>,
     pub(super) question: Option<String>,
+    /// The workflow that runs the operations in the master.
+    pub(super) parent: Option<Op>,
 }
 
 impl Deferred {
@@ -126,7 +98,6 @@ impl Deferred {
             Deferred::Batch(file, placement) => {
                 vec![batch_create::read(master, &file, placement).await?.into()]
             }
-            Deferred::ResyncIfDegraded(instance) => resync(master, instance).await?,
             Deferred::ConnectAll(network, link) => {
                 let connected = connected_groups(master, &network).await?;
                 for group in &connected {
@@ -150,7 +121,7 @@ impl Deferred {
                     .collect()
             }
         };
-        Ok(Resolved { operations, question: None })
+        Ok(Resolved { operations, question: None, parent: None })
     }
 }
 
@@ -186,37 +157,19 @@ async fn reboot_kind(master: &Master, given: Option<RebootType>) -> Result<Reboo
     Ok(given.map(|given| given.kind).unwrap_or_default())
 }
 
-async fn resync(master: &Master, instance: InstanceName) -> Result<Vec<Op>, Failure> {
-    let request = ListInstancesRequest { names: vec![instance.to_string()], live: false, ask_agents: false };
-    let listed = answer(master.queries().list_instances(request)).await?.instances;
-    let healthy = listed.iter().find(|found| {
-        !found.degraded
-            && !found.disks.is_empty()
-            && found.disks.iter().all(|disk| {
-                !disk.mirrors.is_empty()
-                    || (!found.secondaries.is_empty()
-                        && DiskTemplate::parse(&disk.template).is_some_and(DiskTemplate::is_shared))
-            })
-    });
-    if let Some(found) = healthy {
-        note(&format!("No disks need replacement for instance '{}'", found.name));
-        return Ok(Vec::new());
-    }
-    Ok(vec![MirrorsSync { instance }.into()])
-}
-
 async fn on_each(master: &Master, selection: Selection, action: &Action) -> Result<Resolved, Failure> {
     let names = selected(master, &selection).await?;
     if names.is_empty() {
         match (&selection, action) {
             (Selection::All, _) => note("the cluster has no instances"),
-            (_, Action::Failover { .. }) => note("the node has no primary instances"),
+            (_, Action::Failover(_)) => note("the node has no primary instances"),
             _ => return Err(Failure::Refused("the selection matches no instances".to_owned())),
         }
         return Ok(Resolved::default());
     }
     let question = (!matches!(selection, Selection::Named(_))).then(|| question(action, &names));
-    Ok(Resolved { operations: names.into_iter().map(|name| action.on(name)).collect(), question })
+    let parent = if let Action::Failover(node) = action { Some(node.clone().into()) } else { None };
+    Ok(Resolved { operations: names.into_iter().map(|name| action.on(name)).collect(), question, parent })
 }
 
 fn question(action: &Action, names: &[InstanceName]) -> String {

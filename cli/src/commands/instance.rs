@@ -303,14 +303,8 @@ fn on_disk(verb: DiskVerb) -> OperationBatch {
             ..
         } => {
             warn_if_given(early_release, "--early-release", "the job keeps its locks until it ends");
-            // `--submit` promises a job, and after a job that it depends on the replicas may be in another state.
-            if auto && (operation.submit || !operation.depend.is_empty()) {
-                return OperationBatch::one(MirrorsSync { instance: name }, operation);
-            } else if auto {
-                return OperationBatch::deferred(Deferred::ResyncIfDegraded(name), operation);
-            }
             let replace =
-                DisksReplace { instance: name, new_secondary, on_primary, placement: placement.into() };
+                DisksReplace { instance: name, new_secondary, on_primary, auto, placement: placement.into() };
             OperationBatch::one(replace, operation)
         }
     }

@@ -46,6 +46,7 @@ mod verify;
 mod watcher;
 mod web_start;
 mod web_users;
+mod workflow;
 
 use crate::{
     args::{CommandLine, ConnectionFlags, Group, NoConflictsCheck, ProgramVerb, WebVerb},

@@ -6,8 +6,8 @@ use std::time::Duration;
 use muster_core::{
     names::NodeName,
     ops::{
-        EvacuationScope, NodeAdd, NodeEvacuate, NodeMigrate, NodeModify, NodeRecover, NodeRemove,
-        PlacementOptions,
+        EvacuationScope, NodeAdd, NodeEvacuate, NodeFailover, NodeMigrate, NodeModify, NodeRecover,
+        NodeRemove,
     },
 };
 use muster_proto::v1::{CreateTokenRequest, ListNodesRequest, ListPendingRequest, RejectPendingRequest};
@@ -158,10 +158,13 @@ fn operation(verb: NodeOperation) -> OperationBatch {
 
 fn failover(flags: FailoverFlags) -> OperationBatch {
     let FailoverFlags { name, force, ignore_consistency, fenced, timeout, placement, operation } = flags;
-    // As in an evacuation, the N+1 reserve is there to be used.
-    let placement = PlacementOptions { ignore_soft_errors: true, best_effort: true, ..placement.into() };
-    let shutdown_timeout_s = timeout.seconds;
-    let action = Action::Failover { ignore_consistency, fenced, shutdown_timeout_s, placement };
+    let action = Action::Failover(NodeFailover {
+        name: name.clone(),
+        ignore_consistency,
+        fenced,
+        shutdown_timeout_s: timeout.seconds,
+        placement: placement.into(),
+    });
     let all = Deferred::Instances(Selection::OnNodes(NodeRole::Primary, vec![name]), action);
     OperationBatch::deferred(all, operation).confirmed_by("-f", force)
 }

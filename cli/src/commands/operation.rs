@@ -6,7 +6,7 @@ use muster_client::{Master, answer, parent_job};
 use muster_core::{
     engine::{Dependency, Ending},
     names::{InstanceName, NodeName},
-    ops::Op,
+    ops::{FollowUp, Op},
 };
 use muster_proto::v1::{self, Job, Operation, SubmitRequest};
 use serde_json::json;
@@ -15,6 +15,7 @@ use super::{
     confirm::{confirm, confirm_unless, is_asked},
     deferred::Deferred,
     old_master,
+    workflow::Workflow,
 };
 use crate::{
     args::{ConnectionFlags, OperationFlags},
@@ -42,6 +43,8 @@ pub(super) struct OperationBatch {
     subjects: Vec<Subject>,
     /// The source of further operations.
     deferred: Option<Deferred>,
+    /// The operation that runs all others as its children.
+    workflow: Option<(Op, Vec<FollowUp>)>,
     /// The flag that confirms a selection of instances, unless it was given.
     missing_flag: Option<&'static str>,
 }
@@ -65,6 +68,7 @@ impl OperationBatch {
             question: None,
             subjects: Vec::new(),
             deferred: None,
+            workflow: None,
             missing_flag: None,
         }
     }
@@ -83,6 +87,7 @@ impl OperationBatch {
             question: None,
             subjects: Vec::new(),
             deferred: None,
+            workflow: None,
             missing_flag: None,
         }
     }
@@ -109,6 +114,8 @@ impl OperationBatch {
     pub(super) async fn resolve(&mut self, master: &Master) -> Result<Option<String>, Failure> {
         let Some(deferred) = self.deferred.take() else { return Ok(None) };
         let resolved = deferred.resolve(master).await?;
+        let children = resolved.operations.iter().cloned().map(FollowUp::new);
+        self.workflow = resolved.parent.map(|parent| (parent, children.collect()));
         self.operations.extend(resolved.operations.into_iter().map(Operation::from));
         Ok(resolved.question)
     }
@@ -143,6 +150,11 @@ pub(super) async fn carry_out(
     let master = Master::connect(connection).await?;
     if let Some((question, flag)) = asked.resolve(&master).await?.zip(asked.missing_flag) {
         confirm_unless(flag, &question, false, &asked.flags)?;
+    }
+    if let Some((parent, jobs)) = asked.workflow {
+        let workflow = Workflow::start(&master, parent, &jobs, &asked.flags).await?;
+        report(&master, workflow.ids.clone(), jobs.len() > 1, None, &asked.flags).await?;
+        return workflow.finish(&master, &asked.flags).await;
     }
     old_master::fill_defaults(&master, &mut asked.operations).await?;
     run_all(&master, asked.operations, asked.followers, &asked.flags).await
@@ -207,6 +219,17 @@ async fn run_all(
         }
     }
     with_counts(rejections).iter().for_each(|line| note(line));
+    report(master, ids, several, failure, flags).await
+}
+
+/// Prints the IDs of submitted jobs, or follows them. `failure` is that of an earlier submission.
+async fn report(
+    master: &Master,
+    ids: Vec<u64>,
+    several: bool,
+    mut failure: Option<Failure>,
+    flags: &OperationFlags,
+) -> Result<(), Failure> {
     if flags.submit {
         let printed = if flags.print_jobid { Ok(()) } else { print_ids(&ids, flags.json) };
         return failure.map_or(printed, Err);
@@ -262,7 +285,13 @@ pub(super) async fn submit(
     operation: Operation,
     flags: &OperationFlags,
 ) -> Result<u64, Failure> {
-    let request = SubmitRequest {
+    let id = muster_client::submit(master, request(operation, flags)?, |limit| note(&away(limit))).await?;
+    print_job_id(id, flags);
+    Ok(id)
+}
+
+pub(super) fn request(operation: Operation, flags: &OperationFlags) -> Result<SubmitRequest, Failure> {
+    Ok(SubmitRequest {
         operation: Some(operation),
         reason: flags.reason.clone().unwrap_or_default(),
         dry_run: flags.dry_run,
@@ -271,15 +300,17 @@ pub(super) async fn submit(
         parent_job: parent_job()?.unwrap_or_default(),
         will_wait: !flags.submit,
         ..SubmitRequest::default()
-    };
-    let id = muster_client::submit(master, request, |limit| note(&away(limit))).await?;
+    })
+}
+
+/// Implements `--print-jobid`.
+pub(super) fn print_job_id(id: u64, flags: &OperationFlags) {
     // A reader such as `head -1` that has gone must not hide the job's result.
     if flags.print_jobid
         && let Err(failure) = print(&id.to_string())
     {
         failure.text().iter().for_each(|text| note(text));
     }
-    Ok(id)
 }
 
 /// Follows a job, its progress on stderr; at Ctrl-C the command ends and the job goes on.

@@ -2,9 +2,9 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use muster_client::{Master, answer, balance::operation_of, words::denial};
+use muster_client::{Master, answer, words::denial};
 use muster_core::{
-    engine::{Dependency, Ending},
+    ops::ClusterBalance,
     placement::{self, Model},
     text::counted,
 };
@@ -16,7 +16,7 @@ use muster_proto::{
 use serde_json::json;
 use tonic::{Response, Status};
 
-use super::{confirm::confirm, hardware, operation, texts};
+use super::{confirm::confirm, hardware, operation, texts, workflow::Workflow};
 use crate::{
     args::{BalanceFlags, CapacityFlags, ConnectionFlags, OperationFlags},
     exit::Failure,
@@ -115,11 +115,12 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
     }
     if operation.json {
         let mut whole = render::plan_json(&plan);
-        let submitted = run.ids.iter().skip(run.ended.len()).map(|id| json!({ "id": id }));
+        let submitted = run.workflow.ids.iter().skip(run.ended.len()).map(|id| json!({ "id": id }));
         whole["jobs"] = run.ended.iter().map(jobs::job_json).chain(submitted).collect();
+        whole["parent_job"] = json!(run.workflow.parent);
         print_json(&whole)?;
     } else if operation.submit && !operation.print_jobid {
-        print(&run.ids.iter().map(|id| format!("JobID: {id}\n")).collect::<String>())?;
+        print(&run.workflow.ids.iter().map(|id| format!("JobID: {id}\n")).collect::<String>())?;
     }
     result
 }
@@ -127,13 +128,12 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
 /// The jobs of a plan so far.
 #[derive(Default)]
 struct Run {
-    ids: Vec<u64>,
+    workflow: Workflow,
     ended: Vec<Job>,
 }
 
 impl Run {
-    /// Submits the batches in order, and stops after one in which a job fails. With `--submit` it waits for none, and makes
-    /// each batch depend on the one before.
+    /// Submits the plan and, unless `--submit` is given, follows it.
     async fn carry_out(
         &mut self,
         master: &Master,
@@ -141,43 +141,46 @@ impl Run {
         given: &OperationFlags,
     ) -> Result<(), Failure> {
         let reason = Some(given.reason.clone().unwrap_or_else(|| "gnt-cluster balance".to_owned()));
-        let mut flags = OperationFlags { reason, ..given.clone() };
-        let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
-        for batch in plan.steps.chunk_by(|one, next| one.batch == next.batch) {
-            let first = self.ids.len();
-            for step in batch {
-                let id =
-                    operation::submit(master, v1::Operation { operation: Some(operation_of(step)) }, &flags)
-                        .await
-                        .inspect_err(|_| self.note_stop(plan))?;
-                self.ids.push(id);
+        let flags = OperationFlags { reason, ..given.clone() };
+        let op = ClusterBalance::try_from(plan).map_err(Status::from)?;
+        let jobs = op.jobs();
+        self.workflow = Workflow::start(master, op.into(), &jobs, &flags).await?;
+        if flags.submit {
+            return Ok(());
+        }
+        self.follow(master, plan, if flags.verbose { Detail::Everything } else { Detail::Brief }).await?;
+        self.workflow.finish(master, &flags).await?;
+        let (done, all) = (self.ended.iter().filter(|job| denial::succeeded(job)).count(), plan.steps.len());
+        if done == all {
+            return Ok(());
+        }
+        // The later steps never ran.
+        self.workflow.ids.truncate(self.ended.len());
+        note(denial::end_texts(&self.ended).trim_end());
+        note(&format!("stopped after {done} of {all} steps; run gnt-cluster balance again for a new plan"));
+        Err(Failure::Told)
+    }
+
+    /// Follows the steps, up to the end of a batch in which one fails.
+    async fn follow(&mut self, master: &Master, plan: &BalancePlan, detail: Detail) -> Result<(), Failure> {
+        let mut batch = None;
+        for ((number, step), &id) in (1..).zip(&plan.steps).zip(&self.workflow.ids) {
+            if batch.replace(step.batch) != Some(step.batch) && !self.ended.iter().all(denial::succeeded) {
+                break;
             }
-            let ids = self.ids[first..].to_vec();
-            if flags.submit {
-                flags.depend = ids
-                    .into_iter()
-                    .map(|job| Dependency { job, endings: [Ending::Success].into() })
-                    .collect();
-                continue;
-            }
-            for (id, (number, step)) in ids.into_iter().zip((first + 1..).zip(batch)) {
+            if self.workflow.parent != Some(id) {
                 note(&format!("step {number} of {}: {}, job {id}", plan.steps.len(), step.instance));
-                let job = operation::follow_labeled(true, master, id, detail, None).await;
-                self.ended.push(job.inspect_err(|_| self.note_stop(plan))?);
             }
-            if !self.ended.iter().all(denial::succeeded) {
-                note(denial::end_texts(&self.ended[first..]).trim_end());
-                self.note_stop(plan);
-                return Err(Failure::Told);
-            }
+            let job = operation::follow_labeled(true, master, id, detail, None).await;
+            self.ended.push(job.inspect_err(|_| self.note_unwatched())?);
         }
         Ok(())
     }
 
-    fn note_stop(&self, plan: &BalancePlan) {
-        let (submitted, all) = (self.ids.len(), plan.steps.len());
-        note(&format!(
-            "stopped after submitting {submitted} of {all} steps; run gnt-cluster balance again for a new plan"
-        ));
+    fn note_unwatched(&self) {
+        let Workflow { parent, ids } = &self.workflow;
+        let open = parent.map_or_else(|| ids[self.ended.len()..].to_vec(), |id| vec![id]);
+        let open = Vec::from_iter(open.iter().map(ToString::to_string)).join(" ");
+        note(&format!("the plan continues in the master; gnt-job cancel {open} stops it"));
     }
 }

@@ -140,7 +140,7 @@ pub struct Row {
     pub object: ObjectKind,
     /// Who may ask for it.
     pub submitter: Submitter,
-    /// The commands that ask for it, separated by commas; empty for one that only the master asks for.
+    /// The commands that ask for it, separated by commas; empty if `gnt` has none.
     pub command: &'static str,
     /// `None` for operations without hooks in version 1.
     pub hooks1: Option<HookRow>,
@@ -510,9 +510,13 @@ operations! {
     ganeti::give_back::GanetiGiveBack,
     ganeti::finish::GanetiFinish,
     cluster::reconcile::ClusterReconcile,
+    cluster::balance::ClusterBalance,
+    node::failover::NodeFailover,
+    instance::rebuild::InstanceRebuild,
 }
 
 pub use backup::export::ExportContext;
+pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
 pub(crate) use cluster::master_failover::master_edits;

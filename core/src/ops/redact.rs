@@ -1,6 +1,6 @@
 //! Removes secrets from an operation before it is shown.
 
-use super::{InstanceAdd, Op};
+use super::{InstanceAdd, InstanceRebuild, Op};
 use crate::{
     cloud_init::{CloudInitChange, UserData},
     params::{ParamChange, PrivateOsParams, SecretOsParams},
@@ -28,7 +28,9 @@ impl Op {
         } else if let Op::InstanceMultiAlloc(op) = &mut shown {
             op.found.clear();
             op.instances.iter_mut().for_each(redact_add);
-        } else if let Op::InstanceReinstall(op) = &mut shown {
+        } else if let Op::InstanceReinstall(op) | Op::InstanceRebuild(InstanceRebuild { reinstall: op, .. }) =
+            &mut shown
+        {
             redact(&mut op.cloud_init, &mut op.os_params_private);
             op.os_params_secret = SecretOsParams(op.os_params_secret.0.redacted());
         } else if let Op::InstanceModify(op) = &mut shown {
@@ -63,6 +65,6 @@ mod tests {
             assert!(!has_secret(serde_json::to_string(&op.redacted()).unwrap()), "{op:?}");
             assert!(!has_secret(format!("{op:?} {cluster:?} {context:?}")), "{}", op.title());
         }
-        assert_eq!(found, 4, "add, modify, reinstall and OS modify have an example with a secret");
+        assert_eq!(found, 5, "add, modify, reinstall, rebuild and OS modify have an example with a secret");
     }
 }

@@ -90,6 +90,30 @@ fn a_job_whose_forerunner_failed_is_refused() {
     assert_eq!(kinds, [ErrorKind::Failed, ErrorKind::Refused]);
 }
 
+#[test]
+fn a_workflow_ends_after_its_children_and_as_they_do_at_every_interruption() {
+    let mut workflows = asking();
+    workflows.retain(|case| Drive::run(case, Faults::default()).prepared().plan.awaits_follow_ups);
+    assert!(workflows.len() >= 3);
+    for case in workflows {
+        for interrupt in [Interrupt::Restart, Interrupt::CancelAndRestart, Interrupt::Kill] {
+            let faults =
+                |point| Faults { follow: true, interrupt: Some((point, interrupt)), ..Faults::default() };
+            let drives = (0..).map(|point| Drive::run(&case, faults(point))).take_while(|it| it.interrupted);
+            let mut stopped = 0;
+            for drive in drives.filter(|drive| drive.job().committed) {
+                let children = || drive.job().children.iter().map(|id| drive.engine.job(*id).unwrap());
+                assert!(children().all(|child| child.ended_ms <= drive.job().ended_ms), "{}", case.name);
+                let is_complete = children().all(|child| *outcome(child) == Outcome::Success);
+                let expected = if is_complete { Outcome::Success } else { Outcome::Canceled };
+                assert_eq!(drive.outcome(), &expected, "{}: {interrupt:?}", case.name);
+                stopped += usize::from(!is_complete);
+            }
+            assert_eq!(stopped == 0, interrupt == Interrupt::Restart, "{}: {interrupt:?}", case.name);
+        }
+    }
+}
+
 /// A verification in version 2 whose only post script, on node2, ends in this way; and the nodes that heard of its failure.
 fn verified(outcome: hooks::ScriptOutcome) -> (Job, Vec<String>) {
     let mut told = Vec::new();

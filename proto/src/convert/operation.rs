@@ -3,6 +3,7 @@
 mod by_hand;
 mod instance;
 mod short_forms;
+mod workflows;
 
 use std::collections::BTreeSet;
 
@@ -142,7 +143,7 @@ macro_rules! operations {
                 use v1::operation::Operation as Wire;
                 v1::Operation { operation: Some(match op {
                     Op::MasterFailover(_) => Wire::MasterFailover(v1::MasterFailover {}),
-                    $(Op::$name(op) => Wire::$name(op.write()),)+
+                    $(Op::$name(op) => Wire::$name(Message::write(op)),)+
                     $(Op::$hand(op) => Wire::$hand(op.write()),)+
                 }) }
             }
@@ -155,6 +156,7 @@ operations! {
     BackupVerify { instance, node, generation }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
+    ClusterBalance { steps }
     ClusterDestroy { name }
     ClusterRename { new_name }
     ClusterRoll { action, nodes, expect_reboot, ignore_unmovable, timeout_s }
@@ -162,7 +164,7 @@ operations! {
     DiskGrow { instance, disk, by_mib, absolute, ignore_ipolicy, placement }
     DisksActivate { instance }
     DisksDeactivate { instance }
-    DisksReplace { instance, new_secondary, on_primary, placement }
+    DisksReplace { instance, new_secondary, on_primary, auto, placement }
     GroupAdd { name, alloc_policy, ipolicy }
     GroupAssignNodes { group, nodes }
     GroupModify { name, alloc_policy, ipolicy }
@@ -171,6 +173,7 @@ operations! {
     InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement, recover_generation }
     InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, copy_disks, pool, placement }
     InstanceReboot { instance, kind, shutdown_timeout_s }
+    InstanceRebuild { reinstall, start }
     InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
     InstanceRemove { instance, shutdown_timeout_s }
     InstanceRename { instance, new_name }
@@ -186,6 +189,7 @@ operations! {
     NetworkRename { name, new_name }
     NodeAdd { name, primary_ip, secondary_ip, readd, group }
     NodeEvacuate { name, which, new_secondary, ignore_consistency, fenced, ignore_unmovable, copy_disks, placement }
+    NodeFailover { name, ignore_consistency, fenced, shutdown_timeout_s, placement }
     NodeFence { name }
     NodeMaintenance { name, on, ignore_unmovable, copy_disks, keep_instances }
     NodeMigrate { name, ignore_unmovable, copy_disks, ignore_cpu_mismatch, placement }

@@ -43,15 +43,19 @@ pub(super) fn parameters(op: &Op) -> String {
 
 /// Replaces parameters and devices by their form on the command line.
 fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
-    if let Some(Value::Object(defaults)) = fields.remove("defaults") {
-        fields.extend(defaults);
+    for name in ["defaults", "reinstall"] {
+        if let Some(Value::Object(nested)) = fields.remove(name) {
+            fields.extend(nested);
+        }
     }
     if let Some(Value::Object(mut seed)) = fields.remove("cloud_init") {
         fields.extend(seed.remove("enabled").map(|enabled| ("cloud_init".to_owned(), enabled)));
         fields.extend(seed);
     }
-    if let Some(Value::Array(keys)) = fields.get("ssh_keys") {
-        fields.insert("ssh_keys".to_owned(), keys.len().into());
+    for name in ["ssh_keys", "steps"] {
+        if let Some(Value::Array(items)) = fields.get(name) {
+            fields.insert(name.to_owned(), items.len().into());
+        }
     }
     if fields.get("dns").and_then(Value::as_array).is_some_and(Vec::is_empty) {
         fields.insert("dns".to_owned(), "".into());

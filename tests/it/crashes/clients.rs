@@ -128,6 +128,7 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
             instance,
             new_secondary: random.permille(500).then_some(node),
             on_primary: false,
+            auto: false,
             placement: Default::default(),
         }),
         87..92 => Op::InstanceRemove(v1::InstanceRemove { instance, shutdown_timeout_s: None }),

@@ -2,8 +2,13 @@
 
 use std::fs;
 
+use muster_proto::v1::JobStatus;
+
 use super::{add, counts, small_cluster};
-use crate::cluster::Cluster;
+use crate::{
+    cluster::Cluster,
+    queue::workflows::{Gate, kill_after_submission},
+};
 
 /// Returns three nodes, with six running instances on node1.
 fn lopsided() -> Cluster {
@@ -37,10 +42,32 @@ fn a_plan_is_shown_then_run_as_jobs_and_a_second_run_moves_nothing() {
 }
 
 #[test]
+fn one_cancel_stops_a_plan_and_a_killed_client_does_not() {
+    let cluster = lopsided();
+    let gate = Gate::close(&cluster, "OP_INSTANCE_*");
+    let plan = cluster.ok("cluster balance -f --submit --json").stdout;
+    let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    let parent = cluster.job(plan["parent_job"].as_u64().unwrap());
+    let printed = plan["jobs"].as_array().unwrap().iter().map(|job| job["id"].as_u64().unwrap());
+    assert_eq!(Vec::from_iter(printed), parent.child_jobs);
+    assert_eq!(plan["steps"].as_array().unwrap().len(), parent.child_jobs.len());
+    cluster.ok(&format!("job cancel {}", parent.id)).says(&["canceled"]);
+    for id in parent.child_jobs.iter().chain([&parent.id]) {
+        assert_eq!(cluster.job_end(*id).status(), JobStatus::Canceled, "job {id}");
+    }
+    assert_eq!(counts(&cluster)["node1"], 6);
+
+    let parent = kill_after_submission(&cluster, &["cluster", "balance", "-f"]);
+    gate.open();
+    assert_eq!(cluster.job_end(parent).status(), JobStatus::Success);
+    assert_eq!(Vec::from_iter(counts(&cluster).into_values()), [2, 2, 2]);
+}
+
+#[test]
 fn a_denied_step_stops_the_plan() {
     let cluster = lopsided();
-    cluster.script(1, "global-pre.d", "10-no", "echo change freeze; exit 1");
-    cluster.gnt("cluster balance -f").exits(1).says(&["change freeze", "stopped after submitting"]);
+    cluster.script(1, "global-pre.d", "10-no", "echo change freeze; [ $GANETI_OBJECT_TYPE = CLUSTER ]");
+    cluster.gnt("cluster balance -f").exits(1).says(&["change freeze", "stopped after 0 of"]);
     assert_eq!(counts(&cluster)["node1"], 6);
     cluster.unscript(1, "global-pre.d", "10-no");
     cluster.ok("cluster balance -f --submit").says(&["JobID: "]);

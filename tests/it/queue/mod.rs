@@ -9,6 +9,7 @@ mod filters;
 mod kill;
 mod many;
 mod state;
+pub(crate) mod workflows;
 
 use std::fs;
 use std::path::PathBuf;

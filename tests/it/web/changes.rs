@@ -66,14 +66,22 @@ fn a_refused_reinstallation_changes_nothing() {
 fn replace_auto_replaces_only_faulty_replicas() {
     let cluster = Cluster::up(2);
     cluster.ok("instance add -t mirror -s 16M -n node1:node2 -o none --no-start healthy");
-    cluster.ok("instance add -t mirror -s 16M -n node1:node2 -o none --no-start --no-wait-for-sync faulty");
+    for name in ["faulty1", "faulty2"] {
+        cluster.ok(&format!(
+            "instance add -t mirror -s 16M -n node1:node2 -o none --no-start --no-wait-for-sync {name}"
+        ));
+    }
     let web = serve(&cluster, "");
-    for (name, is_replaced) in [("healthy", false), ("faulty", true)] {
+    for (name, by_api) in [("healthy", true), ("healthy", false), ("faulty1", true), ("faulty2", false)] {
         let replica = || cluster.instance(name).disks[0].mirrors[0].clone();
-        let before = replica();
-        let answer =
-            send(&web, "POST", &format!("/2/instances/{name}/replace-disks?mode=replace_auto"), &Value::Null);
-        assert_eq!(job_of(&cluster, &answer).status(), JobStatus::Success);
+        let (before, is_replaced) = (replica(), name != "healthy");
+        let job = if by_api {
+            let path = format!("/2/instances/{name}/replace-disks?mode=replace_auto");
+            job_of(&cluster, &send(&web, "POST", &path, &Value::Null))
+        } else {
+            cluster.job_end(cluster.submit(&format!("instance replace-disks -a {name}")))
+        };
+        assert_eq!((job.status(), job.parameters.as_str()), (JobStatus::Success, "auto yes"));
         assert_eq!(
             (replica().uuid != before.uuid, replica().state.as_str()),
             (is_replaced, "consistent"),

@@ -92,7 +92,8 @@ fn a_balance_is_previewed_and_run_unless_its_instances_have_moved() {
 
     let planned = preview();
     browser.press("Run this plan");
-    browser.see(&["Batch of 2 jobs", "2 succeeded"]);
+    browser.see(&["Balancing of the cluster", "Jobs that it submitted"]);
+    assert_eq!(cluster.job_end(cluster.last_job().parent_job).child_jobs.len(), 2);
     assert_eq!(on("node2"), planned);
 }
 

@@ -2,8 +2,8 @@
 
 use muster_client::ask as ask_master;
 use muster_proto::v1::{
-    CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, Job, JobStatus, ListJobsRequest,
-    operation::Operation,
+    CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, InstanceRebuild, Job, JobStatus,
+    ListJobsRequest, operation::Operation,
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
@@ -69,7 +69,11 @@ fn private_parameters(job: &Job) -> Vec<(&'static str, Value)> {
             ("osparams_private", json!(op.os_params_private)),
             ("osparams_secret", json!(op.os_params_secret)),
         ]
-    } else if let Some(Operation::InstanceReinstall(op)) = operation {
+    } else if let Some(
+        Operation::InstanceReinstall(op)
+        | Operation::InstanceRebuild(InstanceRebuild { reinstall: Some(op), .. }),
+    ) = operation
+    {
         vec![
             ("osparams_private", json!(op.os_params_private)),
             ("osparams_secret", json!(op.os_params_secret)),

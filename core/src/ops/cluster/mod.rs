@@ -1,5 +1,6 @@
 //! Operations on the cluster as a whole.
 
+pub(super) mod balance;
 pub(super) mod defaults;
 pub(super) mod destroy;
 pub(super) mod hook_limits;

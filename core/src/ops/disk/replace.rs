@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Refusal, Row, Submitter, examples, hooks, lookup,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, MirrorsSync, ObjectKind, OpenRoles, Operation,
+        PlacementOptions, Plan, Refusal, Row, Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, Replica},
         network::allocation,
         plan_parts, volumes,
@@ -32,8 +32,24 @@ pub struct DisksReplace {
     pub new_secondary: Option<NodeName>,
     /// The primary's files are made anew, from the copies, instead of the copies.
     pub on_primary: bool,
+    /// Repairs only the replicas that are not in sync: by a resync if the guest runs, or else with new files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
+}
+
+impl DisksReplace {
+    /// Returns the replacement of all replicas, on their present node.
+    pub fn new(instance: InstanceName) -> Self {
+        let placement = PlacementOptions::default();
+        DisksReplace { instance, new_secondary: None, on_primary: false, auto: false, placement }
+    }
+
+    /// Returns the repair of the replicas that are not in sync.
+    pub fn auto(instance: InstanceName) -> Self {
+        DisksReplace { auto: true, ..DisksReplace::new(instance) }
+    }
 }
 
 #[derive(Debug)]
@@ -58,13 +74,13 @@ struct Files {
     replaced: Vec<(NodeName, VolumeRef)>,
 }
 
-/// Every copy is made anew on this node.
-fn new_copies(given: CheckInput<'_>, before: &Instance, node: &NodeName) -> Files {
+/// The copies that the operation selects are made anew on this node.
+fn new_copies(op: &DisksReplace, given: CheckInput<'_>, before: &Instance, node: &NodeName) -> Files {
     let mut after = before.clone();
     let (mut made, mut replaced) = (Vec::new(), Vec::new());
     let mut disks = std::mem::take(&mut after.disks);
     for (index, disk) in disks.iter_mut().enumerate() {
-        for old in &mut disk.mirrors {
+        for old in disk.mirrors.iter_mut().filter(|old| !op.auto || old.state != CopyState::Consistent) {
             let uuid = plan_parts::fresh_uuid(given, plan_parts::FILES + made.len());
             let new = plan_parts::new_mirror(
                 &mut after,
@@ -187,6 +203,9 @@ impl Operation for DisksReplace {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        if self.auto && (self.on_primary || self.new_secondary.is_some()) {
+            return Err(Refusal("auto cannot be combined with a new secondary or on_primary".to_owned()));
+        }
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
         if !before.template.has_copies() {
             return Err(Refusal(format!(
@@ -201,7 +220,7 @@ impl Operation for DisksReplace {
         let files = if self.on_primary {
             check_primary(self, given, &before)?
         } else {
-            new_copies(given, &before, &new_secondary)
+            new_copies(self, given, &before, &new_secondary)
         };
         Ok(Checked { before, old_secondary, new_secondary, files })
     }
@@ -235,6 +254,13 @@ impl Operation for DisksReplace {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, files, .. } = checked;
         let mut plan = Plan::new();
+        if self.auto && files.made.is_empty() {
+            plan.warnings.push(format!("No disks need replacement for instance '{}'", self.instance));
+            return plan;
+        }
+        if self.auto && mirroring::follows_now(given.cluster, before) {
+            return MirrorsSync { instance: self.instance.clone() }.plan(given, before);
+        }
         for (node, volume, size_mib) in &files.made {
             plan = volumes::plan_create(plan, node, volume, *size_mib);
         }
@@ -261,11 +287,7 @@ impl Operation for DisksReplace {
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let replace = |cluster: Cluster, name: &str, node: Option<&str>| {
             let (instance, new_secondary) = (examples::instance_name(name), node.map(examples::node_name));
-            (
-                cluster,
-                examples::context(),
-                DisksReplace { instance, new_secondary, on_primary: false, placement: Default::default() },
-            )
+            (cluster, examples::context(), DisksReplace { new_secondary, ..DisksReplace::new(instance) })
         };
         vec![
             replace(examples::cluster(), "mail1", Some("node1")),
@@ -276,13 +298,9 @@ impl Operation for DisksReplace {
             (
                 examples::cluster(),
                 examples::context(),
-                DisksReplace {
-                    instance: examples::instance_name("db1"),
-                    new_secondary: None,
-                    on_primary: true,
-                    placement: Default::default(),
-                },
+                DisksReplace { on_primary: true, ..DisksReplace::new(examples::instance_name("db1")) },
             ),
+            (examples::cluster(), examples::context(), DisksReplace::auto(examples::instance_name("mail1"))),
         ]
     }
 }
@@ -293,7 +311,7 @@ mod tests {
 
     fn check(cluster: &Cluster, name: &str, node: Option<&str>, text: &str) {
         let (instance, new_secondary) = (examples::instance_name(name), node.map(examples::node_name));
-        let op = DisksReplace { instance, new_secondary, on_primary: false, placement: Default::default() };
+        let op = DisksReplace { new_secondary, ..DisksReplace::new(instance) };
         examples::refused(&op, cluster, &examples::context(), &cluster.master, text);
     }
 
@@ -313,6 +331,24 @@ mod tests {
         check(&examples::offline("node3"), "mail1", None, "node node3 is marked offline");
         check(&examples::drained("node1"), "mail1", Some("node1"), "node node1 is drained");
         check(&examples::offline("node2"), "mail1", None, "the primary node of mail1 is unavailable");
+    }
+
+    #[test]
+    fn auto_resyncs_a_running_guest_and_rebuilds_only_the_faulty_replicas_of_a_stopped_one() {
+        let (mut cluster, context, sync) = MirrorsSync::examples().remove(0);
+        let op = DisksReplace::auto(sync.instance.clone());
+        let plan = |cluster: &Cluster| examples::prepared(&op, cluster, &context, &cluster.master).plan;
+        assert_eq!(plan(&cluster), examples::prepared(&sync, &cluster, &context, &cluster.master).plan);
+
+        let mail = cluster.instances.get_mut(&op.instance).unwrap();
+        (mail.up, mail.disks[0].mirrors[0].state) = (false, CopyState::Consistent);
+        let rebuilt = plan(&cluster);
+        let replicas = Vec::from_iter(rebuilt.claim().unwrap().replicas().map(|it| (it.id, it.state)));
+        assert_eq!(replicas, [(1, CopyState::Consistent), (3, CopyState::Consistent)]);
+
+        assert_eq!(Plan { warnings: Vec::new(), ..plan(&examples::in_sync("mail1")) }, Plan::new());
+        let both = DisksReplace { on_primary: true, ..op };
+        examples::refused(&both, &cluster, &context, &cluster.master, "auto cannot be combined");
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub(super) mod r#move;
 pub(super) mod multi_alloc;
 mod nics;
 pub(super) mod reboot;
+pub(super) mod rebuild;
 mod recovery;
 pub(super) mod reinstall;
 pub(super) mod remove;

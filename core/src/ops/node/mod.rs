@@ -2,6 +2,7 @@
 
 pub(super) mod add;
 pub(super) mod evacuate;
+pub(super) mod failover;
 pub(super) mod fence;
 pub(super) mod fencing;
 pub(super) mod maintenance;

@@ -142,6 +142,7 @@ impl<'a> Relocation<'a> {
             instance: instance.name.clone(),
             new_secondary: Some(node.clone()),
             on_primary: false,
+            auto: false,
             placement,
         };
         if has_swapped {

@@ -46,6 +46,9 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_GANETI_CLUSTER_IMPORT",
         "OP_GANETI_FINISH",
         "OP_CLUSTER_RECONCILE",
+        "OP_CLUSTER_BALANCE",
+        "OP_NODE_FAILOVER",
+        "OP_INSTANCE_REBUILD",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

@@ -293,6 +293,7 @@ impl<'a> Pass<'a> {
                 instance: instance.name.clone(),
                 new_secondary: None,
                 on_primary: false,
+                auto: false,
                 placement: PlacementOptions::built_in(),
             };
             let state = self.want(op.into(), format!("automatic recovery: {lost} has not returned"), wait);

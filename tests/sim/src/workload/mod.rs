@@ -169,6 +169,7 @@ impl Simulation {
                     instance,
                     new_secondary: change.then_some(node),
                     on_primary: false,
+                    auto: false,
                     placement: Default::default(),
                 })
             }

@@ -27,6 +27,11 @@ pub(super) fn request(operation: Operation, reason: &str, request_id: String) ->
     SubmitRequest { operation, reason: reason.to_owned(), request_id, ..SubmitRequest::default() }
 }
 
+/// Returns the address of the page that follows these jobs.
+pub(super) fn address(ids: &[u64]) -> String {
+    format!("/console/batch?jobs={}", Vec::from_iter(ids.iter().map(ToString::to_string)).join(","))
+}
+
 impl Batch {
     /// Submits the jobs, and leads to their page.
     pub(super) async fn submit(self, visit: &PageRequest) -> Result<Response<Body>, Refusal> {
@@ -34,8 +39,8 @@ impl Batch {
         let outcomes = tokio::spawn(self.submit_all(visit.data.master.clone())).await;
         let outcomes =
             outcomes.map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-        let ids = Vec::from_iter(outcomes.iter().filter_map(|(_, job)| Some(job.as_ref().ok()?.to_string())));
-        let jobs = format!("/console/batch?jobs={}", ids.join(","));
+        let ids = Vec::from_iter(outcomes.iter().filter_map(|(_, job)| job.as_ref().ok().copied()));
+        let jobs = address(&ids);
         if ids.len() == outcomes.len() {
             return Ok(redirect(&jobs, None));
         }

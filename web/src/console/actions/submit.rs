@@ -1,15 +1,18 @@
 //! Carries out what a posted form asks for.
 
-use std::collections::{HashMap, HashSet};
-
 use http::{Response, StatusCode};
-use muster_client::{answer, balance::operation_of};
+use muster_client::{
+    answer,
+    workflow::{self, Submitted},
+};
+use muster_core::ops::ClusterBalance;
 use muster_host::hex_of;
-use muster_proto::v1::{CancelJobRequest, RetryJobRequest, SetWatcherRequest};
+use muster_proto::v1::{self, CancelJobRequest, RetryJobRequest, SetWatcherRequest, operation::Operation};
 use sha2::{Digest, Sha256};
+use tonic::Status;
 
 use super::{
-    batch::{Batch, request},
+    batch::{self, Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
 };
 use crate::{
@@ -82,27 +85,17 @@ async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<
     }
 }
 
-/// Runs exactly the balancing plan that was previewed, unless one of its instances has moved since.
+/// Runs exactly the balancing plan that was previewed.
 async fn run_plan(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
-    let outdated = |why: &str| {
-        Refusal::new(StatusCode::CONFLICT, format!("cannot run the plan: {why}; preview a new one"))
-    };
-    let plan = visit.data.previewed_plan(visit.value("plan")).ok_or_else(|| outdated("it has expired"))?;
-    let (steps, instances) = (&plan.moves.steps, visit.data.instances().await?);
-    let nodes: HashMap<_, _> =
-        instances.iter().map(|it| (&it.name, (&it.primary, it.secondaries.first()))).collect();
-    let mut seen = HashSet::new();
-    for step in steps {
-        if seen.insert(&step.instance)
-            && nodes.get(&step.instance) != Some(&(&step.from_primary, step.from_secondary.as_ref()))
-        {
-            return Err(outdated(&format!("{} has been moved or removed", step.instance)));
-        }
-    }
-    let stages = steps.chunk_by(|one, next| one.batch == next.batch);
-    let stages = stages
-        .map(|steps| steps.iter().map(|step| (step.instance.clone(), operation_of(step))).collect())
-        .collect();
+    let expired = "cannot run the plan: it has expired; preview a new one";
+    let plan = visit.data.previewed_plan(visit.value("plan"));
+    let plan = plan.ok_or_else(|| Refusal::new(StatusCode::CONFLICT, expired))?;
+    let jobs = ClusterBalance::try_from(&plan.moves).map_err(Status::from)?.jobs();
+    let operation = Operation::ClusterBalance(v1::ClusterBalance { steps: plan.moves.steps.clone() });
     let reason = visit.text("reason").unwrap_or_else(|| "balancing".to_owned());
-    Batch { stages, reason, id: plan.id.clone() }.submit(visit).await
+    let request = request(operation, &reason, plan.id.clone());
+    Ok(match workflow::submit(&visit.data.master, request, &jobs, |_| {}).await? {
+        Submitted::Parent(id) => to_job(id),
+        Submitted::Jobs(ids) => redirect(&batch::address(&ids), None),
+    })
 }

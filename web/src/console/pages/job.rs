@@ -46,6 +46,9 @@ pub(super) async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, R
         (message(&sentence(&job)))
         form .card method="post" action={ "/console/jobs/" (job.id) "/cancel" } {
             p { "A running job stops at its next safe point, and its changes are undone." }
+            @if !job.child_jobs.is_empty() {
+                p { "This cancels the jobs that it submitted. Those that have finished are not undone." }
+            }
             label .switch { input type="checkbox" name="kill" value="yes"; "Kill its scripts and calls immediately" }
             small { "Use this if the job hangs." }
             div .actions {

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use muster_core::{devices::DeviceRef, ops::DISK_MIB_MAX};
 use muster_proto::v1::{
-    BackupExport, DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceInfo,
-    MirrorStatus, operation::Operation,
+    BackupExport, DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, operation::Operation,
 };
 use serde_json::Value;
 
-use super::{Change, instances::shutdown_timeout, placement, settings::device_ref};
+use super::{instances::shutdown_timeout, placement, settings::device_ref};
 use crate::{
     answer::Refusal,
     rapi::{
@@ -84,7 +83,7 @@ const MODES: [(&str, Mode); 4] = [
     ("replace_auto", Mode::Auto),
 ];
 
-pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Change, Refusal> {
+pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -> Result<Operation, Refusal> {
     // The old replicas are always kept until the new ones are complete; the result is the same.
     params.without_effect(&["early_release", "ignore_ipolicy"])?;
     let (node, placement) = (params.text("remote_node")?, placement::take(params)?);
@@ -110,31 +109,20 @@ pub(super) async fn replace(ask: &ApiRequest, name: &str, params: &mut Params) -
             )));
         }
     }
-    let on_primary = mode == Mode::OnPrimary;
-    let to = |new_secondary| {
-        Operation::DisksReplace(DisksReplace {
-            instance: name.to_owned(),
-            new_secondary,
-            on_primary,
-            placement,
-        })
-    };
-    Ok(match mode {
-        Mode::NewSecondary if !moves => {
-            return Err(Refusal::bad("mode replace_new_secondary requires remote_node or iallocator"));
-        }
-        Mode::Auto if !has_faulty_replica(&instances::one(ask, name).await?) => Change::DryRun(to(None)),
-        Mode::OnPrimary | Mode::OnSecondary | Mode::NewSecondary | Mode::Auto => Change::Job(to(node)),
-    })
-}
-
-/// Returns whether a replica misses writes and is not catching up.
-fn has_faulty_replica(instance: &InstanceInfo) -> bool {
-    instance.disks.iter().flat_map(|disk| &disk.mirrors).any(|replica| match replica.mirror() {
-        MirrorStatus::Broken => true,
-        MirrorStatus::Syncing | MirrorStatus::Ready => false,
-        MirrorStatus::Unspecified => replica.state != "consistent",
-    })
+    if mode == Mode::NewSecondary && !moves {
+        return Err(Refusal::bad("mode replace_new_secondary requires remote_node or iallocator"));
+    }
+    if mode == Mode::Auto {
+        // This mode answers 404 for an unknown instance, instead of a job that fails.
+        instances::one(ask, name).await?;
+    }
+    Ok(Operation::DisksReplace(DisksReplace {
+        instance: name.to_owned(),
+        new_secondary: node,
+        on_primary: mode == Mode::OnPrimary,
+        auto: mode == Mode::Auto,
+        placement,
+    }))
 }
 
 pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refusal> {
@@ -158,31 +146,4 @@ pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refus
         no_shutdown: params.flag("shutdown")? == Some(false),
         shutdown_timeout_s: shutdown_timeout(params)?,
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use muster_proto::v1::{DiskInfo, MirrorInfo};
-
-    use super::*;
-
-    #[test]
-    fn only_a_replica_that_does_not_catch_up_is_faulty() {
-        for (state, mirror, expected) in [
-            ("consistent", MirrorStatus::Unspecified, false),
-            ("consistent", MirrorStatus::Ready, false),
-            ("inconsistent", MirrorStatus::Syncing, false),
-            ("consistent", MirrorStatus::Broken, true),
-            ("stale", MirrorStatus::Unspecified, true),
-        ] {
-            let replica =
-                MirrorInfo { state: state.to_owned(), mirror: mirror.into(), ..MirrorInfo::default() };
-            let disks = vec![DiskInfo { mirrors: vec![replica], ..DiskInfo::default() }];
-            assert_eq!(
-                has_faulty_replica(&InstanceInfo { disks, ..InstanceInfo::default() }),
-                expected,
-                "{state} {mirror:?}"
-            );
-        }
-    }
 }

@@ -53,7 +53,7 @@ async fn parse(
         ("POST", ["instances", name, "recreate-disks"]) => disks::recreate(name, params),
         ("PUT", ["instances", name, "activate-disks"]) => disks::activate(name, params),
         ("PUT", ["instances", name, "deactivate-disks"]) => disks::deactivate(name, params),
-        ("POST", ["instances", name, "replace-disks"]) => return disks::replace(ask, name, params).await,
+        ("POST", ["instances", name, "replace-disks"]) => disks::replace(ask, name, params).await,
         ("POST", ["nodes", name, "migrate"]) => nodes::migrate(name, params),
         ("POST", ["nodes", name, "evacuate"]) => nodes::evacuate(name, params),
         ("PUT", ["nodes", name, "role"]) => nodes::set_role(ask, name, params).await,

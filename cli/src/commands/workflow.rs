@@ -1,0 +1,92 @@
+//! Starts a workflow, and finds the jobs that its command reports.
+
+use std::time::Duration;
+
+use muster_client::{
+    Master, ask,
+    workflow::{self, Submitted},
+};
+use muster_core::ops::{FollowUp, Op};
+use muster_proto::v1::{GetJobRequest, Job, JobStatus};
+use tokio::time::{sleep, timeout};
+
+use super::operation;
+use crate::{
+    args::OperationFlags,
+    exit::Failure,
+    follow::away,
+    output::{note, progress::Detail},
+};
+
+/// How long `--submit` waits for the parent's global pre hooks, after which its children exist.
+const CHILDREN_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_PAUSE_FIRST: Duration = Duration::from_millis(20);
+const POLL_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// A submitted workflow.
+#[derive(Default)]
+pub(super) struct Workflow {
+    /// `None` with a master before 0.3.0.
+    pub(super) parent: Option<u64>,
+    /// The children. A parent that has none, because it waits or has failed, stands for them.
+    pub(super) ids: Vec<u64>,
+}
+
+impl Workflow {
+    /// Submits an operation whose children are `jobs`.
+    pub(super) async fn start(
+        master: &Master,
+        op: Op,
+        jobs: &[FollowUp],
+        flags: &OperationFlags,
+    ) -> Result<Self, Failure> {
+        let title = op.title();
+        let request = operation::request(op.into(), flags)?;
+        let started = match workflow::submit(master, request, jobs, |limit| note(&away(limit))).await? {
+            Submitted::Jobs(ids) => Workflow { parent: None, ids },
+            Submitted::Parent(id) => {
+                if !flags.dry_run {
+                    note(&format!("job {id} runs the {title}; gnt-job cancel {id} stops it"));
+                }
+                let ids = children(master, id, flags).await?;
+                Workflow { parent: Some(id), ids: if ids.is_empty() { vec![id] } else { ids } }
+            }
+        };
+        started.ids.iter().for_each(|id| operation::print_job_id(*id, flags));
+        Ok(started)
+    }
+
+    /// Waits for the parent's end hooks, once the children have ended.
+    pub(super) async fn finish(&self, master: &Master, flags: &OperationFlags) -> Result<(), Failure> {
+        if let Some(id) = self.parent.filter(|_| !flags.submit) {
+            muster_client::follow::<Failure>(master, id, |_| Ok(())).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn children(master: &Master, id: u64, flags: &OperationFlags) -> Result<Vec<u64>, Failure> {
+    if flags.submit {
+        let gives_up = |job: &Job| job.status() == JobStatus::Waiting || job.ended_ms.is_some();
+        return Ok(timeout(CHILDREN_TIMEOUT, poll_children(master, id, gives_up)).await.unwrap_or_default());
+    }
+    tokio::select! {
+        job = operation::follow_or_leave(master, id, Detail::Brief) => Ok(job?.child_jobs),
+        ids = poll_children(master, id, |_| false) => Ok(ids),
+    }
+}
+
+/// Polls until a job has children. The caller bounds the wait, and so a lost master is no error here.
+async fn poll_children(master: &Master, id: u64, gives_up: fn(&Job) -> bool) -> Vec<u64> {
+    let get = |master: Master| async move { master.jobs().get_job(GetJobRequest { id }).await };
+    let mut pause = POLL_PAUSE_FIRST;
+    loop {
+        if let Ok(job) = ask(master, get).await
+            && (!job.child_jobs.is_empty() || gives_up(&job))
+        {
+            return job.child_jobs;
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(POLL_PAUSE_MAX);
+    }
+}
